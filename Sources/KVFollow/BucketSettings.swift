@@ -81,6 +81,13 @@ package struct BucketSettings: Sendable {
     lose("its policy, \(reason)")
   }
 
+  /// Leaves Object Lock without its default retention.
+  package mutating func dropDefaultRetention() {
+    guard settings[.locks] != nil else { return }
+    let document = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
+    set(.locks, Array(document.utf8), effects: ["enabled"])
+  }
+
   /// Notes something that stays behind.
   package mutating func lose(_ what: String) { losses.append(Self.shown(what)) }
 

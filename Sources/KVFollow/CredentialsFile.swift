@@ -25,7 +25,7 @@ extension S3Credentials {
     }
     func word(_ setting: String) throws(CredentialsError) -> String? {
       guard let text = named.first?.settings[setting], !text.isEmpty else { return nil }
-      guard text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }), !["\"", "'"].contains(text.first) else {
+      guard text.utf8.allSatisfy(HTTPByte.isVisible), !["\"", "'"].contains(text.first) else {
         throw CredentialsError("expected \(setting) without quotes, blanks or a comment in its line")
       }
       return text

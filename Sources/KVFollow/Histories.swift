@@ -15,6 +15,10 @@ package struct Fingerprint: Hashable, Sendable {
   }
 
   package var isMarker: Bool { entityTag == nil }
+
+  fileprivate var inWholeSeconds: Fingerprint {
+    Fingerprint(storedAtMilliseconds: storedAtMilliseconds / 1000 * 1000, byteCount: byteCount, entityTag: entityTag)
+  }
 }
 
 /// An entry of a listing of either store. Its key begins with the bucket.
@@ -29,9 +33,19 @@ package struct SourceVersion: KeyedVersion, Equatable {
   package let id: String?
   package let fingerprint: Fingerprint
   package let isCurrent: Bool
+  /// Only the listing of a slot tells these.
+  package var detailsHash: UInt64?
+  package var lock: VersionLock?
+  /// Whether its time does not say when it has become the current version.
+  package var isMisdated = false
 
   package init(key: [UInt8], id: String?, _ fingerprint: Fingerprint, isCurrent: Bool) {
     (self.key, self.id, self.fingerprint, self.isCurrent) = (key, id, fingerprint, isCurrent)
+  }
+
+  /// What stands for the deletion of a key of which the source has nothing left.
+  package init(deletionOf key: [UInt8], atMilliseconds time: Int64) {
+    self.init(key: key, id: nil, Fingerprint(storedAtMilliseconds: time), isCurrent: true)
   }
 
   package var original: Original {
@@ -43,13 +57,19 @@ package struct SourceVersion: KeyedVersion, Equatable {
 package struct TargetVersion: KeyedVersion, Equatable {
   package let key: [UInt8]
   package let name: VersionName
-  package let fingerprint: Fingerprint
+  package fileprivate(set) var fingerprint: Fingerprint
   package let isCurrent: Bool
   /// Nil for a marker, and if the bytes are damaged.
   package var checksum: ValueChecksum?
   package var writer: VersionWriter?
-  /// False if it is damaged, or too few of its hosts answer.
-  package var isReadable = true
+  package var isDamaged = false
+  /// Whether too few of its hosts answer.
+  package var isUndecided = false
+  /// Of an old version.
+  package var replacedAtMilliseconds: Int64?
+  package var lock = VersionLock()
+  /// Only the listing of a slot tells it.
+  package var detailsHash: UInt64?
 
   package init(key: [UInt8], name: VersionName, _ fingerprint: Fingerprint, isCurrent: Bool) {
     (self.key, self.name, self.fingerprint, self.isCurrent) = (key, name, fingerprint, isCurrent)
@@ -66,7 +86,20 @@ package struct Histories: Sendable {
   package let target: [TargetVersion]
 
   package init(key: [UInt8], source: [SourceVersion], target: [TargetVersion]) {
-    (self.key, self.source, self.target) = (key, source, target)
+    (self.key, self.source) = (key, source)
+    // Without versioning, S3 lists whole seconds. A former first site knows the milliseconds of what it has sent, and so does a source
+    // once it has versioning.
+    guard let plain = source.first(where: { $0.id == nil || $0.original.isNull })?.fingerprint else {
+      self.target = target
+      return
+    }
+    self.target = target.map { version in
+      var alike = version
+      if version.fingerprint.inWholeSeconds == plain || version.fingerprint == plain.inWholeSeconds {
+        alike.fingerprint = plain
+      }
+      return alike
+    }
   }
 }
 

@@ -11,6 +11,13 @@ package protocol Sites {
   /// This cluster's lifecycle may have removed a key's versions that were replaced before then; nil if it removes none.
   func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64?
 
+  /// Nil for an import.
+  func policy(for key: [UInt8]) -> SitePolicy?
+  /// Since 1970.
+  var nowMilliseconds: Int64 { get }
+  /// Remembers that the source lacks exactly these versions of the key. The result is as `KeyUpkeep` needs it.
+  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]?
+
   /// Newest first.
   func targetHistory(of key: [UInt8]) async throws(Failure) -> [TargetVersion]
   func sourceHistory(of key: [UInt8]) async throws(Failure) -> [SourceVersion]
@@ -21,8 +28,12 @@ package protocol Sites {
 
   /// These return what the key holds afterwards; nil if either store no longer has what was listed.
   func copy(_ version: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
-  /// A deletion without an original gets the present time.
-  func delete(_ key: [UInt8], as original: Original?, over present: Expectation) async throws(Failure) -> Expectation?
+  func delete(as marker: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
+
+  /// Gives a copy the metadata, tags and lock that its original has now.
+  func amend(_ target: TargetVersion, like source: SourceVersion) async throws(Failure)
+  /// Removes a version here for good.
+  func remove(_ version: TargetVersion) async throws(Failure)
 }
 
 extension Sites {
@@ -33,11 +44,24 @@ extension Sites {
     ImportMark(source: sourceName, key: key, storedAtMilliseconds: fingerprint.storedAtMilliseconds)
   }
 
+  package func plan(_ histories: Histories) -> KeyPlan {
+    KeyPlan(
+      histories, expiredBeforeMilliseconds: expiredBeforeMilliseconds(histories.key),
+      isSecondSite: policy(for: histories.key) != nil)
+  }
+
+  /// Nil for an import.
+  package func upkeep(_ histories: Histories) -> KeyUpkeep? {
+    policy(for: histories.key).map { KeyUpkeep(histories, $0) { missingSince($0, of: histories.key) } }
+  }
+
   /// The fields of a follower's PUT or DELETE.
-  package func fields(of original: Original, lock: VersionLock = VersionLock(), over present: Expectation) -> HTTPFields
+  package func fields(of version: SourceVersion, lock: VersionLock = VersionLock(), over present: Expectation)
+    -> HTTPFields
   {
     var terms = VersionTerms()
-    (terms.original, terms.lock, terms.writer) = (original, lock, writer)
+    (terms.original, terms.lock) = (version.original, lock)
+    terms.writer = policy(for: version.key) == nil ? writer : version.isMisdated ? .followerOfMisdated : .follower
     var fields: HTTPFields = [Original.field: terms.originalText ?? ""]
     switch present {
     case .nothing: fields.append("If-None-Match", "*")
@@ -45,6 +69,15 @@ extension Sites {
     case .value(let checksum): fields.append("If-Match", "\"\(checksum.entityTag)\"")
     }
     return fields
+  }
+}
+
+extension HTTPFields {
+  /// Those by which a follower is known in a request that stores no version.
+  package static var ofFollower: HTTPFields {
+    var terms = VersionTerms()
+    terms.original = Original(storedAtMilliseconds: 0)
+    return [Original.field: terms.originalText ?? ""]
   }
 }
 
@@ -56,7 +89,7 @@ package enum Expectation: Equatable, Sendable {
   case value(ValueChecksum)
 
   /// Nil if no condition names it.
-  init?(_ current: TargetVersion?) {
+  package init?(_ current: TargetVersion?) {
     switch (current?.name, current?.checksum) {
     case (nil, _): self = .nothing
     case (.number(let number)?, _): self = .version(number)
@@ -89,9 +122,10 @@ package struct KeyImport<Stores: Sites> {
 
   /// What is to be done, without doing it.
   package func decide(_ histories: Histories) async throws(Stores.Failure) -> KeyOutcome {
-    let plan = KeyPlan(histories, expiredBeforeMilliseconds: sites.expiredBeforeMilliseconds(key))
+    let plan = sites.plan(histories)
     guard plan.writes else { return .reached(plan) }
-    if let current = histories.current, try await !isImported(current) {
+    // A second site keeps what it replaces.
+    if sites.policy(for: key) == nil, let current = histories.current, try await !isImported(current) {
       return histories.source.isEmpty ? .onlyHere : .writtenHere
     }
     if plan.deletes, try await !sites.sourceLacks(key) { return .blocked(.unlisted) }
@@ -104,31 +138,49 @@ package struct KeyImport<Stores: Sites> {
     for _ in 0..<Self.racesMax {
       let histories = if let listed = listed.take() { listed } else { try await histories() }
       let outcome = try await decide(histories)
-      guard case .reached(let plan) = outcome, plan.writes else { return outcome }
-      guard let present = Expectation(histories.current) else { return .blocked(.unreadable) }
-      if try await carryOut(plan, over: present) { return outcome }
+      guard case .reached(let plan) = outcome else { return outcome }
+      let upkeep = sites.upkeep(histories)
+      // First, so that a site that is full makes room.
+      guard try await remove(upkeep?.removals ?? [], histories) else { return .blocked(.unlisted) }
+      if plan.writes {
+        guard let present = Expectation(histories.current) else { return .blocked(.unreadable) }
+        guard try await carryOut(plan, over: present, histories.current) else { continue }
+      }
+      for (source, target) in upkeep?.amendments ?? [] { try await sites.amend(target, like: source) }
+      return outcome
     }
     return .changing
   }
 
+  /// False if the source has a key that its listing lacks.
+  private func remove(_ versions: [TargetVersion], _ histories: Histories) async throws(Stores.Failure) -> Bool {
+    if !versions.isEmpty, histories.source.isEmpty, try await !sites.sourceLacks(key) { return false }
+    for version in versions { try await sites.remove(version) }
+    return true
+  }
+
   /// False if either store has changed meanwhile.
-  private func carryOut(_ plan: KeyPlan, over first: Expectation) async throws(Stores.Failure) -> Bool {
-    if plan.deletes { return try await sites.delete(key, as: nil, over: first) != nil }
-    var present = first
-    for version in plan.additions {
+  private func carryOut(_ plan: KeyPlan, over first: Expectation, _ current: TargetVersion?)
+    async throws(Stores.Failure) -> Bool
+  {
+    var (present, previous) = (first, current?.fingerprint.storedAtMilliseconds)
+    let deletion = SourceVersion(deletionOf: key, atMilliseconds: sites.nowMilliseconds)
+    for var version in plan.deletes ? [deletion] : plan.additions {
+      version.isMisdated =
+        sites.policy(for: key)?.isMisdated(version, afterMilliseconds: previous, at: sites.nowMilliseconds) == true
       let next =
         version.fingerprint.isMarker
-        ? try await sites.delete(key, as: version.original, over: present)
-        : try await sites.copy(version, over: present)
+        ? try await sites.delete(as: version, over: present) : try await sites.copy(version, over: present)
       guard let next else { return false }
-      present = next
+      (present, previous) = (next, version.fingerprint.storedAtMilliseconds)
     }
     return true
   }
 
-  /// A value without an id has no writer. Nor has the marker of an expiry, which may be replaced: that destroys nothing.
+  /// No writer names the source of a value without an id, or of a second site's. Nor has the marker of an expiry one, which may be
+  /// replaced: that destroys nothing.
   private func isImported(_ version: TargetVersion) async throws(Stores.Failure) -> Bool {
-    if let writer = version.writer { return writer == sites.writer }
+    if let writer = version.writer, !writer.isFollower { return writer == sites.writer }
     if version.fingerprint.isMarker { return true }
     let mark = try await sites.importMark(of: key)
     return mark?.isLike(sites.importMark(of: key, version.fingerprint)) == true

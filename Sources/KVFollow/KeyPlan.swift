@@ -21,8 +21,9 @@ package struct KeyPlan: Equatable, Sendable {
   package private(set) var obstacle: Obstacle?
 
   /// Versions that were replaced before that time leave no gap: between two runs, the same lifecycle may be quicker here than there.
-  package init(_ histories: Histories, expiredBeforeMilliseconds: Int64? = nil) {
-    obstacle = Self.obstacle(in: histories)
+  /// A second site knows no gaps, and takes a damaged version for a missing one.
+  package init(_ histories: Histories, expiredBeforeMilliseconds: Int64? = nil, isSecondSite: Bool = false) {
+    obstacle = Self.obstacle(in: histories, toleratesDamage: isSecondSite)
     guard obstacle == nil else { return }
     // Two versions can look alike in a store that counts whole seconds. The older one has come first.
     var present = Dictionary(histories.target.map { ($0.fingerprint, 1) }, uniquingKeysWith: +)
@@ -36,7 +37,7 @@ package struct KeyPlan: Equatable, Sendable {
       let replacedAt = (additions + [version]).dropFirst().map(\.fingerprint.storedAtMilliseconds)
       (gapCount, additions) = (gapCount + replacedAt.count { $0 >= expiredBeforeMilliseconds ?? .min }, [])
     }
-    if gapCount > 0 { obstacle = .gap(count: gapCount) }
+    if gapCount > 0, !isSecondSite { obstacle = .gap(count: gapCount) }
     let (wanted, current) = (histories.source.first, histories.current)
     guard additions.isEmpty, wanted?.fingerprint.ofValue != current?.fingerprint.ofValue else { return }
     // The source has removed versions for good. They stay here.
@@ -48,18 +49,19 @@ package struct KeyPlan: Equatable, Sendable {
   /// Whether the target has all that the source has.
   package var isDone: Bool { !writes && obstacle == nil }
 
-  private static func obstacle(in histories: Histories) -> Obstacle? {
+  private static func obstacle(in histories: Histories, toleratesDamage: Bool) -> Obstacle? {
     if max(histories.source.count, histories.target.count) > Histories.versionsMax { return .tooManyVersions }
-    if histories.source.first?.isCurrent == false || histories.source.dropFirst().contains(where: \.isCurrent) {
-      return .unlisted
-    }
-    return histories.target.allSatisfy(\.isReadable) ? nil : .unreadable
+    if histories.isSourceAskew { return .unlisted }
+    return histories.target.contains { $0.isUndecided || $0.isDamaged && !toleratesDamage } ? .unreadable : nil
   }
 }
 
 extension Histories {
   /// The target's current version, which may be a marker.
   package var current: TargetVersion? { target.first(where: \.isCurrent) }
+
+  /// Whether the source's listing does not begin with the one current version.
+  var isSourceAskew: Bool { source.first?.isCurrent == false || source.dropFirst().contains(where: \.isCurrent) }
 
   /// Each value of the source that is here, with its newest copy that no newer value has taken.
   package var pairs: [(source: SourceVersion, target: TargetVersion)] {

@@ -104,7 +104,7 @@ package struct SourcePage: Equatable, Sendable {
   /// An ETag without its quotes; nil for one that cannot be kept.
   package static func entityTag(in text: String?) -> String? {
     guard let tag = text?.filter({ $0 != "\"" }), (1...255).contains(tag.utf8.count) else { return nil }
-    return tag.utf8.allSatisfy { (0x21...0x7E).contains($0) } ? tag : nil
+    return tag.utf8.allSatisfy(HTTPByte.isVisible) ? tag : nil
   }
 
   /// In S3's encoding a plus is a blank.

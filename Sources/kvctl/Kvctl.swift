@@ -22,7 +22,7 @@ struct Kvctl: ParsableCommand {
       HostCommand.self, ResetCommand.self, LayoutCommand.self,
       DiskCommand.self, BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self,
       Check.self,
-      Adopt.self, Follow.self,
+      Adopt.self, Follow.self, Unfollow.self, FollowerCommand.self,
       Compress.self, BackupCommand.self, RestoreCommand.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
       BackupStepCommand.self,
     ])

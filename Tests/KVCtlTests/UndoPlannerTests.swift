@@ -24,14 +24,14 @@ import Testing
       versions.append(version)
     }
 
-    func action(_ goal: UndoGoal, lacking: Set<Int> = [], _ rules: KeepRules = weekRule) -> UndoStep.Action {
+    func action(_ goal: UndoGoal, lacking: Set<Int> = [], _ rules: PrefixRules = weekRule) -> UndoStep.Action {
       var planner = UndoPlanner(key, goal, rules)
       for index in versions.indices.reversed() where !lacking.contains(index) { planner.add(versions[index]) }
       return planner.step.action
     }
   }
 
-  private static let weekRule = KeepRules(seconds: [Array("d/".utf8): 7 * 86_400], now: at(1000))
+  private static let weekRule = PrefixRules(seconds: [Array("d/".utf8): 7 * 86_400], now: at(1000))
 
   private static func at(_ seconds: Int) -> Moment { Moment(milliseconds: Int64(seconds) * 1000) }
 
@@ -40,6 +40,31 @@ import Testing
     var history = History(key: try Key(Array(key.utf8)))
     for (index, write) in writes.enumerated() { history.write(write.size, at: 10 * index + 10, by: write.writer) }
     return history
+  }
+
+  /// The last version has come at second 33, with a time that the first site has made up.
+  @Test(arguments: [1, 5000])
+  func aSecondSiteGoesByTheArrivalOfAMisdatedVersion(statedSeconds: Int) throws {
+    let (follower, misdated) = (VersionWriter.follower.description, VersionWriter.followerOfMisdated.description)
+    var history = try history((1, follower), (2, follower))
+    history.write(nil, at: statedSeconds, by: misdated)
+    (history.versions[0].replacedAt, history.versions[1].replacedAt) = (Self.at(22), Self.at(33))
+    let actions = [15, 32, 33].map { history.action(.state(at: Self.at($0))) }
+    #expect(actions == [.restore(history.versions[0]), .restore(history.versions[1]), .none])
+    #expect(history.action(.undeleted) == .restore(history.versions[1]))
+  }
+
+  @Test func aFirstCopyDoesNotProveThatItsKeyWasNew() throws {
+    let history = try history((1, VersionWriter.followerOfMisdated.description))
+    #expect([5, 10].map { history.action(.state(at: Self.at($0))) } == [.impossible(.missing), .none])
+  }
+
+  @Test func aSecondSiteUndeletesAlthoughItsMarkerCameLater() throws {
+    var history = try history((1, VersionWriter.follower.description), (nil, VersionWriter.follower.description))
+    history.versions[0].replacedAt = Self.at(25)
+    #expect(history.action(.undeleted) == .restore(history.versions[0]))
+    history.versions[0].replacedAt = Self.at(5)
+    #expect(history.action(.undeleted) == .impossible(.missing))
   }
 
   @Test func aKeyGoesBackToItsStateAtTheTime() throws {
@@ -79,14 +104,14 @@ import Testing
 
   @Test func aCreationProvesNothingBeyondTheRule() throws {
     let history = try history((1, "a"), (nil, "a"), (2, "a"))
-    let rules = KeepRules(seconds: [Array("d/".utf8): 5], now: Self.at(31))
+    let rules = PrefixRules(seconds: [Array("d/".utf8): 5], now: Self.at(31))
     #expect(history.action(.state(at: Self.at(15)), lacking: [0, 1], rules) == .impossible(.missing))
     #expect(history.action(.state(at: Self.at(27)), lacking: [0, 1], rules) == .delete)
   }
 
   @Test func aValueThatNoRuleWouldKeepIsNotReplaced() throws {
     let history = try history((1, "a"), (2, "a"))
-    let suspended = KeepRules(versioning: [Array("d/".utf8): false], now: Self.at(100))
+    let suspended = PrefixRules(versioning: [Array("d/".utf8): false], now: Self.at(100))
     for time in [5, 15] { #expect(history.action(.state(at: Self.at(time)), suspended) == .impossible(.unkept)) }
   }
 

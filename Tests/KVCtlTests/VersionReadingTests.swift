@@ -59,7 +59,7 @@ import Testing
 
   @Test func onlyPrefixesWithRulesAreListed() {
     let bytes = { (text: String) in Array(text.utf8) }
-    let rules = KeepRules(
+    let rules = PrefixRules(
       seconds: [bytes("a/"): 5, bytes("a/b/"): 9], versioning: [bytes("c/"): true], now: Moment(milliseconds: 0))
     let parts = ["", "a/b/c", "b"].map { rules.parts(of: VersionListRequest(prefix: bytes($0))).map(\.prefix) }
     #expect(parts == [[bytes("a/"), bytes("c/")], [bytes("a/b/c")], []])

@@ -51,7 +51,7 @@ import Testing
   @Test func writesNothingByAHistoryThatCannotBeTrusted() {
     let whole = histories(source: [1, 2], target: [3])
     var damaged = whole.target
-    damaged[0].isReadable = false
+    damaged[0].isDamaged = true
     let long = histories(source: Array(0...Histories.versionsMax), target: [])
     let cases: [(Histories, KeyPlan.Obstacle)] = [
       (Histories(key: Self.key, source: Array(whole.source.dropFirst()), target: whole.target), .unlisted),

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVCore
+import KVHTTP
 import KVLinux
 
 /// The options that say who asks.
@@ -43,7 +44,7 @@ struct TokenOption: ParsableArguments {
     }
     let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
     guard contents.count <= fileBytesMax, lines.count == 1, let token = lines.first, token.count <= bytesMax,
-      token.allSatisfy({ (0x21...0x7E).contains($0) })
+      token.allSatisfy(HTTPByte.isVisible)
     else {
       throw CommandError(.configuration, "\(source): expected a token, in one line of at most \(bytesMax) characters")
     }

@@ -69,7 +69,7 @@ struct DiskUsage: ParsableCommand {
 
   /// Nil if there are none, or they cannot be counted. An earlier release has neither rules nor versions.
   private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
-    guard let rules = try? await KeepRules.read(nodes) else { return nil }
+    guard let rules = try? await PrefixRules.read(nodes) else { return nil }
     do throws(CommandError) {
       let sum = try await VersionListing(rules.parts(of: VersionListRequest(prefix: prefix)), nodes).total(
         where: \.isOldValue)

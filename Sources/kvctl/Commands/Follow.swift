@@ -7,31 +7,57 @@ import KVS3
 
 /// `kvctl follow`.
 struct Follow: ParsableCommand {
+  static let keepDaysDefault = 30
   static let configuration = CommandConfiguration(
-    abstract: "Import buckets from another S3 store, with their times, ETags, versions and locks.",
+    abstract:
+      "Keep a second site of another store's buckets, or import them, with their times, ETags, versions and locks.",
     usage: """
-      kvctl follow [<options>] <prefix> --from <url> --once
-      kvctl follow [<options>] --all --from <url> --once
+      kvctl follow [<options>] <prefix> --from <url> [--once]
+      kvctl follow [<options>] --all --from <url> [--once]
       """,
     discussion: """
-      It first shows its plan and asks for confirmation; if standard input is not a terminal, --yes is required. Other \
-      clients cannot write below the prefix until it has ended. Run again, it copies only differences, and deletes what \
-      it has imported and the source no longer has. What clients have written here stays. The status is 0 only if a last \
-      comparison finds everything here.
+      It first shows its plan and asks for confirmation; if standard input is not a terminal, --yes is required. Then it \
+      starts a service on this host, which only reads the other store, and keeps what that replaces or deletes. Other \
+      clients cannot write below the prefix until kvctl unfollow.
+
+      With --once it imports, and other clients can write when it has ended. Run again, it copies only differences, and \
+      deletes what it has imported and the source no longer has. What clients have written here stays. The status is 0 \
+      only if a last comparison finds everything here.
       """)
 
   @Argument(help: "A bucket, such as photos/, or a prefix in one. It gets the same name here.")
   var prefix: String?
 
-  @Flag(help: "Import every bucket of the other store.")
+  @Flag(help: "Take every bucket that the other store has now.")
   var all = false
 
-  @Flag(help: "End when all is here. This is required.")
+  @Flag(help: "Import: end when all is here.")
   var once = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Keep what the other store replaces or deletes for this long (default: as a rule says, else \(keepDaysDefault)d).",
+      valueName: "time"))
+  var keep: String?
+
+  @Option(
+    help: ArgumentHelp(
+      "Start no service; put the files for kvctl follower into this directory.", valueName: "directory"),
+    completion: .directory)
+  var directory: String?
+
+  @Flag(help: "The other store's many deletions were meant: remove old versions in their time again.")
+  var acceptDeletions = false
+
+  @Flag(
+    name: .customLong("no-deletion-check"),
+    help: "Remove old versions in their time even after the other store has deleted many keys.")
+  var trustsDeletions = false
 
   @OptionGroup var sourceOptions: SourceOptions
 
-  @Flag(help: "Also read all bytes, metadata, tags and locks again, and bring changed tags and locks here.")
+  @Flag(
+    help: "With --once, also read all bytes, metadata, tags and locks again, and bring changed tags and locks here.")
   var verify = false
 
   @Flag(
@@ -54,39 +80,73 @@ struct Follow: ParsableCommand {
 
   func validate() throws {
     guard (prefix == nil) == all else { throw ValidationError("name either a bucket, such as photos/, or --all") }
-    guard once else { throw ValidationError("add --once: this release imports, and does not follow a store for good") }
+    guard once || !verify else { throw ValidationError("--verify needs --once") }
+    guard !once || keep == nil && directory == nil && !trustsDeletions && !acceptDeletions else {
+      throw ValidationError(
+        "--keep, --directory and the options about deletions are for a second site; leave them out, or --once")
+    }
     guard (1...256).contains(jobs) else { throw ValidationError("--jobs must be from 1 to 256") }
   }
 
   func run() throws {
     try ending { () throws(CommandError) in
-      let (named, source, nodes) = (try prefix.map(Self.listing), try sourceOptions.load(), try nodeOptions.load())
+      let order = try order(nodeOptions.load())
       guard yes || dryRun || Terminal.isStandardInput else {
         throw CommandError(
           .usage, "FOLLOW: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
       }
-      guard !nodes.candidates.contains(where: { $0.address == source.address.address }) else {
-        throw CommandError(.usage, "--from: \(source.address) is this cluster; name the store that has the objects now")
-      }
-      let rate = RateLimit(bytesPerSecond: rateOption.rate?.bytes, taskCount: jobs)
-      let (jobs, verifiesTags, showsProgress) = (jobs, !trustsBytes, !progress.isOff)
-      let run = ImportRun(nodes: nodes, asks: !yes, isDryRun: dryRun, verifies: verify)
-      // The ETags of parts are computed on these threads.
-      try Runtime.run(threadCount: min(jobs, 4)) { () async throws(CommandError) in
-        let buckets = named == nil ? try await source.buckets(ConnectionCache(nodes)) : []
-        let listings =
-          named.map { [$0] } ?? buckets.map { SourceListRequest(bucket: $0, prefix: [], isOfVersions: false) }
+      let run = ImportRun(
+        nodes: order.nodes, asks: !yes, isDryRun: dryRun, verifies: verify, site: once ? nil : try site(order.nodes))
+      try Runtime.run(threadCount: order.threadCount) { [all] () async throws(CommandError) in
+        guard all else { return try await run.run([order]) }
+        let buckets = try await order.source.buckets(ConnectionCache(order.nodes))
         try await run.run(
-          listings.map {
-            ImportOrder(
-              listing: $0, source: source, nodes: nodes, rate: rate, taskCount: jobs, verifiesTags: verifiesTags,
-              showsProgress: showsProgress)
+          buckets.map { bucket in
+            var order = order
+            order.listing = SourceListRequest(bucket: bucket, prefix: [], isOfVersions: false)
+            return order
           })
       }
     }
   }
 
-  private static func listing(_ text: String) throws(CommandError) -> SourceListRequest {
+  /// With `--all`, its bucket is still to be named.
+  func order(_ nodes: Nodes) throws(CommandError) -> ImportOrder {
+    let listing = try prefix.map(Self.listing) ?? SourceListRequest(bucket: "", prefix: [], isOfVersions: false)
+    let source = try sourceOptions.load()
+    guard !nodes.candidates.contains(where: { $0.address == source.address.address }) else {
+      throw CommandError(.usage, "--from: \(source.address) is this cluster; name the store that has the objects now")
+    }
+    let seconds = try keep.map { text throws(CommandError) in
+      try CommandError.reading("--keep", text, Expiry.seconds(withUnit:))
+    }
+    return ImportOrder(
+      listing: listing, source: source, nodes: nodes,
+      rate: RateLimit(bytesPerSecond: rateOption.rate?.bytes, taskCount: jobs),
+      taskCount: jobs, verifiesTags: !trustsBytes, showsProgress: !progress.isOff,
+      policy: once ? nil : SitePolicy(keepSeconds: seconds ?? 0, nowMilliseconds: Moment.now.milliseconds))
+  }
+
+  private func site(_ nodes: Nodes) throws(CommandError) -> SiteSetup {
+    let isOwnCluster =
+      !nodes.isNamed && !nodeOptions.mannerOptions.namesCaller && nodeOptions.configurationOption.name == nil
+    guard directory != nil || dryRun || isOwnCluster else {
+      let remedy =
+        "run this as root on a host, without naming hosts, a configuration or a token; or add --directory or --once"
+      throw CommandError(.usage, "FOLLOW: the service works as root's kvctl does; \(remedy)")
+    }
+    let options = [
+      "--jobs=\(jobs)", "--no-progress", rateOption.rate.map { "--rate=\($0.bytes)" },
+      trustsBytes ? "--no-etag-check" : nil, trustsDeletions ? "--no-deletion-check" : nil,
+    ]
+    let site = SiteSetup(
+      arguments: sourceOptions.arguments + options.compactMap(\.self), files: try sourceOptions.files(),
+      parent: directory, endsHold: acceptDeletions || trustsDeletions)
+    if !dryRun { try site.prepare() }
+    return site
+  }
+
+  static func listing(_ text: String) throws(CommandError) -> SourceListRequest {
     let words = text.trimmingPrefix("s3://").utf8.split(
       separator: HTTPByte.slash, maxSplits: 1, omittingEmptySubsequences: false)
     let bucket = String(decoding: words[0], as: UTF8.self)
@@ -96,69 +156,5 @@ struct Follow: ParsableCommand {
         .usage, "'\(shown)': expected a bucket such as photos/, or a prefix in one such as photos/2026/")
     }
     return SourceListRequest(bucket: bucket, prefix: words.count > 1 ? Array(words[1]) : [], isOfVersions: false)
-  }
-}
-
-/// The options that say how the other store is reached.
-struct SourceOptions: ParsableArguments {
-  private static let keyFileBytesMax = 1 << 20
-
-  @Option(help: ArgumentHelp("The other store, such as https://minio:9000.", valueName: "url"))
-  var from: String
-
-  @Option(
-    help: ArgumentHelp(
-      "Read the other store's access key from FILE, which is like AWS's credentials and private to its owner.",
-      valueName: "file"),
-    completion: .file())
-  var keyFile: String?
-
-  @Option(
-    help: ArgumentHelp("Use this profile of --key-file (default: its only one, else default).", valueName: "name"))
-  var profile: String?
-
-  @Option(
-    name: .customLong("from-ca"),
-    help: ArgumentHelp("For the other store, trust the certificate authorities in this PEM file.", valueName: "file"),
-    completion: .file())
-  var sourceAuthorities: String?
-
-  @Flag(help: "Do without the settings, versions, tags and locks that the access key may not read.")
-  var skipDenied = false
-
-  @Option(
-    help: ArgumentHelp(
-      "How many times to retry if either store is unavailable; 8 take about a minute.", valueName: "count"))
-  var retries = 8
-
-  func validate() throws {
-    guard (0...Retries.limit).contains(retries) else {
-      throw ValidationError("--retries must be from 0 to \(Retries.limit)")
-    }
-    guard profile == nil || keyFile != nil else { throw ValidationError("--profile needs --key-file") }
-  }
-
-  func load() throws(CommandError) -> SourceStore {
-    let address = try CommandError.reading("--from", from, SourceAddress.init(parsing:))
-    guard address.isEncrypted || sourceAuthorities == nil else {
-      throw CommandError(.usage, "--from-ca needs a --from that begins with https://")
-    }
-    var manner = Endpoint.Manner(authorityAdvice: "name its authority with --from-ca FILE")
-    do throws(TLSError) {
-      if address.isEncrypted { manner.tls = try TLSContext(connectingTo: sourceAuthorities) }
-    } catch { throw CommandError(.configuration, "\(error)") }
-    return SourceStore(
-      address: address, endpoint: Endpoint(address.address, manner), credentials: try keyFile.map(credentials),
-      retries: Retries(retriesMax: retries), skipsDenied: skipDenied)
-  }
-
-  private func credentials(in path: String) throws(CommandError) -> S3Credentials {
-    let file = try SecretFile.open(path, with: "access key")
-    let contents = try CommandError.naming(path) { () throws(SystemError) in
-      try file.contents(bytesMax: Self.keyFileBytesMax)
-    }
-    do throws(CredentialsError) { return try S3Credentials(parsing: contents, profile: profile) } catch {
-      throw CommandError(.configuration, "\(path): \(error)")
-    }
   }
 }

@@ -12,7 +12,7 @@ struct KeepQuestion: Sendable {
 
   /// Says how much would be destroyed, and throws unless the answer is yes. It does nothing if no version is kept for less time.
   func ask(_ nodes: Nodes) async throws(CommandError) {
-    var rules = try await KeepRules.read(nodes)
+    var rules = try await PrefixRules.read(nodes)
     guard let before = rules.seconds[prefix], seconds ?? 0 < before else { return }
     rules.seconds[prefix] = seconds
     let text: String
@@ -26,7 +26,7 @@ struct KeepQuestion: Sendable {
       "\(seconds == nil ? "Remove" : "Shorten") the rule?", orElse: "nothing was changed")
   }
 
-  private func loss(by rules: KeepRules, _ nodes: Nodes) async throws(CommandError) -> String {
+  private func loss(by rules: PrefixRules, _ nodes: Nodes) async throws(CommandError) -> String {
     let sum = try await VersionListing([VersionListRequest(prefix: prefix)], nodes).total {
       $0.isOldValue && rules.releases($0)
     }

@@ -118,7 +118,7 @@ struct NewToken: ParsableCommand {
       try File.input(named: path, bytesMax: 8 * bytes.upperBound)
     }
     let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
-    guard lines.count == 1, bytes.contains(lines[0].count), lines[0].allSatisfy({ (0x21...0x7E).contains($0) }) else {
+    guard lines.count == 1, bytes.contains(lines[0].count), lines[0].allSatisfy(HTTPByte.isVisible) else {
       let expected = "one line with a secret of \(bytes.lowerBound) to \(bytes.upperBound) letters, digits and signs"
       throw CommandError(.usage, "--secret-file \(PrintableText.escape(Array(path.utf8))): expected \(expected)")
     }

@@ -46,8 +46,9 @@ struct RuleCommand: ParsableCommand {
       guard !answer.rows.isEmpty else { return "no rules\n" }
       let rows = answer.rows.map { row in
         let prefix = Array((row["prefix"] ?? "").utf8)
+        let text = [row["text"], PrefixRules.Followed(row).progress].compactMap(\.self).joined(separator: "; ")
         return [
-          PrintableText.escape((try? PercentCoding.decode(prefix.span)) ?? prefix), row["text"] ?? "",
+          PrintableText.escape((try? PercentCoding.decode(prefix.span)) ?? prefix), text,
           row["name"] ?? "-",
         ]
       }
@@ -107,7 +108,7 @@ struct RuleCommand: ParsableCommand {
     @Flag(help: "Remove its keep rule, and with it the old versions.")
     var keep = false
 
-    @Flag(help: "Give up an import that has not ended, so that all clients may write there.")
+    @Flag(help: "Remove its rule that only a follower writes there; see also kvctl unfollow.")
     var follow = false
 
     @Flag(help: "Do not ask for confirmation.")

@@ -34,7 +34,7 @@ struct Undelete: ParsableCommand {
       let request = isRecursive ? VersionListRequest(prefix: TreePrefix.bytes(key.bytes)) : VersionListRequest(of: key)
       // No value is replaced and no time is compared, so the rules and the clock do not matter.
       let order = UndoWork.Order(
-        label: "UNDELETE", goal: .undeleted, rules: KeepRules(now: Moment(milliseconds: 0)), requests: [request],
+        label: "UNDELETE", goal: .undeleted, rules: PrefixRules(now: Moment(milliseconds: 0)), requests: [request],
         nodes: try nodeOptions.load(), retries: isRecursive ? manyOptions.forMany : manyOptions.forOne,
         taskCount: manyOptions.jobs, showsProgress: isRecursive && !progress.isOff)
       let (work, interruption) = (UndoWork(order, isDryRun: dryRun), dryRun ? nil : Interruption("UNDELETE"))

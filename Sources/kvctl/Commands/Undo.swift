@@ -69,7 +69,7 @@ struct Undo: ParsableCommand {
       let showsProgress = !progress.isOff
       try Runtime.run { () async throws(CommandError) in
         let watch = interruption?.watch(ManyReport(), endsAtOnce: true)
-        let rules = try await retries.run { () async throws(CommandError) in try await KeepRules.read(nodes) }
+        let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(nodes) }
         let (goal, requests) = try Self.scope(prefix, since.moment(now: rules.now), token, rules)
         let order = UndoWork.Order(
           label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
@@ -91,7 +91,7 @@ struct Undo: ParsableCommand {
   }
 
   /// The goal and the keys. It says what the user has to know about them.
-  private static func scope(_ prefix: [UInt8], _ time: Moment, _ token: String?, _ rules: KeepRules)
+  private static func scope(_ prefix: [UInt8], _ time: Moment, _ token: String?, _ rules: PrefixRules)
     throws(CommandError) -> (UndoGoal, [VersionListRequest])
   {
     guard time <= rules.now else {

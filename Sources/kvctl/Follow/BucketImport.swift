@@ -22,13 +22,13 @@ struct BucketImport {
     defer { if let text = total.changesText { Process.writeOutput("\(order.name): \(text)\n") } }
     do throws(CommandError) {
       if plan.createsBucket { try await target.create() }
-      for kind in plan.changes.made { try await target.set(kind, to: plan.settings.settings[kind]?.document ?? []) }
+      try await target.set(plan.changes.made, like: plan.settings)
       let comparison = try await converge(verifies: verifies)
       try await target.endFollowing()
       return comparison
     } catch {
       let remedy =
-        "once that is mended, run the same command again; or give up by kvctl rule remove \(ShellWord(order.name)) --follow"
+        "once that is mended, run the same command again; or give up by kvctl unfollow \(ShellWord(order.name))"
       throw CommandError(
         error.status, "\(error.message)\n\(order.name) is incomplete, and other clients cannot write there: \(remedy)")
     }
@@ -44,12 +44,12 @@ struct BucketImport {
     throw CommandError(.failure, "FOLLOW \(order.name): \(order.source.address) keeps changing; stop its writers")
   }
 
-  private mutating func findsChanges(_ mode: ImportPass.Mode, isSurveyed: Bool = false) async throws(CommandError)
+  private mutating func findsChanges(_ mode: KeyWork.Mode, isSurveyed: Bool = false) async throws(CommandError)
     -> Bool
   {
-    let pass = ImportPass(order, mode, named: plan.named)
+    let pass = KeyWork(order, mode, named: plan.named)
     if isSurveyed { pass.report.isPlanned(plan.survey.changedKeyCount, bytes: plan.survey.copied.byteCount) }
-    let (found, earlier) = (await pass.run(), total)
+    let (found, earlier) = (await ListingPass(work: pass).run(), total)
     total = found
     total.add(changesOf: earlier)
     let counts = pass.report.counts

@@ -12,7 +12,9 @@ struct BucketPlan: Sendable {
   let changes: (made: [BucketSettings.Kind], differing: [BucketSettings.Kind])
   let createsBucket: Bool
   let hasWork: Bool
-  let named = ImportPass.NamedKeys()
+  /// Whether a second site would have to do without them.
+  private var lacksDigests = false
+  let named = KeyWork.NamedKeys()
 
   /// Looks at both stores, and changes nothing.
   init(_ wanted: ImportOrder) async throws(CommandError) {
@@ -26,15 +28,32 @@ struct BucketPlan: Sendable {
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: subject)
     var settings = try await order.source.settings(of: bucket, connections)
     (order.listing.isOfVersions, order.rules) = (settings.versioning != nil, try await target.rules())
-    let pass = ImportPass(order, .survey, named: named)
-    survey = await pass.run()
+    if let wanted = order.policy?.keepSeconds, case let seconds = try Self.keepSeconds(wanted: wanted, order) {
+      order.policy?.keepSeconds = seconds
+    }
+    let pass = KeyWork(order, .survey, named: named)
+    survey = await ListingPass(work: pass).run()
     if let obstacle = pass.report.counts.obstacle { throw obstacle }
     if let sample = survey.sample { try await order.source.checkMayReadDetails(of: sample, &settings, connections) }
     createsBucket = await target.isAbsent()
     changes = settings.plan(for: try await target.settings(), isEmpty: try await target.isEmpty())
-    let isUnfinished = order.rules?.sources[order.prefix] != nil || pass.report.counts.failed > 0
+    let isUnfinished =
+      order.rules?.followed[order.prefix] != nil || order.policy != nil || pass.report.counts.failed > 0
     hasWork = createsBucket || !changes.made.isEmpty || survey.hasChanges || isUnfinished
     (self.order, self.settings) = (order, settings)
+    guard order.policy != nil else { return }
+    lacksDigests =
+      try await order.source.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections) == nil
+  }
+
+  /// That of `--keep`, which is 0 without it; else that of the rule that is there; else the default.
+  private static func keepSeconds(wanted: Int, _ order: ImportOrder) throws(CommandError) -> Int {
+    let present = order.rules?.seconds[order.prefix]
+    guard wanted > 0 else { return present ?? Follow.keepDaysDefault * 86_400 }
+    guard let present, wanted < present else { return wanted }
+    let remedy = "shorten that first, by kvctl rule set \(ShellWord(order.name)) --keep"
+    throw CommandError(
+      .usage, "--keep: \(order.name) keeps old versions for \(Quantity.span(seconds: present)); \(remedy)")
   }
 
   var text: String {
@@ -43,6 +62,10 @@ struct BucketPlan: Sendable {
     }
     var lines = createsBucket ? ["to create: the bucket \(order.listing.bucket)"] : []
     lines += changes.made.flatMap(effects).map { "to set: \($0)" }
+    if let seconds = order.policy?.keepSeconds {
+      lines.append(
+        "to set: what the source replaces or deletes stays here for \(Quantity.spanInWords(seconds: seconds))")
+    }
     if settings.letsAllWrite, changes.made.contains(.policy) {
       lines.append("warning: with that policy, anybody can change values")
     }
@@ -55,6 +78,14 @@ struct BucketPlan: Sendable {
     if survey.leftCount > 0 { lines.append("not kept: \(Counted(survey.leftCount, "key")), as named above") }
     if order.listing.isOfVersions, survey.hasChanges {
       lines.append("not kept: the ids of versions: they get new ones")
+    }
+    if order.rules?.followed[order.prefix]?.isHolding == true {
+      lines.append("held: after many deletions, old versions are removed again only with --accept-deletions")
+    }
+    if lacksDigests {
+      lines.append(
+        "slow: all keys are listed again and again, and changed tags and locks are not seen; kvnode tells changes to a key with status"
+      )
     }
     lines += settings.losses.map { "not kept: \($0)" }
     return "\(order.name) at \(order.source.address) has \(survey.sourceText)\n" + lines.map { "  \($0)\n" }.joined()

@@ -17,11 +17,17 @@ struct ImportOrder: Sendable {
   let verifiesTags: Bool
   let showsProgress: Bool
 
-  /// This cluster's, before the import.
-  var rules: KeepRules?
+  /// This cluster's, before the import or the pass.
+  var rules: PrefixRules?
+  /// Nil for an import. The rules may keep some keys for longer.
+  var policy: SitePolicy?
+  /// Only a running follower has these.
+  var missing: MissingVersions?
+  var deletionGuard: DeletionGuard?
 
-  /// With the bucket.
-  var prefix: [UInt8] { Array("\(listing.bucket)/".utf8) + listing.prefix }
+  var prefix: [UInt8] { listing.wholePrefix }
+  /// The ETags of parts are computed on these threads.
+  var threadCount: Int { min(taskCount, 4) }
   var name: String { PrintableText.escape(prefix) }
 
   func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? {
@@ -33,7 +39,7 @@ struct ImportOrder: Sendable {
 }
 
 /// The source and this cluster, over the connections of one task.
-struct ClusterSites: Sites {
+struct ClusterSites: SlotSites {
   var order: ImportOrder
   let connections: ConnectionCache
   let report: ManyReport
@@ -42,6 +48,34 @@ struct ClusterSites: Sites {
   var sourceName: String { order.source.address.address.description }
 
   func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { order.expiredBeforeMilliseconds(key) }
+
+  func policy(for key: [UInt8]) -> SitePolicy? {
+    guard var policy = order.policy else { return nil }
+    policy.keepSeconds = max(policy.keepSeconds, order.rules?.keepSeconds(of: key) ?? 0)
+    return policy
+  }
+
+  var nowMilliseconds: Int64 { Moment.now.milliseconds }
+
+  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
+    order.listing.isOfVersions ? order.missing?.since(versions, of: key, atMilliseconds: nowMilliseconds) : nil
+  }
+
+  func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsAnswer {
+    guard let answer = try await order.source.slots(request, of: order.listing, connections) else {
+      throw CommandError(.unreachable, "SLOTS \(order.name): \(order.source.address) tells no digests any more")
+    }
+    return counted(answer)
+  }
+
+  func targetSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsAnswer {
+    counted(try await TargetBucket(order: order).slots(request, connections))
+  }
+
+  private func counted(_ answer: SlotsAnswer) -> SlotsAnswer {
+    tally.update { $0.listedCount += answer.listings.joined().reduce(0) { $0 + ($1.versions?.count ?? 1) } }
+    return answer
+  }
 
   func targetHistory(of key: [UInt8]) async throws(CommandError) -> [TargetVersion] {
     let request = VersionListRequest(prefix: key, isOfOneKey: true)
@@ -86,22 +120,42 @@ struct ClusterSites: Sites {
   }
 
   func copy(_ version: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
-    guard let download = try await SourceDownload(version, order.source, connections) else { return nil }
+    if let refusal = tally.value.lackOfRoom { throw refusal }
+    let wanted: SourceDownload.Wanted = order.policy != nil && version.id == nil ? .latest : .listed
+    guard let download = try await SourceDownload(version, order.source, connections, wanted) else { return nil }
     return try await ObjectCopy(key: try Self.key(version.key), download: download, sites: self).run(over: present)
   }
 
-  func delete(_ key: [UInt8], as original: Original?, over present: Expectation) async throws(CommandError)
-    -> Expectation?
-  {
-    let (key, now) = (try Self.key(key), Original(storedAtMilliseconds: Instant.wallNanoseconds / 1_000_000))
+  func delete(as marker: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
+    let key = try Self.key(marker.key)
+    try order.deletionGuard?.noteDeletion()
     let head = HTTPRequestHead(
-      method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: original ?? now, over: present))
+      method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: marker, over: present))
     let (connection, answer) = try await connections.ask(order.nodes.candidates(for: key), subject: "DEL \(key)", head)
     guard try await isMade(answer, "DELETE", over: connection) else { return nil }
-    tally.update {
-      if original == nil { $0.deletedCount += 1 } else { $0.copied.add(Fingerprint(storedAtMilliseconds: 0)) }
-    }
+    tally.update { if marker.id == nil { $0.deletedCount += 1 } else { $0.copied.add(marker.fingerprint) } }
     return Expectation(after: answer.fields, nil)
+  }
+
+  func amend(_ target: TargetVersion, like source: SourceVersion) async throws(CommandError) {
+    try await VersionCheck(source: source, target: target, sites: self).amend()
+  }
+
+  func remove(_ version: TargetVersion) async throws(CommandError) {
+    let key = try Self.key(version.key)
+    var head = VersionRequest.remove(key, version.name).head
+    head.fields = .ofFollower
+    try await connections.with(order.nodes.candidates(for: key), subject: "DEL \(key)") {
+      connection async throws(CommandError) in
+      let answer = try await connection.ask(head)
+      guard answer.status == 204 || answer.status == 404 else {
+        throw try await connection.failure(answer, method: "DELETE")
+      }
+      _ = try await connection.receiveText(answer, method: "DELETE", bytesMax: PeerProtocol.errorTextBytesMax)
+    }
+    // It was the key's last, so no listing will lead here again.
+    if version.isCurrent { _ = missingSince([], of: version.key) }
+    tally.update { $0.removedCount += 1 }
   }
 
   /// Reads the answer to a write. False if its condition does not hold.
@@ -110,8 +164,13 @@ struct ClusterSites: Sites {
   {
     guard (200...299).contains(answer.status) || answer.status == 412 else {
       let error = try await connection.failure(answer, method: method)
-      // The access key is revoked, the rule removed, or the disks are full: no other key would fare better.
-      if [401, 403, 409, 507].contains(answer.status) { report.end(with: error) }
+      if answer.status == 507, order.policy != nil {
+        // A second site goes on with the removals that make room.
+        tally.update { $0.lackOfRoom = error }
+      } else if [401, 403, 409, 507].contains(answer.status) {
+        // The access key is revoked, the rule removed, or the disks are full: no other key would fare better.
+        report.end(with: error)
+      }
       // A disk that fails is taken out of service, and a host gives up a body for which it has waited too long.
       throw [408, 500].contains(answer.status) ? CommandError(.unreachable, error.message) : error
     }
@@ -142,7 +201,11 @@ extension TargetVersion {
       key: listed.key.bytes, name: listed.name,
       Fingerprint(storedAtMilliseconds: listed.time.milliseconds, byteCount: listed.byteCount, entityTag: tag),
       isCurrent: listed.isCurrent)
-    (checksum, isReadable) = (listed.entityTag?.checksum, !listed.isDamaged && !listed.isUndecided)
+    (checksum, isDamaged, isUndecided) = (listed.entityTag?.checksum, listed.isDamaged, listed.isUndecided)
+    (replacedAtMilliseconds, lock.hasLegalHold) = (listed.replacedAt?.milliseconds, listed.hasLegalHold)
+    lock.retention = listed.lockedUntil.map {
+      VersionLock.Retention(listed.lock == "compliance" ? .compliance : .governance, untilMilliseconds: $0.milliseconds)
+    }
     writer = listed.writer.flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }
   }
 }

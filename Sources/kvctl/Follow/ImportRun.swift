@@ -1,13 +1,15 @@
 import KVCore
 import KVLinux
 
-/// One run of `kvctl follow --once`: the plans of all buckets, one question, and then one bucket after the other. A bucket that fails
+/// One run of `kvctl follow`: the plans of all buckets, one question, and then one bucket after the other. A bucket that fails
 /// does not hold up the others.
 struct ImportRun: Sendable {
   let nodes: Nodes
   let asks: Bool
   let isDryRun: Bool
   let verifies: Bool
+  /// Nil for an import.
+  let site: SiteSetup?
 
   func run(_ orders: [ImportOrder]) async throws(CommandError) {
     guard !orders.isEmpty else { throw CommandError(.failure, "FOLLOW: the source shows no bucket to this access key") }
@@ -28,20 +30,24 @@ struct ImportRun: Sendable {
     // If any bucket takes time, the surveys of the others are too old to count as their comparisons.
     let works = verifies || plans.contains(where: \.hasWork)
     if works, !isDryRun {
-      let notice = "other clients cannot write there until the import has ended; after a break, run it again"
+      let notice =
+        site == nil
+        ? "other clients cannot write there until the import has ended; after a break, run it again"
+        : "other clients cannot write there until kvctl unfollow"
       try Confirmation.announce(notice, asks: asks, "Go on?", orElse: "nothing was changed")
     }
     for plan in plans where !isDryRun {
-      var work = BucketImport(plan)
-      do throws(CommandError) {
-        try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.order)
-      } catch {
-        try note(error)
-      }
+      do throws(CommandError) { try await carryOut(plan, works: works) } catch { try note(error) }
     }
     guard let first = statuses.first else { return }
     let message = "FOLLOW: not all is there in \(statuses.count) of \(Counted(orders.count, "bucket"))"
     throw CommandError(statuses.allSatisfy { $0 == first } ? first : .failure, message)
+  }
+
+  private func carryOut(_ plan: BucketPlan, works: Bool) async throws(CommandError) {
+    if let site { return try await site.install(plan) }
+    var work = BucketImport(plan)
+    try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.order)
   }
 
   /// Throws unless all is there.
@@ -62,7 +68,7 @@ struct ImportRun: Sendable {
     }
     let absent = report.entries.filter { $0.status == nil }.map(\.name)
     if !absent.isEmpty {
-      try StandardOutput().write("warning: an import begins only while all hosts are up: start \(absent.listed)\n")
+      try StandardOutput().write("warning: following begins only while all hosts are up: start \(absent.listed)\n")
     }
     let figures =
       "\(Quantity.bytes(byteCount)) are to be copied, and the cluster has room for \(Quantity.bytes(roomBytes))"

@@ -40,6 +40,11 @@ struct ImportTally: Sendable {
   var copied = Amount()
   var deletedCount = 0
   var amendedCount = 0
+  var removedCount = 0
+  /// The refusal after which this pass of a second site copies nothing more.
+  var lackOfRoom: CommandError?
+  /// The entries of the listings of slots, of both clusters.
+  var listedCount = 0
   /// Only a survey counts these.
   var changedKeyCount = 0
   /// Values whose ETag proves nothing about their bytes.
@@ -74,6 +79,7 @@ struct ImportTally: Sendable {
       copied.isEmpty ? nil : "copied \(copied.text("value"))",
       deletedCount == 0 ? nil : "deleted \(Quantity.values(deletedCount))",
       amendedCount == 0 ? nil : "changed the tags or locks of \(Quantity.values(amendedCount))",
+      removedCount == 0 ? nil : "removed \(Counted(removedCount, "old version"))",
       unverifiedCount == 0
         ? nil : "no ETag proves the bytes of \(Quantity.values(unverifiedCount)) (--verify reads them again)",
     ].compactMap(\.self)

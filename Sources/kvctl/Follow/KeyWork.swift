@@ -3,8 +3,8 @@ import KVFollow
 import KVHTTP
 import Synchronization
 
-/// One walk through both listings, side by side. Each key that differs is looked at again, and is then counted or changed.
-final class ImportPass: Sendable {
+/// The work of one pass on the keys that differ: each is counted, changed or verified.
+final class KeyWork: Sendable {
   enum Mode: String, Sendable {
     /// Changes nothing.
     case survey = "LIST"
@@ -23,82 +23,55 @@ final class ImportPass: Sendable {
     }
   }
 
-  private struct Job: Sendable {
-    let key: [UInt8]
-    /// Nil if the key is to be listed by itself.
-    let listed: Histories?
-  }
+  /// A second site's next pass tries again anyway, and other keys must not wait for that.
+  private static let retriesOfSecondSite = Retries(retriesMax: 2)
 
-  /// Longer histories do not wait in the queue.
-  private static let queuedVersionsMax = 64
-
+  let order: ImportOrder
+  let mode: Mode
   let report = ManyReport()
-  private let order: ImportOrder
-  private let mode: Mode
+  let tally = SharedTally()
   private let named: NamedKeys
-  private let tally = SharedTally()
 
   init(_ order: ImportOrder, _ mode: Mode, named: NamedKeys) {
     (self.order, self.mode, self.named) = (order, mode, named)
   }
 
-  func run() async -> ImportTally {
-    let crew = Crew(nodes: order.nodes, taskCount: order.taskCount, report: report, showsProgress: order.showsProgress)
-    await crew.run("\(mode.rawValue) \(order.name)") { queue async throws(CommandError) in
-      do throws(CommandError) { try await self.list(into: queue) } catch { self.report.end(with: error) }
-    } work: { job, connections async throws(CommandError) in
-      try await self.take(
-        job, ClusterSites(order: self.order, connections: connections, report: self.report, tally: self.tally))
-    }
-    return tally.value
+  var crew: Crew {
+    Crew(nodes: order.nodes, taskCount: order.taskCount, report: report, showsProgress: order.showsProgress)
   }
 
-  private func list(into queue: JobQueue<Job>) async throws(CommandError) {
-    let source = HistoryReader(nextPage: SourceListing(order.listing, order.source, ConnectionCache(order.nodes)).next)
-    let target = VersionListing([VersionListRequest(prefix: order.prefix)], order.nodes, retries: order.source.retries)
-      .reader
-    var furthestKey: [UInt8] = []
-    while !report.hasEnded, let histories = try await Histories.next(of: source, and: target) {
-      let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
-      if isInOrder { furthestKey = key }
-      let isDone = KeyPlan(histories, expiredBeforeMilliseconds: order.expiredBeforeMilliseconds(key)).isDone
-      tally.update { $0.add(listed: histories.source) }
-      guard let whole = try? Key(key), !order.listing.isOfVersions || whole.oldVersion(.lowest) != nil || isDone else {
-        let bytesMax = order.listing.isOfVersions ? Key.versionedBytesMax : Key.bytesMax
-        leave(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
-        continue
-      }
-      guard mode == .verify ? !histories.source.isEmpty : !isDone else { continue }
-      // The two listings are of different times. That does no harm if there is nothing here to lose, or nothing is to be replaced.
-      let isEnough =
-        (mode == .verify ? isDone : histories.target.isEmpty && isInOrder)
-        && histories.source.count + histories.target.count <= Self.queuedVersionsMax
-      await queue.add(Job(key: key, listed: isEnough ? histories : nil))
-    }
+  func sites(over connections: ConnectionCache) -> ClusterSites {
+    ClusterSites(order: order, connections: connections, report: report, tally: tally)
   }
 
-  private func take(_ job: Job, _ sites: ClusterSites) async throws(CommandError) {
-    guard !report.hasEnded else { return }
-    var listed = job.listed
+  /// Returns whether the key is like the source's now. A failure is in the report.
+  func take(_ key: [UInt8], listed: Histories?, _ sites: ClusterSites) async -> Bool {
+    guard !report.hasEnded else { return false }
+    var listed = listed
     do throws(CommandError) {
-      try await order.source.retries.run { () async throws(CommandError) in
-        try await work(KeyImport(of: job.key, sites), listed: listed.take())
+      let retries = order.policy == nil ? order.source.retries : Self.retriesOfSecondSite
+      let isDone = try await retries.run { () async throws(CommandError) in
+        try await work(KeyImport(of: key, sites), listed: listed.take())
       }
       report.add(.unchanged)
+      return isDone
     } catch {
-      if error.status == .unreachable, !report.hasEnded, await !canBeListed(job.key, sites) { report.end(with: error) }
-      if !report.hasEnded { throw error }
+      if error.status == .unreachable, !report.hasEnded, await !canBeListed(key, sites) { report.end(with: error) }
+      let isNew = order.policy == nil || error != tally.value.lackOfRoom && named.isNew(key)
+      if !report.hasEnded { report.fail(error, isTold: isNew) }
+      return false
     }
   }
 
-  private func work(_ key: KeyImport<ClusterSites>, listed: Histories?) async throws(CommandError) {
+  private func work(_ key: KeyImport<ClusterSites>, listed: Histories?) async throws(CommandError) -> Bool {
     if mode == .copy { return try count(try await key.run(listed: listed), of: key.key) }
     let histories = if let listed { listed } else { try await key.histories() }
     if mode == .survey { return try count(try await key.decide(histories), of: key.key) }
     if case .reached(let plan) = try await key.decide(histories), plan.writes { tally.update { $0.changingCount += 1 } }
     for (source, target) in histories.pairs {
-      try await VersionCheck(source: source, target: target, sites: key.sites).run()
+      try await VersionCheck(source: source, target: target, sites: key.sites).verify()
     }
+    return true
   }
 
   /// Whether a failure is the key's own. If a store is away, each key would use up its retries.
@@ -108,7 +81,8 @@ final class ImportPass: Sendable {
     return (try? await KeyImport(of: key, impatient).histories()) != nil
   }
 
-  private func count(_ outcome: KeyOutcome, of key: [UInt8]) throws(CommandError) {
+  /// Returns whether all of the key is here.
+  private func count(_ outcome: KeyOutcome, of key: [UInt8]) throws(CommandError) -> Bool {
     switch outcome {
     case .reached(let plan):
       tally.update { tally in
@@ -117,7 +91,8 @@ final class ImportPass: Sendable {
         if plan.deletes { tally.deletedCount += 1 }
         if plan.writes { tally.changedKeyCount += 1 }
       }
-      if let obstacle = plan.obstacle { try count(obstacle, of: key) }
+      guard let obstacle = plan.obstacle else { return true }
+      try count(obstacle, of: key)
     case .blocked(let obstacle): try count(obstacle, of: key)
     case .onlyHere: leave(key, "it was written here, and the source lacks it", nil)
     case .writtenHere:
@@ -126,6 +101,7 @@ final class ImportPass: Sendable {
       let reason = "\(order.source.address) keeps changing it, or does not send the version and ETag that it lists"
       throw CommandError(.failure, "FOLLOW \(PrintableText.escape(key)): \(reason)")
     }
+    return false
   }
 
   private func count(_ obstacle: KeyPlan.Obstacle, of key: [UInt8]) throws(CommandError) {
@@ -143,7 +119,7 @@ final class ImportPass: Sendable {
     }
   }
 
-  private func leave(_ key: [UInt8], _ reason: String, _ counter: WritableKeyPath<ImportTally, Int>?) {
+  func leave(_ key: [UInt8], _ reason: String, _ counter: WritableKeyPath<ImportTally, Int>?) {
     if let counter { tally.update { $0[keyPath: counter] += 1 } }
     if named.isNew(key) { report.tell("\(PrintableText.escape(key)): left as it is: \(reason)") }
   }

@@ -96,7 +96,7 @@ struct ObjectCopy {
     fields.append(ValueFields.s3Name, text)
     StatedDigest.append(digests, to: &fields)
     StatedDigest.append(wanted: wanted, to: &fields)
-    fields.append(contentsOf: sites.fields(of: download.version.original, lock: try download.lock(), over: present))
+    fields.append(contentsOf: sites.fields(of: download.version, lock: try download.lock(), over: present))
     fields.append("Content-Length", "\(fingerprint.byteCount)")
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }

@@ -7,19 +7,29 @@ import KVWire
 
 /// One version as it comes from the source. After a break it goes on at the next byte. It belongs to one task.
 final class SourceDownload {
+  enum Wanted {
+    /// The listed version with its bytes, or only its headers.
+    case listed, headers
+    /// What its key has now. A key without versions may be replaced faster than it can be listed and read.
+    case latest
+  }
+
   private static let pieceBytes = 256 << 10
 
-  let version: SourceVersion
+  private(set) var version: SourceVersion
   /// Those of the first answer.
   private(set) var fields = HTTPFields()
   private(set) var offset = 0
   private let source: SourceStore
   private let connections: ConnectionCache
   private var transfer: (connection: NodeConnection, body: BodyReader)?
+  private let wanted: Wanted
 
   /// Nil if the source no longer has that version.
-  init?(_ version: SourceVersion, _ source: SourceStore, _ connections: ConnectionCache) async throws(CommandError) {
-    (self.version, self.source, self.connections) = (version, source, connections)
+  init?(_ version: SourceVersion, _ source: SourceStore, _ connections: ConnectionCache, _ wanted: Wanted = .listed)
+    async throws(CommandError)
+  {
+    (self.version, self.source, self.connections, self.wanted) = (version, source, connections, wanted)
     guard let fields = try await source.retrying({ () async throws(CommandError) in try await open() }) else {
       return nil
     }
@@ -51,18 +61,20 @@ final class SourceDownload {
   }
 
   private func open() async throws(CommandError) -> HTTPFields? {
-    var asked: HTTPFields = ["If-Match": "\"\(version.fingerprint.entityTag ?? "")\""]
+    let (method, takesAny) = (wanted == .headers ? "HEAD" : "GET", wanted == .latest && fields.isEmpty)
+    var asked: HTTPFields = takesAny ? [:] : ["If-Match": "\"\(version.fingerprint.entityTag ?? "")\""]
     if offset > 0 { asked.append("Range", "bytes=\(offset)-") }
     let (connection, answer) = try await source.begin(
-      "GET", version.target(), asked, connections, subject: version.subject)
+      method, version.target(), asked, connections, subject: version.subject)
     guard answer.status == (offset > 0 ? 206 : 200) else {
       if answer.status == 200 {
         throw source.unreadable("it broke off, and the store sends no ranges", version.subject)
       }
-      let reply = try await source.finish(answer, to: "GET", over: connection, connections)
+      let reply = try await source.finish(answer, to: method, over: connection, connections)
       guard answer.status == 404 || answer.status == 412 else { throw source.failure(reply, version.subject) }
       return nil
     }
+    if takesAny, let latest = version.replaced(by: answer.fields) { version = latest }
     // Not all stores heed If-Match.
     guard SourcePage.entityTag(in: answer.fields["ETag"]) == version.fingerprint.entityTag else { return nil }
     let start = offset == 0 ? 0 : answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound
@@ -70,7 +82,11 @@ final class SourceDownload {
     else {
       throw source.unreadable("it does not have the length that was listed", version.subject)
     }
-    transfer = (connection, try connection.body(of: answer))
+    if wanted == .headers {
+      _ = try await source.finish(answer, to: method, over: connection, connections)
+    } else {
+      transfer = (connection, try connection.body(of: answer))
+    }
     return answer.fields
   }
 
@@ -106,22 +122,36 @@ final class SourceDownload {
   /// The sizes of the parts that it was uploaded in; none if it was not, or the store does not say.
   func partSizes() async throws(CommandError) -> [Int] {
     guard let count = version.fingerprint.entityTag.flatMap(PartsDigest.partCount) else { return [] }
-    var sizes: [Int] = []
+    var (sizes, rest) = ([Int](), byteCount)
     for number in 1...count {
       let target = version.target(["partNumber": Array("\(number)".utf8)])
       let head = try await source.ask("HEAD", target, connections, subject: version.subject).head
       guard [200, 206].contains(head.status),
         SourcePage.entityTag(in: head.fields["ETag"]) == version.fingerprint.entityTag,
         let size = head.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }),
-        size <= byteCount - sizes.reduce(0, +)
+        size <= rest
       else { return [] }
       sizes.append(size)
+      rest -= size
     }
-    return sizes.reduce(0, +) == byteCount ? sizes : []
+    return rest == 0 ? sizes : []
   }
 }
 
 extension SourceVersion {
+  /// The value that an answer has in its place; nil if it has this one.
+  fileprivate func replaced(by fields: HTTPFields) -> SourceVersion? {
+    guard let tag = SourcePage.entityTag(in: fields["ETag"]), tag != fingerprint.entityTag,
+      let time = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: .now) })?.millisecondsSince1970,
+      let byteCount = fields["Content-Length"].flatMap({ Int(decimalDigits: $0) })
+    else { return nil }
+    var latest = SourceVersion(
+      key: key, id: nil, Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: true)
+    // Nothing has checked its time.
+    latest.isMisdated = true
+    return latest
+  }
+
   var subject: String {
     "GET \(PrintableText.escape(key))\(id.map { " (version \(PrintableText.escape(Array($0.utf8))))" } ?? "")"
   }

@@ -47,10 +47,12 @@ extension SourceStore {
     }
   }
 
-  func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
+  func settings(of bucket: String, kinds: [BucketSettings.Kind], _ connections: ConnectionCache)
+    async throws(CommandError) -> BucketSettings
+  {
     var settings = BucketSettings(of: bucket)
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
-    for kind in BucketSettings.Kind.allCases {
+    for kind in kinds {
       let target = HTTPTarget(s3: path, [kind.rawValue: []])
       guard let reply = try await setting(target, "its \(kind.words)", of: subject, losses: &settings, connections)
       else {
@@ -60,6 +62,13 @@ extension SourceStore {
         throw unreadable("its \(kind.words): \(error)", subject)
       }
     }
+    return settings
+  }
+
+  /// All of them, and what cannot be kept.
+  func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
+    var settings = try await settings(of: bucket, kinds: BucketSettings.Kind.allCases, connections)
+    let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
     if settings.settings[.policy] != nil { try await checkPolicyHolds(at: path, &settings, subject, connections) }
     // These are never copied, so an error about them costs only a line of the plan.
     for name in ["encryption", "replication", "notification", "website", "acl"] {

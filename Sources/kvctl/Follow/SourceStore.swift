@@ -10,8 +10,12 @@ struct SourceStore: Sendable {
   struct Reply {
     let head: HTTPResponseHead
     let text: [UInt8]
+    let document: XMLElement?
 
-    var document: XMLElement? { try? XMLDocument.parse(text) }
+    init(head: HTTPResponseHead, text: [UInt8]) {
+      (self.head, self.text, document) = (head, text, try? XMLDocument.parse(text))
+    }
+
     /// S3's name for its error.
     var code: String? { document?["Code"]?.word }
   }
@@ -36,6 +40,26 @@ struct SourceStore: Sendable {
     try await retrying { () async throws(CommandError) in
       let (connection, answer) = try await begin(method, target, [:], connections, subject: subject)
       return try await finish(answer, to: method, over: connection, connections)
+    }
+  }
+
+  /// Nil if the store tells no digests: it is no kvnode or an earlier one, or the access key lacks `status`.
+  func slots(_ request: SlotsRequest, of listing: SourceListRequest, _ connections: ConnectionCache)
+    async throws(CommandError) -> SlotsAnswer?
+  {
+    let subject = "SLOTS \(PrintableText.escape(request.prefix))"
+    return try await retrying { () async throws(CommandError) in
+      let (connection, answer) = try await begin("GET", listing.target(of: request), [:], connections, subject: subject)
+      guard answer.status == 200 else {
+        _ = try await finish(answer, to: "GET", over: connection, connections)
+        return nil
+      }
+      let bytes = try await connection.receiveText(answer, bytesMax: SlotsAnswer.bytesMax)
+      connections.giveBack(connection)
+      guard SlotsAnswer.isOne(bytes) else { return nil }
+      do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
+        throw unreadable("it has \(error)", subject)
+      }
     }
   }
 
@@ -96,7 +120,7 @@ struct SourceStore: Sendable {
   mutating func greet(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError)
   {
-    do throws(CommandError) { _ = try await begin("HEAD", target, [:], connections, subject: subject) } catch {
+    do throws(CommandError) { _ = try await begin("GET", target, [:], connections, subject: subject) } catch {
       let lacksTLS = error.message.hasSuffix("wrong version number")
       throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
     }

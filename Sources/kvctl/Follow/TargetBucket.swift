@@ -30,28 +30,47 @@ struct TargetBucket: Sendable {
     return settings
   }
 
-  /// Fails if an import from another store is under way there.
-  func rules() async throws(CommandError) -> KeepRules {
-    let rules = try await retries.run { () async throws(CommandError) in try await KeepRules.read(order.nodes) }
-    for (prefix, source) in rules.sources where source != order.source.address.description {
-      guard prefix.starts(with: order.prefix) || order.prefix.starts(with: prefix) else { continue }
+  /// Fails if another follower is at work there. A second site may take the place of an import, and get another address.
+  func rules() async throws(CommandError) -> PrefixRules {
+    let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(order.nodes) }
+    for (prefix, rule) in rules.followed where prefix.starts(with: order.prefix) || order.prefix.starts(with: prefix) {
+      let isSame =
+        order.policy == nil
+        ? rule.since == nil && rule.source == order.source.address.description : prefix == order.prefix
+      if isSame { continue }
       let shown = PrintableText.escape(prefix)
-      let reason = "the import of \(shown) from \(source) has not ended"
-      let remedy = "end that one, or run kvctl rule remove \(ShellWord(shown)) --follow"
-      throw CommandError(.failure, "FOLLOW \(order.name): \(reason); \(remedy)")
+      let reason =
+        rule.since == nil
+        ? "the import of \(shown) from \(rule.source) has not ended" : "\(shown) follows \(rule.source) for good"
+      throw CommandError(
+        .failure, "FOLLOW \(order.name): \(reason); to end that, run kvctl unfollow \(ShellWord(shown))")
     }
     return rules
   }
 
+  func slots(_ request: SlotsRequest, _ connections: ConnectionCache) async throws(CommandError) -> SlotsAnswer {
+    let subject = "SLOTS \(order.name)"
+    let head = HTTPRequestHead(method: "GET", target: order.listing.target(of: request), fields: BucketQuestion.marks)
+    return try await connections.with(order.nodes.candidates, subject: subject) {
+      connection async throws(CommandError) in
+      let bytes = try await BucketQuestion.ask(head, over: connection, bytesMax: SlotsAnswer.bytesMax)
+      do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
+        throw CommandError(.failure, "\(subject): the answer of \(connection.endpoint) has \(error); upgrade it")
+      }
+    }
+  }
+
   func create() async throws(CommandError) { _ = try await ask("PUT", [:]) }
 
-  func set(_ kind: BucketSettings.Kind, to document: [UInt8]) async throws(CommandError) {
-    _ = try await ask("PUT", [kind.rawValue: []], document)
+  func set(_ kinds: [BucketSettings.Kind], like source: BucketSettings) async throws(CommandError) {
+    for kind in kinds { _ = try await ask("PUT", [kind.rawValue: []], source.settings[kind]?.document ?? []) }
   }
 
   /// From now on only the follower writes below the prefix.
   func beginFollowing() async throws(CommandError) {
-    try await change(.setRules(prefix: order.prefix, [.following(Following(source: order.source.address.description))]))
+    let rule = Following(source: order.source.address.description)
+    let effects: [PrefixRule.Effect]? = order.policy.map { [.keep(seconds: $0.keepSeconds), .following(rule.forGood)] }
+    try await change(.setRules(prefix: order.prefix, effects ?? [.following(rule)]))
   }
 
   func endFollowing() async throws(CommandError) {

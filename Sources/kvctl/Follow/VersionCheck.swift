@@ -11,17 +11,34 @@ struct VersionCheck {
   let target: TargetVersion
   let sites: ClusterSites
 
-  func run() async throws(CommandError) {
-    let key = try ClusterSites.key(source.key)
+  /// Fails if the bytes or the metadata differ.
+  func verify() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.order.source, sites.connections),
-      case let checksum = try await checksum(of: download), let tags = try await download.tags(),
-      let head = try await sites.head(of: key, target.name), let kept = try? ValueFields(head)
+      case let checksum = try await checksum(of: download), let hasMetadata = try await amend(like: download)
     else { return sites.tally.update { $0.changingCount += 1 } }
-    let wanted = try? ValueFields(S3Answer.kept(of: download.fields))
-    guard checksum == target.checksum, wanted.map(Self.metadata) == Self.metadata(kept) else {
-      let what = checksum == target.checksum ? "metadata" : "bytes"
-      throw CommandError(
-        .checksumMismatch, "\(source.subject): its \(what) here and at the source differ; find out which are right")
+    guard checksum != target.checksum || !hasMetadata else { return }
+    let what = checksum == target.checksum ? "metadata" : "bytes"
+    throw CommandError(
+      .checksumMismatch, "\(source.subject): its \(what) here and at the source differ; find out which are right")
+  }
+
+  /// Reads no bytes, unless the source has stored the same ones with other metadata within a second. A version that either store has
+  /// lost meanwhile has changed a digest, and is looked at again.
+  func amend() async throws(CommandError) {
+    guard let download = try await SourceDownload(source, sites.order.source, sites.connections, .headers),
+      try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = Expectation(target)
+    else { return }
+    _ = try await sites.copy(source, over: present)
+  }
+
+  /// Returns whether the metadata are the same; only then is anything changed. Nil if either version is gone.
+  private func amend(like download: SourceDownload) async throws(CommandError) -> Bool? {
+    let key = try ClusterSites.key(source.key)
+    guard let tags = try await download.tags(), let head = try await sites.head(of: key, target.name),
+      let kept = try? ValueFields(head)
+    else { return nil }
+    guard (try? ValueFields(S3Answer.kept(of: download.fields))).map(Self.metadata) == Self.metadata(kept) else {
+      return false
     }
     // Tags that the access key may not read look like none.
     let hasOtherTags = S3Properties(kept).tags != tags.tags && !(tags.tags.isEmpty && sites.order.source.skipsDenied)
@@ -30,6 +47,7 @@ struct VersionCheck {
       try await put(document, as: name, of: key)
     }
     if hasOtherTags || !documents.isEmpty { sites.tally.update { $0.amendedCount += 1 } }
+    return true
   }
 
   /// The documents that make a lock as strict as the source's, with their names in queries.
@@ -37,13 +55,9 @@ struct VersionCheck {
     if present.hasLegalHold, !wanted.hasLegalHold {
       sites.report.tell("\(key): its legal hold stays, although the source shows none")
     }
-    let (old, new) = (present.retention?.untilMilliseconds ?? 0, wanted.retention?.untilMilliseconds ?? 0)
-    let isHardened = wanted.retention?.mode == .compliance && present.retention?.mode != .compliance
-    let isStricter = new > Instant.wallNanoseconds / 1_000_000 && (new > old || new == old && isHardened)
-    let parts: [(S3LockPart, Bool)] = [
-      (.legalHold, wanted.hasLegalHold && !present.hasLegalHold), (.retention, isStricter),
-    ]
-    return parts.filter(\.1).compactMap { part, _ in (try? wanted.document(of: part)).map { (part.rawValue, $0) } }
+    return wanted.parts(stricterThan: present, at: sites.nowMilliseconds).compactMap { part in
+      (try? wanted.document(of: part)).map { (part.rawValue, $0) }
+    }
   }
 
   private func checksum(of download: SourceDownload) async throws(CommandError) -> ValueChecksum {
@@ -67,7 +81,7 @@ struct VersionCheck {
   private func put(_ document: [UInt8], as name: String, of key: Key) async throws(CommandError) {
     var query = [name: [UInt8]()]
     if source.id != nil { query["versionId"] = Array(target.name.description.utf8) }
-    var fields: HTTPFields = [Original.field: "time=\(source.original.storedAtMilliseconds)"]
+    var fields = HTTPFields.ofFollower
     // Without it, governance cannot become compliance.
     if name == S3LockPart.retention.rawValue { fields.append("x-amz-bypass-governance-retention", "true") }
     _ = try await BucketQuestion(nodes: sites.order.nodes).ask(

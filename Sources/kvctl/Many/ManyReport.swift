@@ -19,6 +19,7 @@ final class ManyReport: Sendable {
     var total: Int?
     var totalBytes: Int?
     var statuses: Set<ExitStatus> = []
+    var lastFailure: CommandError?
     /// Why the command as a whole cannot go on.
     var obstacle: CommandError?
 
@@ -51,12 +52,13 @@ final class ManyReport: Sendable {
     tell("\(what): \(reason), left out")
   }
 
-  func fail(_ error: CommandError) {
+  func fail(_ error: CommandError, isTold: Bool = true) {
     state.withLock { state in
       state.failed += 1
       state.statuses.insert(error.status)
+      state.lastFailure = error
     }
-    tell(error.message)
+    if isTold { tell(error.message) }
   }
 
   /// The command as a whole cannot go on: that is one failure with one line, not one for each value.

@@ -39,7 +39,7 @@ struct StatusScreen {
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
     let survival = isWell && report.unsettled == nil ? report.layout?.layout?.current.survival : nil
-    let figures = StatusText.savings(report) + StatusText.backup(report)
+    let figures = StatusText.savings(report) + StatusText.backup(report) + StatusText.secondSite(report)
     let moves = ([survival ?? ""] + report.progress + figures + [report.room ?? ""]).flatMap {
       Self.wrapped($0, width)
     }

@@ -12,7 +12,7 @@ enum StatusText {
     let problems = report.problems.map { "problem: \($0)" } + report.notes.map { "note: \($0)" }
     let progress =
       report.progress.map { "layout: \($0)" } + report.repairs.map { "copies: \($0)" } + savings(report)
-      + backup(report)
+      + backup(report) + secondSite(report)
     return TableText.text(rows)
       + ((progress.isEmpty ? [] : [""] + progress) + (problems.isEmpty ? [] : [""] + problems)).map {
         "\($0)\n"
@@ -48,6 +48,17 @@ enum StatusText {
     return [
       "last backup: \(Quantity.age(seconds: seconds)) ago" + (lacking.isEmpty ? "" : "; none of \(lacking.listed)")
     ]
+  }
+
+  /// A line with what the cluster follows for good, if anything. Each host's time is true, so the latest counts.
+  static func secondSite(_ report: ClusterReport) -> [String] {
+    let hosts = report.entries.compactMap(\.status)
+    guard
+      let latest = hosts.filter({ $0.follows != nil }).max(by: {
+        $0.completeMilliseconds ?? 0 < $1.completeMilliseconds ?? 0
+      })
+    else { return [] }
+    return ["second site of \(latest.follows ?? ""): \(FollowerReport.text(ofComplete: latest.completeMilliseconds))"]
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {

@@ -1,11 +1,13 @@
 import KVCore
 import KVLinux
 
-/// What systemd is asked to do with the node.
+/// What systemd is asked to do with the node, or with a follower.
 enum Service {
   case start, reload, stop
   /// A node that was stopped stays so.
   case reloadIfRunning
+  /// The follower with that name.
+  case startFollower(String), stopFollower(String)
 
   private static let units = ["kvnode.service", "kvnode.socket", "kvnode-admin.socket"]
   /// A node may drain its connections for 100 seconds, and take 90 to start.
@@ -17,17 +19,26 @@ enum Service {
     case .reload: [["reload-or-restart", "kvnode.service"]]
     case .reloadIfRunning: [["try-reload-or-restart", "kvnode.service"]]
     case .stop: [["disable", "--quiet", "--now"] + Self.units]
+    case .startFollower: [["enable", "--quiet", "\(unit).service"], ["restart", "\(unit).service"]]
+    case .stopFollower: [["stop", "\(unit).service"]]
+    }
+  }
+
+  private var unit: String {
+    switch self {
+    case .start, .reload, .stop, .reloadIfRunning: "kvnode"
+    case .startFollower(let name), .stopFollower(let name): "kvnode-follow@\(name)"
     }
   }
 
   func run() throws(CommandError) {
     for words in commands {
-      let name = "systemctl \(words[0]) kvnode"
+      let name = "systemctl \(words[0]) \(unit)"
       let child = try CommandError.naming(name) { () throws(SystemError) in
         try ChildProcess(running: ["systemctl"] + words, within: Self.timeout)
       }
       guard child.status != 0 else { continue }
-      throw CommandError(.failure, "\(name) failed; journalctl -u kvnode has more: \(child.complaint)")
+      throw CommandError(.failure, "\(name) failed; journalctl -u \(unit) has more: \(child.complaint)")
     }
   }
 }

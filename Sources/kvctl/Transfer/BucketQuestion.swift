@@ -6,6 +6,9 @@ import KVLinux
 struct BucketQuestion: Sendable {
   private static let pageCountMax = 1000
 
+  /// They make a request S3's.
+  static let marks: HTTPFields = ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"]
+
   let nodes: Nodes
 
   /// Those that the client may list, whose names begin so.
@@ -58,16 +61,22 @@ struct BucketQuestion: Sendable {
   func ask(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
     async throws(CommandError) -> [UInt8]
   {
-    var head = HTTPRequestHead(method: method, target: target, fields: ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"])
+    var head = HTTPRequestHead(method: method, target: target, fields: Self.marks)
     head.fields.append(contentsOf: fields)
     if method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
     if !body.isEmpty { head.fields.append("Content-MD5", Base64.encode(MD5.digest(body))) }
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: subject)
+    return try await Self.ask(head, body, over: connection, bytesMax: XMLDocument.bytesMax)
+  }
+
+  static func ask(_ head: HTTPRequestHead, _ body: [UInt8] = [], over connection: NodeConnection, bytesMax: Int)
+    async throws(CommandError) -> [UInt8]
+  {
     let answer = try await connection.ask(head, body)
-    let text = try await connection.receiveText(answer, method: method, bytesMax: XMLDocument.bytesMax)
+    let text = try await connection.receiveText(answer, method: head.method, bytesMax: bytesMax)
     guard !(200..<300).contains(answer.status) else { return text }
     let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.word) ?? HTTPStatus.reasonPhrase(answer.status)
-    throw CommandError(httpStatus: answer.status, "\(subject): \(reason)")
+    throw CommandError(httpStatus: answer.status, "\(connection.subject): \(reason)")
   }
 
   private static func word(_ element: XMLElement?) -> String { PrintableText.sanitize((element?.text ?? "").utf8) }

@@ -81,6 +81,7 @@ struct SettingsAnswer {
   /// The tokens, rules or changes, each with its members.
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
+  private(set) var isExpiryPaused = false
 
   init(parsing bytes: [UInt8], date: HTTPDate? = nil) throws(JSONError) {
     self.date = date
@@ -90,6 +91,7 @@ struct SettingsAnswer {
       switch name {
       case "tokens", "rules", "changes": rows = try reader.takeElements(Self.row)
       case "unreached": unreached = try reader.takeElements(Self.word)
+      case "expiry": isExpiryPaused = try reader.takeString() == "paused"
       case "time": self.date = try reader.takeString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()
       }

@@ -30,6 +30,14 @@ struct KeyVersion: Equatable, Sendable {
   /// Whether it takes room beside the key's value.
   var isOldValue: Bool { !isCurrent && !isMarker }
 
+  var isOfFollower: Bool { writer.flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }?.isFollower == true }
+
+  /// Whether nothing is missing between the two. At a second site a version replaces its predecessor some time after it was stored.
+  func follows(_ older: KeyVersion) -> Bool {
+    guard isOfFollower, let end = older.replacedAt else { return time == older.replacedAt }
+    return time.milliseconds <= end.milliseconds + VersionRecord.leadMillisecondsMax
+  }
+
   /// Whether a listing shows no difference between the two values.
   func looksLike(_ other: KeyVersion) -> Bool {
     entityTag != nil && (entityTag, byteCount, contentType) == (other.entityTag, other.byteCount, other.contentType)

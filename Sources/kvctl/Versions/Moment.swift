@@ -1,5 +1,6 @@
 import KVCore
 import KVHTTP
+import KVLinux
 
 /// A point in time, as exact as the times of versions are.
 struct Moment: Comparable, Sendable, CustomStringConvertible {
@@ -7,6 +8,9 @@ struct Moment: Comparable, Sendable, CustomStringConvertible {
   let milliseconds: Int64
 
   init(milliseconds: Int64) { self.milliseconds = min(max(milliseconds, 0), HTTPDate.millisecondsMax) }
+
+  /// By this machine's clock.
+  static var now: Moment { Moment(milliseconds: Instant.wallNanoseconds / 1_000_000) }
 
   /// Reads `2026-01-31T12:00:00.123Z`. The fraction and the seconds may be left out, a blank may stand for the T, and an offset such as
   /// `+02:00` for the Z. A time without a zone is refused, since a wrong guess would be off by hours.

@@ -1,17 +1,35 @@
 import KVCore
 import KVHTTP
-import KVLinux
 
-/// The rules by which keys keep old versions, as far as this client may see them.
-struct KeepRules: Equatable, Sendable {
+/// The rules by which keys keep old versions or follow another store, as far as this client may see them.
+struct PrefixRules: Equatable, Sendable {
+  struct Followed: Equatable, Sendable {
+    let source: String
+    /// Nil for an import.
+    let since: Moment?
+    let completeUpTo: Moment?
+    let isHolding: Bool
+
+    init(_ row: [String: String]) {
+      let moment = { (name: String) in row[name].flatMap { Moment(Array($0.utf8)) } }
+      (source, since, completeUpTo, isHolding) = (
+        row["source"] ?? "", moment("since"), moment("complete_up_to"), row["holding"] != nil
+      )
+    }
+
+    /// Nil for an import.
+    var progress: String? { since.map { _ in FollowerReport.text(ofComplete: completeUpTo?.milliseconds) } }
+  }
+
   /// The time span of each prefix's keep rule.
   var seconds: [[UInt8]: Int] = [:]
   /// Whether S3's versioning is enabled, for the prefix of each bucket that has ever had it.
   var versioning: [[UInt8]: Bool] = [:]
   /// After how long S3's lifecycle may remove old versions, for each prefix that has such a rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
-  /// The store that each followed prefix is imported from.
-  var sources: [[UInt8]: String] = [:]
+  var followed: [[UInt8]: Followed] = [:]
+  /// Whether nothing may expire, as after a restore.
+  var isExpiryPaused = false
   /// The cluster's time when they were read.
   var now: Moment
 
@@ -48,12 +66,12 @@ struct KeepRules: Equatable, Sendable {
   }
 }
 
-extension KeepRules {
-  static func read(_ nodes: Nodes) async throws(CommandError) -> KeepRules {
-    let clock = { Moment(milliseconds: Instant.wallNanoseconds / 1_000_000) }
-    let askedAt = clock()
-    let answer = try await SettingsQuestion(nodes).ask(.listRules)
-    var rules = KeepRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: clock()))
+extension PrefixRules {
+  static func read(_ nodes: Nodes, by request: SettingsRequest = .listRules) async throws(CommandError) -> PrefixRules {
+    let askedAt = Moment.now
+    let answer = try await SettingsQuestion(nodes).ask(request)
+    var rules = PrefixRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: .now))
+    rules.isExpiryPaused = answer.isExpiryPaused
     for row in answer.rows {
       let encoded = Array((row["prefix"] ?? "").utf8)
       guard let prefix = try? PercentCoding.decode(encoded.span) else { continue }
@@ -65,7 +83,7 @@ extension KeepRules {
           \.self
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
-      case .following?: rules.sources[prefix] = row["source"]
+      case .following?: rules.followed[prefix] = Followed(row)
       default: break
       }
     }

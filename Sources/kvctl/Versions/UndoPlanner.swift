@@ -41,7 +41,7 @@ struct UndoStep: Equatable, Sendable {
   let action: Action
 }
 
-/// The decision about one key, made from its versions, newest first. It holds three of them at most, and does no I/O.
+/// The decision about one key, made from its versions, newest first. It holds four of them at most, and does no I/O.
 ///
 /// A history may have gaps. A version is known to have been current only from its `time` until its `replacedAt`, so no version is
 /// restored in the place of a missing one.
@@ -56,7 +56,7 @@ struct UndoPlanner: Sendable {
 
   let key: Key
   private let goal: UndoGoal
-  private let rules: KeepRules
+  private let rules: PrefixRules
   private var current: KeyVersion?
   /// The last of the versions so far that have to be taken back.
   private var oldestUndone: KeyVersion?
@@ -64,15 +64,29 @@ struct UndoPlanner: Sendable {
   /// Whether the first version that has to be taken back is the current one.
   private var undoesCurrent = false
   private var isUndecided = false
+  /// A version of a second site whose time means nothing. It has become current when the next older one was replaced.
+  private var undated: KeyVersion?
 
-  init(_ key: Key, _ goal: UndoGoal, _ rules: KeepRules) { (self.key, self.goal, self.rules) = (key, goal, rules) }
+  init(_ key: Key, _ goal: UndoGoal, _ rules: PrefixRules) { (self.key, self.goal, self.rules) = (key, goal, rules) }
 
   /// Takes the next older version. `now` is the cluster's time, if it is later than that of the rules.
   mutating func add(_ version: KeyVersion, now: Moment? = nil) {
+    if var newer = undated.take() {
+      newer.time = version.replacedAt ?? newer.time
+      addDated(newer, now: now)
+    }
+    guard version.writer != VersionWriter.followerOfMisdated.description else { return undated = version }
+    addDated(version, now: now)
+  }
+
+  private mutating func addDated(_ version: KeyVersion, now: Moment?) {
+    var version = version
+    // The first site's clock may be a little ahead.
+    if version.isOfFollower, let end = version.replacedAt { version.time = min(version.time, end) }
     if version.isCurrent { current = version }
     guard target == nil else { return }
     isUndecided = isUndecided || version.isUndecided
-    let follows = oldestUndone.map { $0.time == version.replacedAt } ?? true
+    let follows = oldestUndone?.follows(version) ?? true
     let isMisdated =
       version.time.milliseconds > (now ?? rules.now).milliseconds + VersionRecord.leadMillisecondsMax
       || version.time > version.replacedAt ?? version.time
@@ -99,7 +113,12 @@ struct UndoPlanner: Sendable {
   }
 
   /// The decision, once all versions have been added.
-  var step: UndoStep { UndoStep(key: key, current: current, action: isUndecided ? .impossible(.undecided) : action) }
+  var step: UndoStep {
+    var whole = self
+    if let oldest = whole.undated.take() { whole.addDated(oldest, now: nil) }
+    return UndoStep(
+      key: key, current: whole.current, action: whole.isUndecided ? .impossible(.undecided) : whole.action)
+  }
 
   private var hasValue: Bool { current?.isMarker == false }
 
@@ -126,7 +145,8 @@ struct UndoPlanner: Sendable {
   /// What the key had at a time before all its versions. A creation proves that it had no value only if a deletion between that
   /// time and the creation would still be listed.
   private func start(after time: Moment) -> Target {
-    guard let first = oldestUndone, first.isCreation else { return .unknown }
+    guard let first = oldestUndone, first.isCreation, first.writer != VersionWriter.followerOfMisdated.description
+    else { return .unknown }
     guard let seconds = rules.limitSeconds(of: key.bytes) else { return .noValue }
     let isProven = rules.now.earlier(bySeconds: seconds) <= first.time && first.time.earlier(bySeconds: seconds) <= time
     return isProven ? .noValue : .unknown
@@ -146,10 +166,10 @@ struct UndoPlanner: Sendable {
 /// The planners of the keys of a listing, one after the other.
 struct UndoPlan: Sendable {
   let goal: UndoGoal
-  let rules: KeepRules
+  let rules: PrefixRules
   private var planner: UndoPlanner?
 
-  init(_ goal: UndoGoal, _ rules: KeepRules) { (self.goal, self.rules) = (goal, rules) }
+  init(_ goal: UndoGoal, _ rules: PrefixRules) { (self.goal, self.rules) = (goal, rules) }
 
   /// Takes a page, or nil after the last one. Returns the steps of the keys whose histories have ended.
   mutating func add(_ versions: [KeyVersion]?, now: Moment? = nil) -> [UndoStep] {

@@ -14,7 +14,7 @@ final class UndoWork: Sendable {
     /// The first word of messages.
     let label: String
     let goal: UndoGoal
-    let rules: KeepRules
+    let rules: PrefixRules
     let requests: [VersionListRequest]
     let nodes: Nodes
     let retries: Retries

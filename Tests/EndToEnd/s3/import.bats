@@ -112,7 +112,7 @@ other_tools_agree() {
   assert_matches 'photos/parts: its bytes do not fit its ETag' "$output"
   assert_equal '' "$(kvctl ls photos/ | grep -E 'secret|parts' || true)"
   run -1 write_here photos/new text
-  assert_matches 'photos/ follows .*--follow' "$output"
+  assert_matches 'photos/ follows .*kvctl unfollow' "$output"
   assert_matches "photos/ from $PROXY" "$(kvctl status || true)"
   FROM=$SOURCE run -1 follow photos/
   assert_matches "the import of photos/ from $PROXY has not ended" "$output"

@@ -92,12 +92,14 @@ extension NodeWorld {
       try await judgeImported(key, mayHaveMore: key == Self.importedKeys.pruned)
     }
     try await setFollowing(false)
-    for key in Self.allImported {
-      for version in try await importedVersions(of: key).reversed() {
-        try await insist("DELETE", "\(key)?version=\(version.id)", at: administrator.members[0], on: [204, 404])
-      }
-    }
+    for key in Self.allImported { try await removeAllVersions(of: key) }
     driver.note("imports ended", "the import has ended")
+  }
+
+  func removeAllVersions(of key: String) async throws {
+    for version in try await importedVersions(of: key).reversed() {
+      try await insist("DELETE", "\(key)?version=\(version.id)", at: administrator.members[0], on: [204, 404])
+    }
   }
 
   /// Newest first.

@@ -6,11 +6,18 @@ import Synchronization
 
 /// Another S3 store, in memory. Keys of the bucket with versions have them there too.
 final class ModelSource: Sendable {
-  struct Version: Sendable {
+  struct Version: Equatable, Sendable {
     let listed: SourceVersion
     /// Nil for a marker.
     let value: Int?
     let lock: VersionLock
+    /// It rises with every change, as a ballot does.
+    var stamp: Int
+    /// Its one tag.
+    var label: Int?
+
+    /// As `Kvnode-S3` has it.
+    var tagsText: String { label.map { "&*label=\($0)" } ?? "" }
   }
 
   private struct State {
@@ -18,6 +25,7 @@ final class ModelSource: Sendable {
     var histories: [String: [Version]] = [:]
     var count = 0
     var hidesKeys = false
+    var afterListing: (@Sendable () -> Void)?
   }
 
   /// In 2001, long before any clock of the simulation.
@@ -45,11 +53,35 @@ final class ModelSource: Sendable {
         key: Array(key.utf8), id: isNull ? "null" : hasVersions ? "\(state.count)" : nil, fingerprint, isCurrent: false)
       let isLocked = hasVersions && !isDeletion && state.count % 3 == 0
       let version = Version(
-        listed: listed, value: value, lock: VersionLock(isLocked ? .init(.compliance, untilMilliseconds: time) : nil))
+        listed: listed, value: value, lock: VersionLock(isLocked ? .init(.compliance, untilMilliseconds: time) : nil),
+        stamp: state.count)
       state.histories[key] = hasVersions ? state.histories[key, default: []] + [version] : isDeletion ? [] : [version]
     }
   }
 
+  /// All that it has. Setting it is a restore.
+  var histories: [String: [Version]] {
+    get { state.withLock { $0.histories } }
+    set { state.withLock { ($0.histories, $0.count) = (newValue, $0.count + 1) } }
+  }
+
+  var changeCount: Int { state.withLock { $0.count } }
+
+  /// Gives the current value another tag, which keeps its time and its ETag.
+  func relabel(_ key: String) {
+    state.withLock { state in
+      guard var version = state.histories[key]?.last, version.value != nil else { return }
+      state.count += 1
+      (version.stamp, version.label) = (state.count, state.count)
+      state.histories[key] = state.histories[key, default: []].dropLast() + [version]
+    }
+  }
+
+  /// Has that done once, right after the next listing of slots with keys.
+  func afterNextListing(_ change: @escaping @Sendable () -> Void) { state.withLock { $0.afterListing = change } }
+
+  func noteListing() { state.withLock { $0.afterListing.take() }?() }
+
   /// Removes the current version for good.
-  func removeNewest(of key: String) { state.withLock { _ = $0.histories[key]?.popLast() } }
+  func removeNewest(of key: String) { histories[key] = history(of: key).dropLast() }
 }

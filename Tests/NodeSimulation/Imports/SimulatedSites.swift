@@ -4,11 +4,32 @@ import KVHTTP
 import KVLinux
 
 /// The way of a follower to the model of a source, and to the simulated cluster. Any request may fail.
-struct SimulatedSites: Sites, Sendable {
+struct SimulatedSites: SlotSites, Sendable {
   let source: ModelSource
   let client: SimulatedClient
   let drawHost: @Sendable () -> Int
   let sourceName = "minio:9000"
+  /// Nil for an import.
+  var policy: SitePolicy?
+  /// Nil for a source without versions.
+  var missing: MissingTimes?
+
+  var nowMilliseconds: Int64 { Instant.wallNanoseconds / 1_000_000 }
+
+  func policy(for key: [UInt8]) -> SitePolicy? { policy }
+
+  func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
+    missing?.since(versions, of: key, atMilliseconds: nowMilliseconds)
+  }
+
+  func sourceSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsAnswer { source.slots(request) }
+
+  func targetSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsAnswer {
+    guard let answer = await client.slots(request, at: drawHost()) else {
+      throw Unsettled("the slots cannot be listed")
+    }
+    return answer
+  }
 
   func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { nil }
 
@@ -42,17 +63,39 @@ struct SimulatedSites: Sites, Sendable {
     else {
       return nil
     }
-    var fields = fields(of: version.original, lock: found.lock, over: present)
+    var fields = fields(of: version, lock: found.lock, over: present)
     let mark = importMark(of: version.key, version.fingerprint)
-    fields.append(ValueFields.s3Name, "etag=\(version.fingerprint.entityTag ?? "")&\(ImportMark.name)=\(mark)")
+    fields.append(
+      ValueFields.s3Name, "etag=\(version.fingerprint.entityTag ?? "")&\(ImportMark.name)=\(mark)\(found.tagsText)")
     return try await write("PUT", version.key, fields, Values.bytes(of: value))
   }
 
-  func delete(_ key: [UInt8], as original: Original?, over present: Expectation) async throws(Unsettled) -> Expectation?
-  {
-    let now = Original(storedAtMilliseconds: HTTPDate.now.millisecondsSince1970)
-    return try await write("DELETE", key, fields(of: original ?? now, over: present), nil)
+  func delete(as marker: SourceVersion, over present: Expectation) async throws(Unsettled) -> Expectation? {
+    try await write("DELETE", marker.key, fields(of: marker, over: present), nil)
   }
+
+  func amend(_ target: TargetVersion, like version: SourceVersion) async throws(Unsettled) {
+    let found = source.history(of: Self.name(version.key)).first { $0.listed.fingerprint == version.fingerprint }
+    guard let found else { return }
+    let tags = found.label.map { "<Tag><Key>label</Key><Value>\($0)</Value></Tag>" } ?? ""
+    let reply = await client.send(
+      "PUT", "\(Self.name(version.key))?tagging\(version.id == nil ? "" : "&versionId=\(target.name)")",
+      Self.followerLines + [SimulatedClient.s3], Array("<Tagging><TagSet>\(tags)</TagSet></Tagging>".utf8),
+      to: drawHost())
+    guard reply.status == 200 || reply.status == 404 else {
+      throw Unsettled("a follower's tags fail with \(reply.status ?? 0)")
+    }
+  }
+
+  func remove(_ version: TargetVersion) async throws(Unsettled) {
+    let reply = await client.send(
+      "DELETE", "\(Self.name(version.key))?version=\(version.name)", Self.followerLines, to: drawHost())
+    guard reply.status == 204 || reply.status == 404 else {
+      throw Unsettled("a follower's removal fails with \(reply.status ?? 0)")
+    }
+  }
+
+  private static var followerLines: [String] { HTTPFields.ofFollower.map { "\($0.name): \($0.value)" } }
 
   private func write(_ method: String, _ key: [UInt8], _ fields: HTTPFields, _ bytes: [UInt8]?) async throws(Unsettled)
     -> Expectation?
@@ -65,4 +108,14 @@ struct SimulatedSites: Sites, Sendable {
   }
 
   private static func name(_ key: [UInt8]) -> String { String(decoding: key, as: UTF8.self) }
+}
+
+extension SimulatedClient {
+  /// Nil if it fails. The prefix begins with a bucket, which need not exist.
+  func slots(_ request: SlotsRequest, at host: Int) async -> SlotsAnswer? {
+    let words = String(decoding: request.prefix, as: UTF8.self).split(separator: "/", maxSplits: 1)
+    let target = "\(request.group == nil ? Keys.bucket : String(words[0]))?\(SlotsRequest.parameter)=\(request.text)"
+    let reply = await send("GET", "\(target)&prefix=\(words.dropFirst().joined())", [Self.s3], to: host)
+    return reply.status == 200 ? try? SlotsAnswer(reply.body, to: request) : nil
+  }
 }

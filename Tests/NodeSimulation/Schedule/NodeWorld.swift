@@ -34,6 +34,9 @@ final class NodeWorld: Sendable {
   let versions: VersionWorkload
   let administrator: Administrator
   let source = ModelSource()
+  let firstSite = ModelSource()
+  /// The values that a second site has called complete, by key.
+  let promisedValues = Mutex<[String: Set<Int>]>([:])
   private let process: Int
   private let fuse = Fuse()
   private let outcome = Mutex<Result<Void, any Error>?>(nil)
@@ -82,12 +85,15 @@ final class NodeWorld: Sendable {
     if setting.has(.versions) { try await beginVersions() }
     let heldID = setting.has(.lifecycle) ? try await beginLifecycle() : nil
     if setting.has(.imports) { try await beginImport() }
+    if setting.has(.secondSites) { try await beginSecondSite() }
     let end = driver.seconds + Self.faultSeconds
     let clients =
       Array(repeating: workload.run, count: Workload.clientCount)
       + Array(repeating: versions.run, count: setting.has(.versions) ? Workload.clientCount : 0)
     await withDiscardingTaskGroup { group in
-      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys, storeAgingValues] + importActors {
+      for actor in clients + [causeFaults, tendDisks, administrator.run, changeKeys, storeAgingValues] + importActors
+        + siteActors
+      {
         group.addTask { await self.endingOnError { try await actor(end) } }
       }
     }
@@ -101,6 +107,7 @@ final class NodeWorld: Sendable {
     }
     if let heldID { try await endLifecycle(heldID: heldID) }
     if setting.has(.imports) { try await endImport() }
+    if setting.has(.secondSites) { try await endSecondSite() }
     let values = try await readAtRest()
     if setting.has(.disaster) { try await restoreAll(from: values) }
     // A disk that fails to write the key log, and also to remove it, may report a deleted key.

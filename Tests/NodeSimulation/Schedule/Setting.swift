@@ -22,16 +22,17 @@ enum Feature: String, CaseIterable, Sendable {
   case badSectors, badInodes, deadDisks, readOnlySystem, longPartition
   // S3's rules let versions expire amid the faults.
   case lifecycle
-  // Followers import from another store amid the faults.
-  case imports
+  // Followers import from another store amid the faults, or follow another cluster by its digests.
+  case imports, secondSites
   // At the end, without faults, clients have keys of their own.
   case loneWriters
   // In place of all others, and only if chosen.
   case maintenance
 
-  /// The features of a schedule. Each odd seed has the README's set-up, and each ninth an import.
+  /// The features of a schedule. Each odd seed has the README's set-up, each ninth an import, and each fifteenth a second site.
   static func draw(seed: UInt64, _ random: inout Randomness) -> Set<Feature> {
-    let drawn = allCases.filter { $0 == .imports ? seed % 9 == 0 : random.chance($0.probability) }
+    let bySeed: [Feature: Bool] = [.imports: seed % 9 == 0, .secondSites: seed % 15 == 7]
+    let drawn = allCases.filter { bySeed[$0] ?? random.chance($0.probability) }
     return Set(drawn + (seed % 2 == 1 ? [.readme] : []))
   }
 
@@ -116,7 +117,7 @@ struct Setting: Sendable, CustomStringConvertible {
     var features = wanted
     if features.contains(.readme) { features.remove(.oneCopy) }
     if !features.isDisjoint(with: [.readme, .lostDisks]) { features.insert(.disks) }
-    if !features.isDisjoint(with: [.interruptions, .lifecycle, .imports]) { features.insert(.versions) }
+    if !features.isDisjoint(with: [.interruptions, .lifecycle, .imports, .secondSites]) { features.insert(.versions) }
     if features.contains(.oneCopy) { features.subtract([.relaxed, .accessKeys]) }
     // Three copies survive the loss of one.
     features.subtract([.restore, .emptyDisk, .rot].filter(features.contains).dropFirst())

@@ -16,7 +16,7 @@ extension NodeWorld {
   private static let plain = "\(importedPrefixes[0])key"
   private static let versioned = "\(importedPrefixes[1])key"
 
-  private func setVersioning(_ status: String) async throws {
+  func setVersioning(_ status: String) async throws {
     try await insistOnS3(VersionedKey.bucket)
     try await insistOnS3("\(VersionedKey.bucket)?versioning", Self.versioning.replacing("Enabled", with: status))
   }

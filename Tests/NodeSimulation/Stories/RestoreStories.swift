@@ -18,7 +18,7 @@ extension Story {
 }
 
 extension NodeWorld {
-  private typealias Backup = [(host: SimulatedHost, disk: SimulatedDisk, image: DiskImage)]
+  typealias Backup = [(host: SimulatedHost, disk: SimulatedDisk, image: DiskImage)]
 
   /// A host with weight 0 is not restored, and returns with the rule because of which the others were.
   fileprivate func restoreBesideRelay(withSystem: Bool) async throws {
@@ -106,14 +106,14 @@ extension NodeWorld {
   }
 
   /// A host that gets its system disk back too cannot tell that it was restored.
-  private func backUp(withSystem: Bool) async -> Backup {
+  func backUp(withSystem: Bool) async -> Backup {
     await pause(1)
     return hosts.prefix(3).flatMap { host in
       ([host.dataDisk] + host.bay.disks + (withSystem ? [host.systemDisk] : [])).map { (host, $0, $0.image) }
     }
   }
 
-  private func restore(_ backup: Backup) async throws {
+  func restore(_ backup: Backup) async throws {
     for (host, _, _) in backup { host.replaceDisk(by: DiskImage()) }
     for (_, disk, image) in backup { disk.replace(by: image) }
     for (host, _, _) in backup { try await host.start() }

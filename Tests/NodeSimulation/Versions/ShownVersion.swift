@@ -32,7 +32,9 @@ struct ShownVersion: Equatable, Sendable {
       key: Array(key.utf8), name: VersionName(id.utf8) ?? .null, fingerprint, isCurrent: isCurrent)
     version.checksum = entityTag.flatMap { ValueChecksum(entityTag: $0[...]) }
     version.writer = members["writer"].flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }
-    version.isReadable = !isUndecided && members["damaged"] == nil
+    (version.isUndecided, version.isDamaged) = (isUndecided, members["damaged"] != nil)
+    version.replacedAtMilliseconds = replacedTime.flatMap(HTTPDate.milliseconds(iso8601:))
+    version.lock = VersionLock(lockedUntilMilliseconds.map { .init(.compliance, untilMilliseconds: $0) })
     return version
   }
 

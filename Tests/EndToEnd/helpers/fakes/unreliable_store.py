@@ -7,6 +7,7 @@ usage: unreliable_store.py PORT STORE-PORT; both are on 127.0.0.5.
     hide=KEY    listings lack the key
     deny=KEY    its GET gets 403
     flip=KEY    its last byte is changed
+    replace=KEY before its GET, the key gets another value, by a PUT without an access key
     stop        listings say that more follows, and not where
 """
 
@@ -34,6 +35,10 @@ class Proxy(BaseHTTPRequestHandler):
             return self.refuse(503 if number % 2 else 429, "SlowDown")
         if is_object and faults.get("deny") == key:
             return self.refuse(403, "AccessDenied")
+        if is_object and faults.get("replace") == key:
+            writer = HTTPConnection(HOST, int(sys.argv[2]), timeout=60)
+            writer.request("PUT", self.path, f"replaced {number}")
+            writer.getresponse().read()
         status, headers, body = self.forward()
         if "max-keys" in self.path:
             body = self.changed_listing(body, faults)

@@ -42,12 +42,12 @@ run_garage() {
   eventually 120 curl --silent --output /dev/null "$SOURCE"
 }
 
-# run_other_kvnode: a single host, which asks for no key.
+# run_other_kvnode [SETTING...]: a single host, which asks for no key.
 run_other_kvnode() {
   write_old_key
   printf '%s\n' '[Node]' Name=minio "Listen=${SOURCE#*//}" "Listen=127.0.0.5:$PORT" AdminListen=127.0.0.5:7777 "DataDirectory=$PWD/minio" \
-    >"$CLUSTER/node5.conf"
-  mkdir minio
+    "$@" >"$CLUSTER/node5.conf"
+  mkdir -p minio
   start_for_test 5
 }
 

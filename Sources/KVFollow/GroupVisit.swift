@@ -1,0 +1,153 @@
+import KVCore
+import KVHTTP
+import KVS3
+
+/// Two kvnode clusters, as one task of a follower reaches them.
+package protocol SlotSites: Sites {
+  func sourceSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
+  func targetSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
+}
+
+/// Finds the keys of one group that need work, by listing only the slots whose digests have no note.
+package struct GroupVisit<Stores: SlotSites> {
+  /// Brings a key up to date, and says whether that has succeeded. Without histories it lists the key by itself.
+  package typealias Work = (_ key: [UInt8], Histories?) async throws(Stores.Failure) -> Bool
+
+  /// What a slot's two listings say of a key.
+  private struct Finding {
+    let key: [UInt8]
+    let histories: Histories?
+    let changes: Bool
+    let amends: Bool
+    let dueMilliseconds: Int64?
+
+    var needsWork: Bool { changes || amends || histories == nil }
+  }
+
+  private let group: Int
+  private let listing: SourceListRequest
+  private let notes: SlotNotes
+  private let sites: Stores
+
+  package init(of group: Int, below listing: SourceListRequest, _ notes: SlotNotes, _ sites: Stores) {
+    (self.group, self.listing, self.notes, self.sites) = (group, listing, notes, sites)
+  }
+
+  package func run(_ work: Work) async throws(Stores.Failure) {
+    let (target, source) = (try await sites.targetSlots(request([])), try await sites.sourceSlots(request([])))
+    var places = notes.places(of: group, source: source, target: target, atMilliseconds: sites.nowMilliseconds)[...]
+    while !places.isEmpty {
+      try await visit(Array(places.prefix(SlotsRequest.placesMax)), work)
+      places = places.dropFirst(SlotsRequest.placesMax)
+    }
+  }
+
+  private func request(_ places: [Int]) -> SlotsRequest {
+    SlotsRequest(prefix: listing.wholePrefix, group: group, places: places)
+  }
+
+  /// The source's listing is the later one, so that nothing is replaced by something older.
+  private func visit(_ places: [Int], _ work: Work) async throws(Stores.Failure) {
+    let (target, source) = (try await sites.targetSlots(request(places)), try await sites.sourceSlots(request(places)))
+    var worked: [(place: Int, source: [SlotKey], checked: Set<[UInt8]>)] = []
+    for (index, place) in places.enumerated() {
+      let found = findings(source.listings[index], target.listings[index])
+      guard found.contains(where: \.needsWork) else {
+        note(place, found, source, target)
+        continue
+      }
+      var isDone = true
+      for finding in found where finding.needsWork {
+        if try await !work(finding.key, finding.histories) { isDone = false }
+      }
+      if isDone { worked.append((place, source.listings[index], Set(found.filter { !$0.changes }.map(\.key)))) }
+    }
+    guard !worked.isEmpty else { return }
+    // A write may have been lost since, or followed by a late one. Only a listing proves what is there.
+    let after = try await sites.targetSlots(request(worked.map(\.place)))
+    for (slot, keys) in zip(worked, after.listings) {
+      let found = findings(slot.source, keys)
+      // What was looked at more closely, and needed no version, may still look different in a listing.
+      if found.allSatisfy({ !$0.needsWork || !$0.changes && slot.checked.contains($0.key) }) {
+        note(slot.place, found, source, after)
+      }
+    }
+  }
+
+  private func note(_ place: Int, _ found: [Finding], _ source: SlotsAnswer, _ target: SlotsAnswer) {
+    guard let pair = DigestPair(source: source.slotDigests[place], target: target.slotDigests[place]) else { return }
+    notes.note(
+      Slot(group: group, place: place), pair,
+      valueCount: found.count { $0.histories?.source.first?.fingerprint.isMarker == false },
+      dueMilliseconds: found.compactMap(\.dueMilliseconds).min(), atMilliseconds: sites.nowMilliseconds)
+  }
+
+  private func findings(_ source: [SlotKey], _ target: [SlotKey]) -> [Finding] {
+    let byKey = { (keys: [SlotKey]) in Dictionary(keys.map { ($0.key, $0.versions) }) { first, _ in first } }
+    let (theirs, ours) = (byKey(source), byKey(target))
+    return Set(theirs.keys).union(ours.keys).sorted { $0.lexicographicallyPrecedes($1) }.map { key in
+      // A version that is damaged at the source would look like another one, and its good copy here like one to remove.
+      guard let wanted = theirs[key, default: []], let present = ours[key, default: []],
+        !wanted.contains(where: \.listed.value.isDamaged)
+      else {
+        let due = sites.nowMilliseconds + KeyUpkeep.laterMilliseconds
+        return Finding(key: key, histories: nil, changes: false, amends: false, dueMilliseconds: due)
+      }
+      let histories = Histories(key: key, source: shown(wanted), target: present.map(TargetVersion.init))
+      let upkeep = sites.upkeep(histories)
+      return Finding(
+        key: key, histories: histories, changes: !sites.plan(histories).isDone || upkeep?.removals.isEmpty == false,
+        amends: upkeep?.amendments.isEmpty == false, dueMilliseconds: upkeep?.dueMilliseconds)
+    }
+  }
+
+  /// The versions as S3 would list them, by which they are then read.
+  private func shown(_ versions: [SlotKey.Version]) -> [SourceVersion] {
+    let current = versions.first(where: \.listed.isCurrent)?.listed.record
+    return versions.compactMap { version in
+      let (listed, hasIDs) = (version.listed, listing.isOfVersions)
+      guard hasIDs ? listed.record?.isShownToS3(current: current) != false : listed.isCurrent && !listed.isMarker
+      else { return nil }
+      var shown = SourceVersion(
+        key: listed.value.key, id: hasIDs ? (listed.record?.s3Name ?? .null).description : nil,
+        Fingerprint(listed, atMilliseconds: hasIDs ? listed.storedAtMilliseconds : listed.value.modifiedAtMilliseconds),
+        isCurrent: listed.isCurrent)
+      (shown.detailsHash, shown.lock) = (version.detailsHash, listed.record?.lock ?? VersionLock())
+      return shown
+    }
+  }
+}
+
+extension Fingerprint {
+  fileprivate init(_ listed: ListedVersion, atMilliseconds time: Int64) {
+    self.init(
+      storedAtMilliseconds: time, byteCount: listed.value.byteCount,
+      entityTag: listed.isMarker ? nil : listed.value.s3Tag)
+  }
+}
+
+extension TargetVersion {
+  fileprivate init(_ version: SlotKey.Version) {
+    let (listed, record) = (version.listed, version.listed.record)
+    self.init(
+      key: listed.value.key, name: listed.name, Fingerprint(listed, atMilliseconds: listed.storedAtMilliseconds),
+      isCurrent: listed.isCurrent)
+    (checksum, writer, isDamaged) = (
+      listed.isMarker ? nil : listed.value.checksum, record?.writer, listed.value.isDamaged
+    )
+    (replacedAtMilliseconds, lock) = (record?.replacedAtMilliseconds, record?.lock ?? VersionLock())
+    detailsHash = version.detailsHash
+  }
+}
+
+extension SourceListRequest {
+  /// With the bucket.
+  package var wholePrefix: [UInt8] { Array("\(bucket)/".utf8) + prefix }
+
+  /// How a request about these keys is sent. A store that does not know it lists one object.
+  package func target(of request: SlotsRequest) -> HTTPTarget {
+    HTTPTarget(
+      s3: Array(bucket.utf8),
+      [SlotsRequest.parameter: Array(request.text.utf8), "prefix": prefix, "max-keys": Array("1".utf8)])
+  }
+}

@@ -1,0 +1,13 @@
+import KVCore
+import KVS3
+
+extension VersionLock {
+  /// The parts that a copy with the other lock is to get. A follower only ever extends a lock.
+  package func parts(stricterThan present: VersionLock, at nowMilliseconds: Int64) -> [S3LockPart] {
+    let (old, new) = (present.retention?.untilMilliseconds ?? 0, retention?.untilMilliseconds ?? 0)
+    let isHardened = retention?.mode == .compliance && present.retention?.mode != .compliance
+    let isSoftened = retention?.mode != .compliance && present.retention?.mode == .compliance && old > nowMilliseconds
+    let isStricter = new > nowMilliseconds && !isSoftened && (new > old || new == old && isHardened)
+    return (hasLegalHold && !present.hasLegalHold ? [.legalHold] : []) + (isStricter ? [.retention] : [])
+  }
+}

@@ -1,0 +1,39 @@
+import ArgumentParser
+import KVCore
+import KVLinux
+
+/// `kvctl follower`.
+struct FollowerCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "follower", abstract: "Follow as kvctl follow has prepared it; kvnode-follow@.service runs this.",
+    discussion: "It goes on after every failure, and ends with the status 0 after kvctl unfollow.")
+
+  @Argument(help: "The directory that kvctl follow has named.", completion: .directory)
+  var directory: String
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let directory = FollowerDirectory(path: directory)
+      let lock = try directory.lock()
+      guard let words = try directory.readWords(.order), let follow = try? Follow.parse(words), !follow.once,
+        !follow.all
+      else {
+        throw CommandError(
+          .configuration, "\(directory.path(of: .order)) is missing or damaged; run kvctl follow again")
+      }
+      try Runtime.run(threadCount: 4) { () async throws(CommandError) in
+        let reporter = ProgressReporter()
+        let reporting = Task(executorPreference: IOExecutor.current) { await reporter.run() }
+        defer { reporting.cancel() }
+        try await Follower(in: directory, reporter, watchesDeletions: !follow.trustsDeletions) {
+          () throws(CommandError) in try follow.order(nodeOptions.load())
+        }
+        .run()
+      }
+      _ = consume lock
+    }
+  }
+}

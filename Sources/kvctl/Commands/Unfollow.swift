@@ -1,0 +1,62 @@
+import ArgumentParser
+import KVCore
+import KVHTTP
+import KVLinux
+
+/// `kvctl unfollow`.
+struct Unfollow: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Take over from the first site, or give up an import, so that clients can write here.",
+    usage: """
+      kvctl unfollow [<options>] <prefix>
+      kvctl unfollow [<options>] --all
+      """,
+    discussion:
+      "It needs no answer of the other store. The follower ends by itself. Values, versions and the keep rule stay.")
+
+  @Argument(help: "What kvctl follow was given, such as photos/.")
+  var prefix: String?
+
+  @Flag(help: "Take every prefix that follows another store.")
+  var all = false
+
+  @OptionGroup var nodeOptions: NodeOptions
+  @OptionGroup(visibility: .private) var progress: ProgressOption
+
+  func validate() throws {
+    guard (prefix == nil) == all else { throw ValidationError("name either a bucket, such as photos/, or --all") }
+  }
+
+  func run() throws {
+    try ending { () throws(CommandError) in
+      let (named, nodes) = (try prefix.map(Follow.listing)?.wholePrefix, try nodeOptions.load())
+      try Runtime.run { () async throws(CommandError) in
+        let followed = try await PrefixRules.read(nodes).followed.keys.filter { named ?? $0 == $0 }
+        guard !followed.isEmpty else {
+          let what =
+            named.map { "\(PrintableText.escape($0)) follows no other store" } ?? "no prefix follows another store"
+          throw CommandError(.noSuchKey, "UNFOLLOW: \(what) (kvctl rule list)")
+        }
+        for prefix in followed.sorted(by: { $0.lexicographicallyPrecedes($1) }) { try await Self.end(prefix, nodes) }
+      }
+    }
+  }
+
+  private static func end(_ prefix: [UInt8], _ nodes: Nodes) async throws(CommandError) {
+    let (question, name) = (SettingsQuestion(nodes), PrintableText.escape(prefix))
+    // A report that cannot be read must not keep a site from taking over.
+    let fresh = try? await PrefixRules.read(nodes, by: .readReport(prefix: prefix))
+    let rules = if let fresh { fresh } else { try await PrefixRules.read(nodes) }
+    let rule = rules.followed[prefix]
+    if let rule, rule.isHolding, let since = rule.since {
+      // From now on the hosts let old versions expire, also those that the follower has held back.
+      let age = Int(max(rules.now.milliseconds - since.milliseconds, 0) / 1000)
+      let seconds = min((age + (rules.keepSeconds(of: prefix) ?? 0)) / 86_400 * 86_400 + 86_400, Expiry.secondsMax)
+      try await question.change(.setRules(prefix: prefix, [.keep(seconds: seconds)]))
+      try StandardOutput().write(
+        "\(name): old versions now stay for \(Quantity.spanInWords(seconds: seconds)), so that kvctl undo finds all\n")
+    }
+    try await question.change(.removeRules(prefix: prefix, [.following]))
+    try StandardOutput().write("\(name): clients can write here; it is \(rule?.progress ?? "an incomplete import")\n")
+  }
+}

@@ -1,0 +1,177 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+
+/// Follows one prefix for good: pass after pass, until its rule is gone. It belongs to one task.
+final class Follower {
+  private static let pause = Duration.seconds(1)
+  private static let pauseAfterFailure = Duration.seconds(5)
+  /// A store without digests is left alone for as long as a pass has taken, within these bounds.
+  private static let listingPauses = (min: Duration.seconds(10), max: Duration.seconds(300))
+  /// How often this host's configuration and the source's versioning are read again.
+  private static let refreshPeriod = Duration.seconds(60)
+
+  private let directory: FollowerDirectory
+  private let reporter: ProgressReporter
+  /// Nil if many deletions are usual.
+  private let deletionGuard: DeletionGuard?
+  private let load: () throws(CommandError) -> ImportOrder
+  private let named = KeyWork.NamedKeys()
+  private var order: ImportOrder
+  private var connections: ConnectionCache
+  /// Nil until the source has been asked for its settings.
+  private var nextRefresh: Instant?
+  private var notes: (terms: String, notes: SlotNotes)?
+  private var completeUpTo: Moment?
+  /// Whether the cluster's report of its predecessors has been read.
+  private var hasBegun = false
+  /// How many values the last whole listing of the source has had.
+  private var listedValueCount = 0
+  /// The entries of slots since the last line of the log.
+  private var listedCount = 0
+  private var failure: String?
+
+  init(
+    in directory: FollowerDirectory, _ reporter: ProgressReporter, watchesDeletions: Bool,
+    load: @escaping () throws(CommandError) -> ImportOrder
+  )
+    throws(CommandError)
+  {
+    (self.directory, self.reporter, self.load, order) = (directory, reporter, load, try load())
+    connections = ConnectionCache(order.nodes)
+    deletionGuard = watchesDeletions ? try DeletionGuard(in: directory) : nil
+  }
+
+  /// Returns when the prefix follows that source no more.
+  func run() async throws(CommandError) {
+    while true {
+      let pause: Duration
+      do throws(CommandError) {
+        guard let next = try await step() else { break }
+        pause = next
+        note(failure: nil)
+      } catch {
+        pause = Self.pauseAfterFailure
+        note(failure: error.message)
+      }
+      _ = await IOExecutor.current.wait(until: .after(pause))
+    }
+    // So that no access key is left behind.
+    for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
+    Process.writeOutput("\(order.name) follows \(order.source.address) no more (kvctl history)\n")
+  }
+
+  /// One pass. Returns the pause until the next; nil if the rule is gone.
+  private func step() async throws(CommandError) -> Duration? {
+    let isRefreshed = nextRefresh.map { Instant.now >= $0 } ?? true
+    if isRefreshed { try reload() }
+    let (start, began) = (Moment.now, Instant.now)
+    let rules = try await PrefixRules.read(order.nodes, by: hasBegun ? .listRules : .readReport(prefix: order.prefix))
+    guard let rule = rules.followed[order.prefix], let since = rule.since,
+      rule.source == order.source.address.description
+    else { return nil }
+    let isHolding = try isHolding(rule)
+    hasBegun = true
+    reporter.use(since, of: order.prefix, order.nodes, isHolding: isHolding)
+    completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
+    (order.rules, order.policy) = (rules, try policy(by: rules, isHolding: isHolding))
+    if isRefreshed { try await refreshSettings() }
+    let hasDigests = try await pass()
+    // By the earlier of the two clocks.
+    let proven = min(start, rules.now)
+    completeUpTo = proven
+    reporter.update { $0.completeMilliseconds = proven.milliseconds }
+    return hasDigests ? Self.pause : min(max(Instant.now.since(began), Self.listingPauses.min), Self.listingPauses.max)
+  }
+
+  private func reload() throws(CommandError) {
+    order = try load()
+    (order.missing, order.deletionGuard) = (directory.missing, deletionGuard)
+    (connections, nextRefresh) = (ConnectionCache(order.nodes), nil)
+  }
+
+  /// A hold outlasts the follower that has begun it.
+  private func isHolding(_ rule: PrefixRules.Followed) throws(CommandError) -> Bool {
+    if try directory.read(.holding) != nil { return true }
+    if rule.isHolding { try directory.write(.holding, []) }
+    return rule.isHolding
+  }
+
+  private func policy(by rules: PrefixRules, isHolding: Bool) throws(CommandError) -> SitePolicy {
+    guard let seconds = rules.keepSeconds(of: order.prefix) else {
+      let remedy = "run kvctl rule set \(ShellWord(order.name)) --keep \(Follow.keepDaysDefault)d"
+      throw CommandError(.failure, "FOLLOW \(order.name): no rule would keep what the source replaces; \(remedy)")
+    }
+    var policy = SitePolicy(keepSeconds: seconds, nowMilliseconds: min(rules.now, .now).milliseconds)
+    (policy.completeMilliseconds, policy.isHolding) = (completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused)
+    return policy
+  }
+
+  /// Only what versions need is taken over. A thief at the source must not make the copy public, let it expire, or lock later writes.
+  private func refreshSettings() async throws(CommandError) {
+    let (bucket, target) = (order.listing.bucket, TargetBucket(order: order))
+    try await order.source.greet(
+      at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
+    var settings = try await impatientSource.settings(of: bucket, kinds: [.versioning, .locks], connections)
+    settings.dropDefaultRetention()
+    try await target.set(settings.plan(for: try await target.settings(), isEmpty: false).made, like: settings)
+    (order.listing.isOfVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
+  }
+
+  /// The next pass asks again anyway.
+  private var impatientSource: SourceStore {
+    var source = order.source
+    source.retries = Retries(retriesMax: 1)
+    return source
+  }
+
+  /// Fails unless all is here that the source had when it began. Returns whether the source tells digests.
+  private func pass() async throws(CommandError) -> Bool {
+    let digests = try await impatientSource.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections)
+    order.policy?.seesDetails = digests != nil
+    let work = KeyWork(order, .copy, named: named)
+    if let digests {
+      let notes = try currentNotes()
+      deletionGuard?.note(valueCount: notes.valueCount, completeUpTo: completeUpTo)
+      let pass = SlotPass(work: work, notes: notes) { [directory] in directory.save(notes, ofGroup: $0) }
+      try await pass.run(source: digests, connections)
+    } else {
+      deletionGuard?.note(valueCount: listedValueCount, completeUpTo: completeUpTo)
+      let tally = await ListingPass(work: work).run()
+      if !work.report.hasEnded { listedValueCount = tally.objects.valueCount }
+    }
+    try conclude(work.tally.value, work.report.counts)
+    return digests != nil
+  }
+
+  private func currentNotes() throws(CommandError) -> SlotNotes {
+    let keeps =
+      order.rules?.seconds.filter { $0.key.starts(with: order.prefix) || order.prefix.starts(with: $0.key) } ?? [:]
+    let terms =
+      "\(order.source.address) \(order.prefix) \(order.listing.isOfVersions) \(keeps.map { "\($0)" }.sorted())"
+    if let notes, notes.terms == terms { return notes.notes }
+    let read = SlotNotes(terms: terms, saved: try directory.read(.notes) ?? [])
+    notes = (terms, read)
+    return read
+  }
+
+  private func conclude(_ tally: ImportTally, _ counts: ManyReport.Counts) throws(CommandError) {
+    listedCount += tally.listedCount
+    if let text = tally.changesText {
+      Process.writeOutput(
+        "\(order.name): \(text)\(listedCount > 0 ? "; listed \(Counted(listedCount, "entry", "entries"))" : "")\n")
+      listedCount = 0
+    }
+    if let error = counts.obstacle ?? counts.lastFailure { throw error }
+    guard tally.leftCount > 0 else { return }
+    throw CommandError(
+      .failure, "FOLLOW \(order.name): \(Counted(tally.leftCount, "key")) cannot be copied; the journal names them")
+  }
+
+  private func note(failure text: String?) {
+    reporter.update { $0.setFailure(text) }
+    guard exchange(&failure, with: text) != text else { return }
+    Process.writeError("kvctl: \(text ?? "\(order.name) is complete again")\n")
+  }
+}

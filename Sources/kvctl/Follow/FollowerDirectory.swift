@@ -1,0 +1,81 @@
+import KVCore
+import KVFollow
+import KVHTTP
+import KVLinux
+
+/// The files of one follower. docs/internals/following.md describes them.
+struct FollowerDirectory: Sendable {
+  enum Name: String, CaseIterable {
+    /// The arguments of `kvctl follow`, a line each, percent-encoded. It is written last and removed first.
+    case order
+    /// Copies, since the service cannot read users' files.
+    case key, authorities
+    /// When the user has confirmed a plan, with how many deletions and values.
+    case confirmed
+    /// There while no old version may be removed.
+    case holding
+    case notes
+  }
+
+  /// As kvnode-follow@.service has it.
+  static let standardParent = "/var/lib/kvnode-follow"
+  private static let bytesMax = 1 << 20
+
+  let path: String
+
+  /// The name of a prefix's directory, and of its service.
+  static func name(of listing: SourceListRequest) -> String {
+    listing.bucket
+      + (listing.prefix.isEmpty ? "" : "_\(Hexadecimal.digits(Array(SHA256.digest(listing.prefix).prefix(4))))")
+  }
+
+  func path(of name: Name) -> String { "\(path)/\(name.rawValue)" }
+
+  var missing: MissingVersions { MissingVersions(path: "\(path)/missing") }
+
+  /// Keeps other followers out while the result lives.
+  func lock() throws(CommandError) -> File {
+    let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
+    guard try CommandError.naming(path, { () throws(SystemError) in try file.lock() }) else {
+      throw CommandError(.failure, "a follower is at work in \(path); stop it first")
+    }
+    return file
+  }
+
+  func read(_ name: Name) throws(CommandError) -> [UInt8]? {
+    try CommandError.naming(path(of: name)) { () throws(SystemError) in
+      try Directory(path: path).contents(of: name.rawValue, bytesMax: Self.bytesMax)
+    }
+  }
+
+  /// Durably. Nil removes it.
+  func write(_ name: Name, _ contents: [UInt8]?) throws(CommandError) {
+    if let contents { return try HostDirectory.write(contents, as: name.rawValue, in: path, for: .root) }
+    try CommandError.naming(path(of: name)) { () throws(SystemError) in
+      let directory = try Directory(path: path)
+      if try directory.removeFile(name.rawValue) { try directory.sync() }
+    }
+  }
+
+  func writeWords(_ name: Name, _ words: [String]) throws(CommandError) {
+    try write(name, words.flatMap { PercentCoding.encode(component: $0.utf8) + [HTTPByte.lineFeed] })
+  }
+
+  func readWords(_ name: Name) throws(CommandError) -> [String]? {
+    try read(name)?.split(separator: HTTPByte.lineFeed).map { line throws(CommandError) in
+      let encoded = Array(line)
+      guard let word = try? PercentCoding.decode(encoded.span) else {
+        throw CommandError(.configuration, "\(path(of: name)) is damaged; run kvctl follow again")
+      }
+      return String(decoding: word, as: UTF8.self)
+    }
+  }
+
+  /// Notes are a cache, so nothing is synced, and a failure only costs listings after the next start.
+  func save(_ notes: SlotNotes, ofGroup group: Int) {
+    let bytes = notes.bytes(ofGroup: group)
+    try? bytes.withBytes { span throws(SystemError) in
+      try Directory(path: path).openOrCreateFile(Name.notes.rawValue).write(span, at: group * bytes.count)
+    }
+  }
+}

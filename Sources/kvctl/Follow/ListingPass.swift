@@ -1,0 +1,54 @@
+import KVCore
+import KVFollow
+
+/// One walk through both listings, side by side. It works with any store, and its cost grows with the number of keys.
+struct ListingPass: Sendable {
+  private struct Job: Sendable {
+    let key: [UInt8]
+    /// Nil if the key is to be listed by itself.
+    let listed: Histories?
+  }
+
+  /// Longer histories do not wait in the queue.
+  private static let queuedVersionsMax = 64
+
+  let work: KeyWork
+
+  private var order: ImportOrder { work.order }
+
+  func run() async -> ImportTally {
+    await work.crew.run("\(work.mode.rawValue) \(order.name)") { queue async throws(CommandError) in
+      do throws(CommandError) { try await list(into: queue) } catch { work.report.end(with: error) }
+    } work: { job, connections async throws(CommandError) in
+      _ = await work.take(job.key, listed: job.listed, work.sites(over: connections))
+    }
+    return work.tally.value
+  }
+
+  private func list(into queue: JobQueue<Job>) async throws(CommandError) {
+    let sites = work.sites(over: ConnectionCache(order.nodes))
+    let source = HistoryReader(nextPage: SourceListing(order.listing, order.source, sites.connections).next)
+    let target = VersionListing([VersionListRequest(prefix: order.prefix)], order.nodes, retries: order.source.retries)
+      .reader
+    let (hasVersions, verifies) = (order.listing.isOfVersions || order.policy != nil, work.mode == .verify)
+    var furthestKey: [UInt8] = []
+    while !work.report.hasEnded, let histories = try await Histories.next(of: source, and: target) {
+      let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
+      if isInOrder { furthestKey = key }
+      let hasUpkeep = work.mode == .copy && sites.upkeep(histories)?.hasWork == true
+      let isDone = sites.plan(histories).isDone && !hasUpkeep
+      work.tally.update { $0.add(listed: histories.source) }
+      guard let whole = try? Key(key), !hasVersions || whole.oldVersion(.lowest) != nil || isDone else {
+        let bytesMax = hasVersions ? Key.versionedBytesMax : Key.bytesMax
+        work.leave(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
+        continue
+      }
+      guard verifies ? !histories.source.isEmpty : !isDone else { continue }
+      // The two listings are of different times. That does no harm if there is nothing here to lose, or nothing is to be replaced.
+      let isEnough =
+        (verifies ? isDone : histories.target.isEmpty && isInOrder)
+        && histories.source.count + histories.target.count <= Self.queuedVersionsMax
+      await queue.add(Job(key: key, listed: isEnough ? histories : nil))
+    }
+  }
+}

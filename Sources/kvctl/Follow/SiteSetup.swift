@@ -1,0 +1,64 @@
+import KVCore
+import KVFollow
+import KVLinux
+
+/// Makes this cluster the second site of a `BucketPlan`: its rules and its bucket, and the files and the service of its follower.
+struct SiteSetup: Sendable {
+  /// The options of the command that its follower needs, without those that name files.
+  let arguments: [String]
+  let files: [FollowerDirectory.Name: [UInt8]]
+  /// Nil for the standard one, whose followers are services.
+  let parent: String?
+  /// Whether old versions that were held back may go.
+  let endsHold: Bool
+
+  private var parentPath: String { parent ?? FollowerDirectory.standardParent }
+
+  /// Fails before anything is changed if the files could not be written.
+  func prepare() throws(CommandError) {
+    do throws(SystemError) { try Directory(path: parentPath, making: true).checkWritable() } catch {
+      throw CommandError(.failure, "\(parentPath): \(error.reason)\(parent == nil ? "; run this as root" : "")")
+    }
+  }
+
+  func install(_ plan: BucketPlan) async throws(CommandError) {
+    let (target, name) = (TargetBucket(order: plan.order), FollowerDirectory.name(of: plan.order.listing))
+    try await target.beginFollowing()
+    if plan.createsBucket { try await target.create() }
+    try await target.set(plan.changes.made, like: plan.settings)
+    if parent == nil { try Service.stopFollower(name).run() }
+    let directory = FollowerDirectory(path: "\(Process.resolvedPath(parentPath) ?? parentPath)/\(name)")
+    try await write(plan, to: directory)
+    if parent == nil { try Service.startFollower(name).run() }
+    let next =
+      parent == nil
+      ? "kvnode-follow@\(name).service follows it; kvctl status says up to when it is complete"
+      : "to follow it, keep this running: kvctl follower \(ShellWord(directory.path))"
+    try StandardOutput().write("\(plan.order.name): \(next)\n")
+  }
+
+  private func write(_ plan: BucketPlan, to directory: FollowerDirectory) async throws(CommandError) {
+    try CommandError.naming(directory.path) { () throws(SystemError) in
+      _ = try Directory(path: directory.path, making: true)
+    }
+    let lock = try directory.lock()
+    var words = arguments
+    for (name, option) in [(FollowerDirectory.Name.key, "--key-file"), (.authorities, "--from-ca")] {
+      try directory.write(name, files[name])
+      if files[name] != nil { words.append("\(option)=\(directory.path(of: name))") }
+    }
+    try directory.writeWords(.confirmed, DeletionGuard.confirmation(of: plan.survey))
+    if endsHold { try await endHold(plan.order, directory) }
+    try directory.writeWords(.order, words + ["--", String(decoding: plan.order.prefix, as: UTF8.self)])
+    _ = consume lock
+  }
+
+  private func endHold(_ order: ImportOrder, _ directory: FollowerDirectory) async throws(CommandError) {
+    let rule = try await PrefixRules.read(order.nodes, by: .readReport(prefix: order.prefix)).followed[order.prefix]
+    guard let since = rule?.since, try directory.read(.holding) != nil || rule?.isHolding == true else { return }
+    let report = FollowerReport(sinceMilliseconds: since.milliseconds)
+    _ = try await SettingsQuestion(order.nodes).ask(.report(prefix: order.prefix, report))
+    // The notes would put off the removals that were held back.
+    for name in [FollowerDirectory.Name.notes, .holding] { try directory.write(name, nil) }
+  }
+}

@@ -1,0 +1,35 @@
+import KVCore
+import KVFollow
+
+/// One pass between two kvnode clusters. Its cost grows with the number of changes.
+struct SlotPass: Sendable {
+  let work: KeyWork
+  let notes: SlotNotes
+  /// Called with each group whose notes may have changed.
+  let save: @Sendable (Int) -> Void
+
+  /// `source` has the digests of all its groups.
+  func run(source: SlotsAnswer, _ connections: ConnectionCache) async throws(CommandError) {
+    let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.order.prefix))
+    let groups = notes.groups(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
+    guard !groups.isEmpty else { return }
+    await work.crew.run("") { queue in
+      for group in groups { await queue.add(group) }
+    } work: { group, connections in
+      if !work.report.hasEnded { await visit(group, work.sites(over: connections)) }
+    }
+  }
+
+  private func visit(_ group: Int, _ sites: ClusterSites) async {
+    do throws(CommandError) {
+      try await GroupVisit(of: group, below: work.order.listing, notes, sites).run {
+        key, listed async throws(CommandError) in
+        await work.take(key, listed: listed, sites)
+      }
+    } catch {
+      // No other group would fare better with a store that is away.
+      if error.status == .unreachable { work.report.end(with: error) } else { work.report.fail(error, isTold: false) }
+    }
+    save(group)
+  }
+}
