@@ -24,17 +24,10 @@ setup() {
 teardown() { note_failure node2; }
 
 prepare_host() {
-  local number
-  on "$1" sh -c 'echo 192.0.2.14 backup >>/etc/hosts; umask 077; mkdir -p /root/.ssh; cd /root/.ssh; cat >id_ed25519
-    ssh-keygen -y -f id_ed25519 >authorized_keys; printf "StrictHostKeyChecking no\nLogLevel ERROR\n" >config' <"$BATS_FILE_TMPDIR/key"
+  on "$1" sh -c 'echo 192.0.2.14 backup >>/etc/hosts'
+  let_root_in "$1"
   [ "$1" != node4 ] || return 0
-  rig poweroff "$1"
-  for number in 1 2; do
-    rm -f "$BATS_FILE_TMPDIR/$1-$number.img"
-    mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$number.img" 600M
-    mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$number.img" "$(rig bay "$1")/disk$number"
-  done
-  rig start "$1"
+  attach_disks "$1" 600M
   rig install "$1" "$KVNODE_DEB" "$KVCTL_DEB"
 }
 

@@ -250,3 +250,28 @@ transfers_done() {
 snippet() { documented show "$@"; }
 
 documented() { /usr/bin/python3 "$here/../helpers/lib/examples.py" "$1" "$here/../../../$2" "$3"; }
+
+# attach_disks NODE SIZE: two empty ones, as /mnt/disk1 and /mnt/disk2. The machine boots again.
+attach_disks() {
+  rig poweroff "$1"
+  new_disks "$@"
+  rig start "$1"
+}
+
+# new_disks NODE SIZE: the same for a machine that is off.
+new_disks() {
+  local number point
+  for number in 1 2; do
+    point=$(rig bay "$1")/disk$number
+    if mountpoint -q "$point"; then umount "$point"; fi
+    rm -f "$BATS_FILE_TMPDIR/$1-$number.img"
+    mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$number.img" "$2"
+    mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$number.img" "$point"
+  done
+}
+
+# let_root_in NODE: with the key of the file `key`, which root has on all machines.
+let_root_in() {
+  on "$1" sh -c 'umask 077; mkdir -p /root/.ssh; cd /root/.ssh; cat >id_ed25519; ssh-keygen -y -f id_ed25519 >authorized_keys
+    printf "StrictHostKeyChecking no\nLogLevel ERROR\n" >config' <"$BATS_FILE_TMPDIR/key"
+}

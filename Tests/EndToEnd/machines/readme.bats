@@ -26,24 +26,10 @@ teardown() { note_failure node2; }
 
 # A machine with empty disks, the packages in root's home, and a key with which root logs in to all.
 prepare_host() {
-  rig poweroff "$1"
-  new_disks "$1"
-  rig start "$1"
+  attach_disks "$1" 300M
   rig push "$1" "$KVNODE_DEB" "/root/$(basename "$KVNODE_DEB")"
   rig push "$1" "$KVCTL_DEB" "/root/$(basename "$KVCTL_DEB")"
-  on "$1" sh -c 'umask 077; mkdir -p /root/.ssh; cd /root/.ssh; cat >id_ed25519; ssh-keygen -y -f id_ed25519 >authorized_keys
-    printf "StrictHostKeyChecking no\nLogLevel ERROR\n" >config' <"$BATS_FILE_TMPDIR/key"
-}
-
-new_disks() {
-  local number point
-  for number in 1 2; do
-    point=$(rig bay "$1")/disk$number
-    if mountpoint -q "$point"; then umount "$point"; fi
-    rm -f "$BATS_FILE_TMPDIR/$1-$number.img"
-    mkfs.ext4 -q -F -m 0 -b 4096 "$BATS_FILE_TMPDIR/$1-$number.img" 300M
-    mount --mkdir -o loop "$BATS_FILE_TMPDIR/$1-$number.img" "$point"
-  done
+  let_root_in "$1"
 }
 
 # typed HOST PAGE WORDS: runs that example as root on a host, or on a client in this directory.
@@ -121,7 +107,7 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
 @test "the host on which the cluster was made is lost, and takes one command" {
   on node1 sh -c 'apt-get purge -y -q kvnode kvctl && rm -rf /etc/kvnode* /var/lib/kvnode*' </dev/null
   rig poweroff node1
-  new_disks node1
+  new_disks node1 300M
   rig start node1
   typed node1 README.md '`install.sh` leaves'
   typed node2 README.md 'If a host is lost'
