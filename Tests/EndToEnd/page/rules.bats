@@ -37,3 +37,13 @@ look() { timeout 850 /usr/bin/python3 "$HELPERS/clients/page_rules.py" "$@" 3>&-
 @test "a key for several prefixes lands on a list of them" { look several_prefixes; }
 
 @test "a public folder is shown without asking for a token" { look visitor; }
+
+# The report is that of docs/internals/following.md: complete up to the time of its rule, and no failure.
+@test "a second site shows up to when it is complete" {
+  local since prefix=%3Ci%3Ecopy/
+  ask_as_main 1 "?rules&prefix=$prefix&second-site=http://first:7776" --request PUT
+  since=$(ask_as_main 1 '?rules' | jq -r '.rules[].since // empty')
+  since=$(printf %016x "$(date -d "$since" +%s%3N)")
+  ask_as_main 1 "?rules&follower=$prefix&report=01$since${since}01${since}0000" --request PUT
+  look second_site
+}

@@ -86,5 +86,12 @@ def visitor():
         page.until_text("#alarm-summary", "All is well")
 
 
+def second_site():
+    with Browser(NODE + "/#cluster") as page:
+        enter(page, os.environ["SECRET"])
+        page.until_text("#figures", "complete up to")
+        assert "<i>copy/ from http://first:7776" in page.text("#figures")
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1]]()
