@@ -36,9 +36,9 @@ tells_of_values() { told_metrics | grep -qx kvnode_store_values; }
 @test "alerts and dashboard ask for metrics that a node gives, and for nothing else" {
   start_checked_node
   eventually 20 tells_of_values
-  # One with a certificate also tells when it ends; cluster/many-disks looks for those of a node with Disks=, and kvctl/backup for the
-  # age of a backup.
-  { told_metrics; printf '%s\n' kvnode_{certificate_expiry,last_backup_age}_seconds kvnode_disk_{info,free_bytes,size_bytes}; } | sort >told
+  # One with a certificate also tells when it ends; cluster/many-disks looks for those of a node with Disks=, kvctl/backup for the
+  # age of a backup, and s3/second-site for that site's time.
+  { told_metrics; printf '%s\n' kvnode_{certificate_expiry,last_backup_age,follow_complete_timestamp}_seconds kvnode_disk_{info,free_bytes,size_bytes}; } | sort >told
   for file in alerts.yml dashboard.json; do
     asked_metrics <(grep -E 'expr' "$REPOSITORY/monitoring/$file") >asked
     (($(wc -l <asked) > 10))
