@@ -59,6 +59,7 @@ final class Follower {
     }
     // So that no access key is left behind.
     for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
+    try CommandError.naming(directory.missing.path) { () throws(SystemError) in try directory.missing.forgetAll() }
     Process.writeOutput("\(order.name) follows \(order.source.address) no more (kvctl history)\n")
   }
 

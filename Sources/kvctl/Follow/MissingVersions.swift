@@ -26,6 +26,12 @@ struct MissingVersions: Sendable {
     return times
   }
 
+  /// For a follower that ends: nobody will notice any more if the source has them again.
+  func forgetAll() throws(SystemError) {
+    let directory = try Directory(path: path, making: true)
+    for name in try directory.names() { _ = try directory.removeFile(name) }
+  }
+
   private func replace(_ name: String, by text: [UInt8]) throws(SystemError) {
     let directory = try Directory(path: path, making: true)
     _ = try directory.removeFile(name)

@@ -133,7 +133,7 @@ other_tools_agree() {
 @test "mistakes are told in one line, and change nothing" {
   write_old_key
   run -64 kvctl follow photos/ --from "$SOURCE" --yes
-  assert_matches 'add --once' "$output"
+  assert_matches 'add --directory or --once' "$output"
   run -64 kvctl follow photos/ --from "$SOURCE" --once </dev/null
   assert_matches 'add --yes' "$output"
   for FROM in minio:9000 "$SOURCE/photos" "http://127.0.0.1:$PORT"; do run -64 follow photos/; done
