@@ -82,9 +82,18 @@ unmount_disks() {
   awk -v below="$CLUSTER/mnt/" 'index($2, below) == 1 { print $2 }' /proc/self/mounts | xargs --no-run-if-empty umount --lazy
 }
 
+# A node may have crashed. bats shows this if the test or its set-up has failed, and then removes the logs.
+show_logs_of_ended() {
+  local node
+  for node in "${NODES[@]}"; do
+    if [[ -e $CLUSTER/node$node.pid ]] && node_is_gone "$node"; then tail --verbose --lines 60 "$CLUSTER/node$node.log" || true; fi
+  done
+}
+
 # remove_cluster: for teardown, in any set-up.
 remove_cluster() {
   if [[ ! ${CLUSTER-} ]]; then return 0; fi
+  show_logs_of_ended
   kill_cluster
   unmount_disks
   rm -f "$CLUSTER"/mnt/node?/*.img
