@@ -1,5 +1,5 @@
 /// Notices that the source deletes a tenth of its keys within an hour. Its old versions must then outlast the keep time, in case
-/// nobody has looked by then.
+/// no administrator has looked by then.
 package struct DeletionWatch: Equatable, Sendable {
   private static let countMin = 100
   /// Fewer count only if they were all, and at least so many: lock files come and go.

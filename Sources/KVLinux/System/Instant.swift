@@ -12,6 +12,8 @@ extension Instant {
   /// Nanoseconds since 1970-01-01T00:00:00Z by the wall clock.
   package static var wallNanoseconds: Int64 { read(CLOCK_REALTIME) }
 
+  package static var wallMilliseconds: Int64 { wallNanoseconds / 1_000_000 }
+
   /// Microseconds since 1970 by the wall clock; 0 where it stands before that.
   package static var wallMicroseconds: UInt64 { UInt64(max(wallNanoseconds, 0) / 1000) }
 

@@ -38,7 +38,7 @@ struct FollowerReports: Worker {
       throw .refused(Failure(.conflict, "\(Self.subject): that client does not follow the prefix (kvctl rule list)"))
     }
     var report = report
-    report.receivedMilliseconds = Instant.wallNanoseconds / 1_000_000
+    report.receivedMilliseconds = Instant.wallMilliseconds
     // A follower's clock that is ahead must not promise what is still to be written.
     report.completeMilliseconds = report.completeMilliseconds.map { min($0, report.receivedMilliseconds) }
     if report.completeMilliseconds == nil, let last = try await stored(prefix),

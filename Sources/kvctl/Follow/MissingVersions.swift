@@ -26,7 +26,7 @@ struct MissingVersions: Sendable {
     return times
   }
 
-  /// For a follower that ends: nobody will notice any more if the source has them again.
+  /// For a follower that ends: it will not notice if the source has them again.
   func forgetAll() throws(SystemError) {
     let directory = try Directory(path: path, making: true)
     for name in try directory.names() { _ = try directory.removeFile(name) }

@@ -10,7 +10,7 @@ struct Moment: Comparable, Sendable, CustomStringConvertible {
   init(milliseconds: Int64) { self.milliseconds = min(max(milliseconds, 0), HTTPDate.millisecondsMax) }
 
   /// By this machine's clock.
-  static var now: Moment { Moment(milliseconds: Instant.wallNanoseconds / 1_000_000) }
+  static var now: Moment { Moment(milliseconds: Instant.wallMilliseconds) }
 
   /// Reads `2026-01-31T12:00:00.123Z`. The fraction and the seconds may be left out, a blank may stand for the T, and an offset such as
   /// `+02:00` for the Z. A time without a zone is refused, since a wrong guess would be off by hours.

@@ -14,7 +14,7 @@ struct SimulatedSites: SlotSites, Sendable {
   /// Nil for a source without versions.
   var missing: MissingTimes?
 
-  var nowMilliseconds: Int64 { Instant.wallNanoseconds / 1_000_000 }
+  var nowMilliseconds: Int64 { Instant.wallMilliseconds }
 
   func policy(for key: [UInt8]) -> SitePolicy? { policy }
 

@@ -60,7 +60,7 @@ extension S3Objects {
     guard let lock = try? await versions.find(name, of: key)?.record?.lock, let retention = lock.retention else {
       return false
     }
-    return !lock.hasLegalHold && (0..<5000).contains(Instant.wallNanoseconds / 1_000_000 - retention.untilMilliseconds)
+    return !lock.hasLegalHold && (0..<5000).contains(Instant.wallMilliseconds - retention.untilMilliseconds)
   }
 
   /// The condition that a version is still the one that meets the client's.
