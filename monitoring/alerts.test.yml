@@ -173,3 +173,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, prefix: stuck/}
             exp_annotations: {summary: "The second site of stuck/ is complete up to 1970-01-01 00:01:00 +0000 UTC."}
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_prefix_size_bytes{instance="node1", prefix="team/"}', values: '1000x10'}
+      - {series: 'kvnode_prefix_used_bytes{instance="node1", prefix="team/"}', values: '900x10'}
+      - {series: 'kvnode_prefix_size_bytes{instance="node2", prefix="team/"}', values: '1000x10'}
+      - {series: 'kvnode_prefix_used_bytes{instance="node2", prefix="team/"}', values: '900x10'}
+      - {series: 'kvnode_prefix_size_bytes{instance="node1", prefix="well/"}', values: '1000x10'}
+      - {series: 'kvnode_prefix_used_bytes{instance="node1", prefix="well/"}', values: '899x10'}
+    alert_rule_test:
+      - alertname: KvnodePrefixNearlyFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, prefix: team/}
+            exp_annotations: {summary: "team/ uses 90% of its size."}

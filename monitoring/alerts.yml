@@ -158,6 +158,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last check on {{ $labels.instance }} ended with status {{ $value }} (3: damage)."
+      - alert: KvnodePrefixNearlyFull
+        # Each host counts the whole cluster.
+        expr: max by (job, prefix) (kvnode_prefix_used_bytes / kvnode_prefix_size_bytes) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its size."
       - alert: KvnodeSecondSiteBehind
         # Each host's time is true, so the latest counts. It is 0 during the first copy, whose failures KvnodeProblem reports.
         expr: 0 < max by (job, prefix) (kvnode_follow_complete_timestamp_seconds) < time() - 900

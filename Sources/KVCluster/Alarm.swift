@@ -87,8 +87,10 @@ extension Problem {
         Problem(.settingsDiffer, "\(setting.name)= is \($0.reason)", severity: setting.isAboutSecurity ? nil : .note)
       }
     }
+    // Each host counts the whole cluster.
+    let nearlyFull = hosts.compactMap(\.status.nearlyFull).prefix(1).map { Problem(.prefixNearlyFull, $0) }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
-      + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status))
+      + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status)) + nearlyFull
       + Set(hosts.compactMap(\.status.publicAccess)).sorted().map { Problem(.publicValues, $0) }
   }
 

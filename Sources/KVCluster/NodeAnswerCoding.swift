@@ -73,6 +73,9 @@ extension NodeAnswer {
     case .disks(let answers):
       writer.write(UInt8(19))
       DiskAnswer.write(answers, to: &writer)
+    case .sizes(let sums):
+      writer.write(UInt8(20))
+      writer.write(sums) { writer, sums in writer.write(sums) { $1.write(to: &$0) } }
     case .tokenUses(let uses):
       writer.write(UInt8(18))
       uses.write(to: &writer)
@@ -131,6 +134,11 @@ extension NodeAnswer {
     case 17: self = .settings(try SettingsNote(reading: &reader))
     case 19: self = .disks(try DiskAnswer.list(reading: &reader))
     case 18: self = .tokenUses(try TokenUses(reading: &reader))
+    case 20:
+      self = .sizes(
+        try reader.list(max: SizeQuestion.prefixesMax) { reader throws(ByteReader.Malformed) in
+          try reader.optional(OwnerSums.init(reading:))
+        })
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
     try reader.end()

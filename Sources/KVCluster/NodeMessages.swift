@@ -48,6 +48,8 @@ package enum NodeQuestion: Hashable, Sendable {
   case tokenUses
   /// Have these disks of yours vote.
   case disks([DiskQuestion])
+  /// How many bytes do these prefixes have on your disk?
+  case sizes(SizeQuestion)
 }
 
 /// A question about what is held of a key, which changes nothing: such are put together.
@@ -185,6 +187,8 @@ package enum NodeAnswer: Hashable, Sendable {
   case tokenUses(TokenUses)
   /// In the order of the questions.
   case disks([DiskAnswer])
+  /// In the order of the prefixes; nil for one that the disk cannot count now.
+  case sizes([OwnerSums?])
   /// The peer uses another layout, of that version.
   case otherLayout(UInt64)
 }

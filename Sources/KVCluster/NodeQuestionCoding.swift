@@ -80,6 +80,9 @@ extension NodeQuestion {
     case .disks(let questions):
       writer.write(UInt8(25))
       DiskQuestion.write(questions, to: &writer)
+    case .sizes(let question):
+      writer.write(UInt8(26))
+      question.write(to: &writer)
     case .tokenUses: writer.write(UInt8(24))
     case .values(let questions):
       writer.write(UInt8(12))
@@ -127,6 +130,7 @@ extension NodeQuestion {
     case 23: self = .settings(try SettingsNote(reading: &reader))
     case 24: self = .tokenUses
     case 25: self = .disks(try DiskQuestion.list(reading: &reader))
+    case 26: self = .sizes(try SizeQuestion(reading: &reader))
     case let other: throw ByteReader.Malformed("the question \(other)")
     }
     try reader.end()

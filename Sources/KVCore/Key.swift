@@ -34,7 +34,9 @@ extension Key {
   /// What they begin with. No client can ask for them.
   package static let reservedPrefix = [0] + Array("kvnode/".utf8)
   /// Behind that, four hexadecimal digits and a slash: the number of the slot at which the key lies.
-  private static let placedPrefix = reservedPrefix + Array("at/".utf8)
+  package static let placedPrefix = reservedPrefix + Array("at/".utf8)
+  /// The record of a multipart upload has this, the object's key, a zero byte and the upload's id.
+  package static let multipartPrefix = reservedPrefix + Array("upload/".utf8)
 
   /// Whether the key is one of them.
   package var isReserved: Bool { Self.isReserved(bytes) }

@@ -65,6 +65,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var access: AccessRule?
   /// What the rules allow clients without a key, if these need one otherwise.
   package var publicAccess: String?
+  /// The prefixes that have used 90 % of their sizes, in words.
+  package var nearlyFull: String?
   /// What should be the same on all hosts; nil for a node of an earlier release.
   package var settings: AgreedSettings?
   /// Empty without `Disks=`. The figures above are then the sums of theirs.
@@ -135,6 +137,7 @@ package struct NodeStatus: Equatable, Sendable {
       object.string("complete_up_to").flatMap { HTTPDate(timestamp: Array($0.utf8)) }?.millisecondsSince1970
     access = object.string("access").flatMap(AccessRule.init)
     publicAccess = object.string("public").map { PrintableText.sanitize($0.utf8) }
+    nearlyFull = object.string("nearly_full").map { PrintableText.sanitize($0.utf8) }
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
       object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
@@ -220,6 +223,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
     if let access { object.add("access", access.rawValue) }
     if let publicAccess { object.add("public", publicAccess) }
+    if let nearlyFull { object.add("nearly_full", nearlyFull) }
     if let settings { object.add("settings", settings.description) }
     if !level.isGuessed { object.add("level", level.number) }
     for (host, reason) in unreachable.sorted(by: <) { object.add(Self.unreachablePrefix + host, reason) }

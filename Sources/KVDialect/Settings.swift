@@ -39,7 +39,7 @@ extension SettingsRequest {
         throw SettingError(
           expected: topic == "tokens"
             ? "GET or PUT /?tokens, or DELETE /?tokens&name=NAME"
-            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, keep=, public or origins=, or DELETE /?rules&prefix=PREFIX"
+            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, keep=, size=, public or origins=, or DELETE /?rules&prefix=PREFIX"
         )
       }
     } catch {
@@ -59,11 +59,14 @@ extension SettingsRequest {
     switch parameter.name {
     case "expire": .expiry(try Expiry(parsingSpan: parameter.text))
     case "keep": .keep(seconds: try Expiry.seconds(in: parameter.text))
+    case "size": .size(bytes: try PrefixSize.bytes(in: parameter.text))
     case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
     case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
     case "follow": .following(try Following(parsing: parameter.text))
     case "second-site": .following(try Following(parsing: parameter.text).forGood)
-    default: throw SettingError(expected: "expire=SPAN, keep=SPAN, public, origins=LIST or follow=URL after the prefix")
+    default:
+      throw SettingError(
+        expected: "expire=SPAN, keep=SPAN, size=BYTES, public, origins=LIST or follow=URL after the prefix")
     }
   }
 
@@ -72,7 +75,7 @@ extension SettingsRequest {
       PrefixRule.Kind.removable.contains(kind)
     else {
       throw SettingError(
-        expected: "kind=expiry, kind=keep, kind=public, kind=origins or kind=follow after the prefix")
+        expected: "kind=expiry, kind=keep, kind=size, kind=public, kind=origins or kind=follow after the prefix")
     }
     return kind
   }
@@ -104,6 +107,7 @@ extension SettingsRequest {
       guard case .after(let seconds) = expiry.moment else { preconditionFailure("only S3 sets dates") }
       return "expire=\(seconds)"
     case .keep(let seconds): return "keep=\(seconds)"
+    case .size(let bytes): return "size=\(bytes)"
     case .versioning, .denial: preconditionFailure("only S3 sets these")
     case .publicAccess: return "public"
     case .following(let following):

@@ -20,6 +20,8 @@ package struct UploadRecord: Equatable, Sendable {
   /// How many fragments of one part there may be before they are joined.
   package static let fragmentsMax = 100
   package static let writtenBytesMax = 1 << 20
+  /// The Content-Type of a record that counts only while its request renews it. Listings show it.
+  package static let leaseType = "application/vnd.kvnode.lease"
   private static let version: UInt8 = 1
   private static let recordInfix = Array("/open/".utf8)
 

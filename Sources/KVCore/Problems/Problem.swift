@@ -40,6 +40,7 @@ package struct Problem: Equatable, Sendable {
     case following
     case followerBehind = "follower_behind"
     case followerHolding = "follower_holding"
+    case sizeUncounted = "size_uncounted"
     // These are found by asking all hosts.
     case hostDown = "host_down"
     case hostSilent = "host_silent"
@@ -52,6 +53,7 @@ package struct Problem: Equatable, Sendable {
     case settingsDiffer = "settings_differ"
     case versionsDiffer = "versions_differ"
     case publicValues = "public_values"
+    case prefixNearlyFull = "prefix_nearly_full"
     /// A sentence of an earlier release, or a code of a later one.
     case other
   }

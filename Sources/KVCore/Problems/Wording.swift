@@ -158,7 +158,14 @@ package struct Wording: Equatable, Sendable {
     .followerHolding: Wording(
       .warning, .space, "keeps all old versions, as the first site has deleted many keys",
       "keep all old versions, as the first site has deleted many keys",
-      remedy: "If that was meant, run kvctl follow again. If not, run kvctl unfollow and then kvctl undo."),
+      remedy:
+        "If that was meant, run kvctl follow again with --accept-deletions. If not, kvctl unfollow and kvctl undo."),
+    .sizeUncounted: Wording(
+      .warning, .space, "cannot count all of a prefix, so writes may exceed its size",
+      remedy: "Bring back the hosts and disks that are down. After a start or a new size, wait for the count."),
+    .prefixNearlyFull: Wording(
+      .warning, .space, "A prefix has used 90 % of its size or more",
+      remedy: "Delete values, old versions or uploads there, or raise the size: kvctl rule set PREFIX --size SIZE"),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
       remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
@@ -240,6 +247,8 @@ extension Problem {
     case .following: "an import has not ended, and other clients cannot write there: \(detail)"
     case .followerBehind: "the second site is behind: \(detail)"
     case .followerHolding: "the first site has deleted many keys, so no old version is removed: \(detail)"
+    case .sizeUncounted: "not all disks can count, so writes may exceed a size: \(detail)"
+    case .prefixNearlyFull: "90 % of a size or more is used: \(detail)"
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"

@@ -1,6 +1,6 @@
 /// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(11)
+  package static let current = ProtocolLevel(12)
 
   /// Something that not all releases can do. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
@@ -14,6 +14,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case publicPatterns, pendingRules
     case following
     case secondSites
+    case sizes
 
     /// The first level that has it.
     package var level: ProtocolLevel {
@@ -28,6 +29,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .publicPatterns, .pendingRules: ProtocolLevel(9)
       case .following: ProtocolLevel(10)
       case .secondSites: ProtocolLevel(11)
+      case .sizes: ProtocolLevel(12)
       }
     }
   }

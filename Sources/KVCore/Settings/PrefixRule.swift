@@ -21,6 +21,8 @@ package struct PrefixRule: Equatable, Sendable {
     case versioning(BucketVersioning)
     /// The values come from another store.
     case following(Following)
+    /// Writes are refused beyond so many bytes; within `PrefixSize.byteCounts`.
+    case size(bytes: Int)
   }
 
   /// Not empty. Those of a bucket begin with its name and a slash.
@@ -34,7 +36,7 @@ package struct PrefixRule: Equatable, Sendable {
   }
 
   /// Whether it holds for some keys that begin so.
-  package func overlaps(_ other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }
+  package func overlaps(_ other: [UInt8]) -> Bool { prefix.overlaps(prefix: other) }
 
   package var expiry: Expiry? { if case .expiry(let expiry) = effect { expiry } else { nil } }
   package var publicAccess: PublicAccess? { if case .publicAccess(let access) = effect { access } else { nil } }
@@ -151,4 +153,9 @@ package struct AllowedOrigins: Equatable, Sendable {
     (self.origins, self.methods, self.headers) = (origins, methods, headers)
     (self.exposedHeaders, self.maxAgeSeconds) = (exposedHeaders, maxAgeSeconds)
   }
+}
+
+extension [UInt8] {
+  /// Whether some key begins with both.
+  package func overlaps(prefix other: [UInt8]) -> Bool { starts(with: other) || other.starts(with: self) }
 }

@@ -11,9 +11,10 @@ extension PrefixRule {
     case keep
     case versioning
     case following = "follow"
+    case size
 
     /// Those that `kvctl rule` sets and removes. Only S3 sets a bucket's versioning, which ends with the bucket.
-    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep, .following]
+    package static let removable: Set<Kind> = [.expiry, .publicAccess, .origins, .keep, .following, .size]
   }
 
   package var kind: Kind {
@@ -25,6 +26,7 @@ extension PrefixRule {
     case .keep: .keep
     case .versioning: .versioning
     case .following: .following
+    case .size: .size
     }
   }
 
@@ -40,6 +42,7 @@ extension PrefixRule {
           + (allowed.methods == AllowedOrigins.allMethods ? "" : " (\(allowed.methods.joined(separator: ", ")))")
       case .keep(let seconds): "keeps replaced and deleted values for \(Quantity.span(seconds: seconds))"
       case .versioning(let versioning): versioning.text
+      case .size(let bytes): "size \(Quantity.bytes(bytes))"
       case .following(let following):
         "follows \(following.source)\(following.sinceMilliseconds == nil ? "" : " for good"): other clients cannot write"
       }
@@ -47,11 +50,11 @@ extension PrefixRule {
   }
 
   /// An entry of the answer to `GET /?rules`.
-  package var json: JSONObject {
+  package func json(with use: SizeUse? = nil) -> JSONObject {
     var object = JSONObject()
     object.add("prefix", String(decoding: PercentCoding.encode(prefix), as: UTF8.self))
     object.add("kind", kind.rawValue)
-    object.add("text", text)
+    object.add("text", text + (use.map { ", \($0.usedText) used" } ?? ""))
     if let name { object.add("name", name) }
     if case .after(let seconds) = expiry?.moment { object.add("seconds", seconds) }
     if let expiry, expiry.isEnabled, let seconds = expiry.oldVersionSeconds {
@@ -62,6 +65,9 @@ extension PrefixRule {
     if let publicAccess { object.add("permissions", publicAccess.names.joined(separator: ",")) }
     if let pattern = (publicAccess ?? denial)?.pattern { object.add("pattern", pattern.text) }
     if let origins { object.add("origins", origins.origins.joined(separator: " ")) }
+    if let size { object.add("bytes", size.bytes) }
+    if let use { object.add("used", use.usedBytes) }
+    if use?.isComplete == false { object.add("incomplete", 1) }
     if let following { object.add("source", following.source) }
     if let since = following?.sinceMilliseconds { object.add("since", HTTPDate.timestamp(milliseconds: since)) }
     return object

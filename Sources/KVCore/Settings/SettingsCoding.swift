@@ -92,6 +92,9 @@ extension PrefixRule {
     case .versioning(let versioning):
       writer.write(UInt8(5))
       versioning.write(to: &writer)
+    case .size(let bytes):
+      writer.write(UInt8(11))
+      writer.write(number: bytes)
     case .following(let following):
       writer.write(UInt8(following.sinceMilliseconds == nil ? 9 : 10))
       writer.write(following.source)
@@ -128,6 +131,9 @@ extension PrefixRule {
       let name = try reader.optional { reader throws(ByteReader.Malformed) in try reader.word() }
       let since = kind == 10 ? try reader.milliseconds() : nil
       effect = .following(Following(source: source, tokenName: name, sinceMilliseconds: since))
+    case 11:
+      guard let bytes = try reader.number(in: PrefixSize.byteCounts) else { throw ByteReader.Malformed("no size") }
+      effect = .size(bytes: bytes)
     case let other: throw ByteReader.Malformed("a rule of kind \(other)")
     }
   }

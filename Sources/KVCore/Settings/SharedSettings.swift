@@ -130,6 +130,7 @@ extension PrefixRule {
   /// What a host needs to read it; nil if all releases with rules can.
   package var neededFeature: ProtocolLevel.Feature? {
     if let following { return following.sinceMilliseconds == nil ? .following : .secondSites }
+    if kind == .size { return .sizes }
     if denial != nil || publicAccess?.isPlain == false { return .publicPatterns }
     return [.keep, .versioning].contains(kind) || expiry?.isAboutVersions == true ? .versions : nil
   }

@@ -21,6 +21,7 @@ package final class Cluster: Sendable {
   /// Those of the settings' rules that make writes keep versions.
   package let versionRules: [PrefixRule]
   package let followed: FollowedPrefixes
+  package let sizes: [PrefixSize]
 
   /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
   package init(
@@ -30,6 +31,7 @@ package final class Cluster: Sendable {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
     (desiredMembers, followed) = (DesiredMembers(configuration), FollowedPrefixes(settings.rules))
+    sizes = settings.sizes
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)

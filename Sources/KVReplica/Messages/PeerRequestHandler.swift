@@ -107,6 +107,7 @@ package final class PeerRequestHandler: LocalMember {
         return .states(page, isLast: isLast)
       }
     case .sharedDigests(let version, let member, let partner): return await digests(of: member, with: partner, version)
+    case .sizes(let question): return await sums(question)
     case .look(let key):
       acceptors.missed.note(key)
       return .noted
@@ -149,6 +150,18 @@ package final class PeerRequestHandler: LocalMember {
       layouts.current.value.topology.ownMember == member
     else { return .otherLayout(layouts.known?.version ?? 0) }
     return await sharedDigests.numbers(of: member, with: partner, layout).map(NodeAnswer.sharedDigests)
+  }
+
+  /// The layout is checked last, since this disk removes the values that a later one gives to others.
+  private func sums(_ question: SizeQuestion) async -> NodeAnswer {
+    let topology = layouts.current.value.topology
+    guard topology.layoutVersion == question.layoutVersion, topology.ownMember == question.member,
+      layouts.mayVote || topology.layout?.hasCopies == false
+    else { return .otherLayout(topology.layoutVersion ?? 0) }
+    let slots = CountedSlots(layout: topology.layout, member: question.member)
+    let sums = await PrefixSums(acceptors.store.indexer).sums(of: question.prefixes, in: slots)
+    let version = layouts.known?.version ?? 0
+    return version == question.layoutVersion ? .sizes(sums) : .otherLayout(version)
   }
 
   private func held(_ question: HeldQuestion) async -> NodeAnswer? {

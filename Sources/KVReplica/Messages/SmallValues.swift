@@ -32,7 +32,7 @@ extension NodeQuestion {
   /// Whether it reads or deletes what clients stored, which no node of another cluster may.
   var isAboutValues: Bool {
     switch self {
-    case .values, .fields, .delete: true
+    case .values, .fields, .delete, .sizes: true
     default: false
     }
   }

@@ -18,7 +18,8 @@ extension PeerClient {
   }
 
   /// The same of the host that has a member's disk.
-  nonisolated(nonsending) func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async -> NodeAnswer?
+  nonisolated(nonsending) package func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async
+    -> NodeAnswer?
   {
     guard let peer = cluster.topology.peer(of: member) else { return nil }
     return await ask(question, of: peer, cluster)

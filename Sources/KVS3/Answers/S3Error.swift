@@ -87,6 +87,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
     case operationAborted = "OperationAborted"
     case ownershipControlsNotFound = "OwnershipControlsNotFoundError"
     case preconditionFailed = "PreconditionFailed"
+    case quotaExceeded = "QuotaExceeded"
     case replicationConfigurationNotFound = "ReplicationConfigurationNotFoundError"
     case requestTimeout = "RequestTimeout"
     case requestTimeTooSkewed = "RequestTimeTooSkewed"
@@ -102,7 +103,7 @@ extension S3Error.Code {
   package var status: Int {
     switch self {
     case .notModified: 304
-    case .accessDenied, .invalidAccessKeyID, .requestTimeTooSkewed, .signatureDoesNotMatch: 403
+    case .accessDenied, .invalidAccessKeyID, .quotaExceeded, .requestTimeTooSkewed, .signatureDoesNotMatch: 403
     case .noSuchBucket, .noSuchBucketPolicy, .noSuchCORSConfiguration, .noSuchKey, .noSuchLifecycleConfiguration,
       .noSuchObjectLockConfiguration, .noSuchPublicAccessBlockConfiguration, .noSuchTagSet, .noSuchUpload,
       .noSuchVersion, .noSuchWebsiteConfiguration, .objectLockConfigurationNotFound, .ownershipControlsNotFound,
@@ -136,7 +137,7 @@ extension S3Error.Code {
     case .entityTooLarge: "The body is larger than what is taken."
     case .entityTooSmall: "A part other than the last has less than 5 MiB."
     case .incompleteBody: "The body ended before all that was announced had come."
-    case .insufficientStorage: "There is no space left for this."
+    case .insufficientStorage, .quotaExceeded: "There is no space left for this."
     case .internalError: "Something went wrong here. Please try again."
     case .invalidAccessKeyID: "The access key is not known here."
     case .invalidBucketName: "The name is not one that a bucket may have."

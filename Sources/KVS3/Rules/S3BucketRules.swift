@@ -18,9 +18,9 @@ package struct S3BucketRules: Sendable {
   package func all(in settings: SharedSettings) -> [PrefixRule] { settings.rules.filter(contains) }
 
   /// Whether a rule goes before its bucket does. Versioning goes after it. A rule to keep values stays: otherwise a client could
-  /// empty the bucket, delete it, and have what was kept expire.
+  /// empty the bucket, delete it, and have what was kept expire. A size stays too, or that client could lift its own.
   package func goesWithBucket(_ rule: PrefixRule) -> Bool {
-    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil
+    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.size == nil
   }
 
   package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: goesWithBucket, by: []) }

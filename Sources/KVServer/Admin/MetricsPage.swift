@@ -47,6 +47,7 @@ struct MetricsPage: Sendable {
         "kvnode_last_backup_age_seconds", .gauge, "Age of this host's last complete kvctl backup.", Double(seconds))
     }
     writeSecondSites(to: &text)
+    writeSizes(to: &text)
     stores.map(\.repair).write(to: &text)
     writeProcess(to: &text)
     return text.text
@@ -57,9 +58,23 @@ struct MetricsPage: Sendable {
     let name = "kvnode_follow_complete_timestamp_seconds"
     text.begin(name, .gauge, "Up to when a followed prefix is complete; 0 if it is not yet.")
     for site in sites {
-      let prefix = String(decoding: PercentCoding.encode(site.prefix), as: UTF8.self)
-      text.sample(name, [("prefix", prefix)], Double((site.report.completeMilliseconds ?? 0) / 1000))
+      text.sample(name, Self.labels(of: site.prefix), Double((site.report.completeMilliseconds ?? 0) / 1000))
     }
+  }
+
+  private func writeSizes(to text: inout PrometheusText) {
+    guard let uses = notices.rules?.sizeUses, !uses.isEmpty else { return }
+    for (name, help, bytes) in [
+      ("kvnode_prefix_size_bytes", "The size of a prefix.", \SizeUse.size.bytes),
+      ("kvnode_prefix_used_bytes", "How much of its size a prefix uses in the whole cluster.", \SizeUse.usedBytes),
+    ] {
+      text.begin(name, .gauge, help)
+      for use in uses { text.sample(name, Self.labels(of: use.size.prefix), Double(use[keyPath: bytes])) }
+    }
+  }
+
+  private static func labels(of prefix: [UInt8]) -> [(String, String)] {
+    [("prefix", String(decoding: PercentCoding.encode(prefix), as: UTF8.self))]
   }
 
   private func writeProblems(_ now: NodeStatus, to text: inout PrometheusText) {

@@ -60,6 +60,7 @@ struct OwnStatus: Sendable {
     status.backupAgeSeconds = backups.ageSeconds
     let sites = notices.rules?.secondSites ?? []
     (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)
+    status.nearlyFull = notices.rules?.sizeUses.filter(\.isNearlyFull).summary
     status.access = cluster.configuration.access.rule
     if cluster.access.isGuarded { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)

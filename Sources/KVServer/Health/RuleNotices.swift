@@ -17,6 +17,7 @@ final class RuleNotices: Sendable {
 
   private static let shownCharactersMax = 300
 
+  let sizes = SizeLedger()
   private let layouts: LayoutStore
   private let watch: PeerWatch
   private let unruled = Mutex(Unruled())
@@ -53,6 +54,8 @@ final class RuleNotices: Sendable {
     }
   }
 
+  var sizeUses: [SizeUse] { sizes.uses(of: layouts.current.value.sizes) }
+
   var problems: [Problem] {
     var problems: [Problem] = []
     if layouts.lacksSettings { problems.append(Problem(.rulesUnknown)) }
@@ -61,6 +64,7 @@ final class RuleNotices: Sendable {
       problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
     }
     if let reason = expiryFailure.withLock({ $0 }) { problems.append(Problem(.expiryFailing, Self.shortened(reason))) }
+    if let text = sizeUses.filter({ !$0.isComplete }).summary { problems.append(Problem(.sizeUncounted, text)) }
     let unruled = unruled.withLock { $0 }
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
@@ -71,7 +75,7 @@ final class RuleNotices: Sendable {
     if !followed.isEmpty { problems.append(Problem(.following, Self.shortened(followed.listed))) }
     let tried = reports.withLock { Set($0.keys) }
     return problems
-      + secondSites.filter { tried.contains($0.prefix) }.problems(atMilliseconds: Instant.wallNanoseconds / 1_000_000)
+      + secondSites.filter { tried.contains($0.prefix) }.problems(atMilliseconds: Instant.wallMilliseconds)
   }
 
   private static func shortened(_ text: String) -> String { PrintableText.shortened(text, to: shownCharactersMax) }

@@ -54,7 +54,7 @@ package final class Node: Sendable {
     let disks = parts.disks
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
     let info = parts.makeInfo(notices)
-    let values = LargeValues(singleFiles: files, hosts: info.all)
+    let values = LargeValues(singleFiles: files, hosts: info.all, sizes: parts.ruleNotices.sizes)
     let requests = RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests)
     disks.setDataDirectory(requests)
     (server, localServer) = (

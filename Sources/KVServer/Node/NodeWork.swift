@@ -79,6 +79,11 @@ extension NodeParts {
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
       (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
+      (
+        network,
+        SizeCounter(
+          values.sizes, own: PrefixSums(store.indexer), replica.layouts.settings.copy, peers, network: network)
+      ),
       (network, FollowerReports(values: values.singleFiles, notices: ruleNotices)),
       (network, ExpiryWorker(values: values, feeds: feeds, notices: ruleNotices, metrics: metrics, logger: logger)),
     ]
@@ -102,6 +107,7 @@ extension NodeParts {
       (disk, joiningWorker),
       (disk, ReadRetries(store: store, health: health)),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
+      (disk, SumsKeeper(sums: PrefixSums(store.indexer), settings: replica.layouts.settings.copy)),
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
       // Listings wait for it.

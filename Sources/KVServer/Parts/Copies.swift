@@ -50,9 +50,10 @@ extension LargeValues {
 
   /// Stores the bytes of those files as a value.
   func copy(_ sources: [SourceFile], as request: ValueRequest) async throws(ExchangeError) -> Response {
+    let isAdmitted = request.options.isComposed
     let request = request.streaming(sources.reduce(0) { $0 + $1.offsets.count })
     return try await singleFiles.withBody(of: sources, about: request.subject) { body throws(ExchangeError) in
-      try await answer(request, &body).response
+      try await (isAdmitted ? answerAdmitted(request, &body) : answer(request, &body)).response
     }
   }
 

@@ -11,15 +11,23 @@ import KVReplica
 final class LargeValues: ValueAnswering {
   let singleFiles: ValueService
   let hosts: ClusterStatus
+  let sizes: SizeLedger
 
-  init(singleFiles: ValueService, hosts: ClusterStatus) { (self.singleFiles, self.hosts) = (singleFiles, hosts) }
+  init(singleFiles: ValueService, hosts: ClusterStatus, sizes: SizeLedger) {
+    (self.singleFiles, self.hosts, self.sizes) = (singleFiles, hosts, sizes)
+  }
 
   var current: CurrentCluster { singleFiles.current }
 
-  /// Carries out a request about a value.
+  /// Carries out a request about a value. `isAdmitted` says that the sizes of its prefixes must not refuse it.
   nonisolated(nonsending) func answer(
-    _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
+    _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody,
+    isAdmitted: Bool = false
   ) async throws(ExchangeError) -> Answer {
+    // The parts of a composed value have had their room.
+    if !cluster.sizes.isEmpty, !isAdmitted, !request.options.isComposed, let claim = claim(for: request) {
+      return try await put(request, within: claim, &body)
+    }
     if Self.mayInvolveParts(request, cluster) { return try await write(request, cluster, &body) }
     let answer = try await singleFiles.answer(request, route, cluster, &body)
     guard request.relayed == nil, answer.isPartList else { return answer }
@@ -30,6 +38,11 @@ final class LargeValues: ValueAnswering {
     let cluster = current.value
     let route = cluster.topology.route(request.key.slot, relayedBy: nil, about: request.subject)
     return try await answer(request, route, cluster, &body)
+  }
+
+  func answerAdmitted(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
+    let cluster = current.value
+    return try await answer(request, cluster.route(request), cluster, &body, isAdmitted: true)
   }
 
   /// A page of a listing.

@@ -17,6 +17,8 @@ struct PartSource {
   var keepsFragments = false
   /// Whether other requests add parts at the same time, each at the host that it was sent to.
   var isSideBySide = false
+  /// Fails if there is no room for the bytes up to that offset.
+  var admit: @Sendable (Int) async throws(ExchangeError) -> Void = { _ in }
 }
 
 /// How bytes become parts.
@@ -199,6 +201,7 @@ extension PartUpload {
     }
     passage.byteCount += piece.count
     try mappingFailures { () throws(Failure) in try size.check(passage.offsets.lowerBound + passage.byteCount) }
+    try await source.admit(passage.offsets.lowerBound + passage.byteCount)
     source.digests?.update(piece)
     return piece
   }

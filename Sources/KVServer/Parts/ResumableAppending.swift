@@ -65,6 +65,10 @@ extension ResumableUploads {
       }
     }
     var source = PartSource(request: put, offset: offset, keepsFragments: true)
+    let claim = SizeClaim(of: put.key.bytes, in: values.sizes, values.current)
+    defer { claim?.end() }
+    try await claim?.grow(to: body.reader.announcedBytes)
+    source.admit = { end throws(ExchangeError) in try await claim?.grow(to: end - offset) }
     if offset == 0, !upload.isOneFile(put.valueBytes ?? 0) { source.digests = WholeDigests(put) }
     while try await body.hasMore(about: put) {
       guard source.offset != put.valueBytes else {
@@ -76,6 +80,7 @@ extension ResumableUploads {
       try await inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
         try await upload.appendPart(&body, &source)
       }
+      claim?.end(upTo: source.offset - offset)
     }
     return source.digests
   }
@@ -117,6 +122,11 @@ extension ResumableUploads {
       throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
     }
     var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
+    let claim = SizeClaim(of: record.key.bytes, in: values.sizes, values.current) {
+      record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count }
+    }
+    defer { claim?.end() }
+    try await claim?.grow(to: stretch.count)
     try await upload.append(&body, &source)
     var told = HTTPFields()
     upload.record.fragments(at: offset).first?.checksum.appendEntityTag(to: &told)

@@ -96,6 +96,10 @@ final class ResumableUploads: Sendable {
       throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersionTerms.expectedField)"))
     }
     try await values.singleFiles.checkEarly(put)
+    // The whole value must fit now. Its bytes claim their room as they come.
+    let claim = SizeClaim(of: put.key.bytes, in: values.sizes, values.current)
+    defer { claim?.end() }
+    try await claim?.grow(to: Charge.bytesMin + min(put.valueBytes ?? 0, PrefixSize.byteCounts.upperBound))
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
     record.terms = put.terms

@@ -8,9 +8,7 @@ import KVReplica
 enum UploadLease {
   /// How long a record must have stayed as it is before its upload is given up.
   static let duration = Duration.seconds(45)
-  /// The Content-Type of such a record: listings show it.
-  static let contentType = "application/vnd.kvnode.lease"
-  static let fields = ValueFields(contentType: contentType) ?? ValueFields()
+  static let fields = ValueFields(contentType: UploadRecord.leaseType) ?? ValueFields()
   private static let renewalPause = Duration.seconds(10)
 
   /// Runs the work, and renews the record meanwhile.

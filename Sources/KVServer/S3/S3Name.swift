@@ -4,8 +4,6 @@ import KVLinux
 
 /// Under which keys of the store the gateway finds what it knows. docs/internals/formats.md specifies them.
 enum S3Name {
-  fileprivate static func reserved(_ text: String) -> [UInt8] { Key.reservedPrefix + text.utf8 }
-
   /// Those of all buckets begin so; what follows is the name. Its value is empty, and was made when the bucket was.
   static let buckets = DeletedBuckets.presentPrefix
 
@@ -21,9 +19,9 @@ enum S3Name {
 /// An upload of an object in parts, and the names of all that there is of it.
 struct S3UploadName: Sendable {
   /// Those of all uploads begin so.
-  static let all = S3Name.reserved("upload/")
+  static let all = Key.multipartPrefix
   /// Those of all parts begin so.
-  static let allParts = S3Name.reserved("at/")
+  static let allParts = Key.placedPrefix
   /// What stands before the identifier, which does not have it.
   private static let separator: UInt8 = 0
 

@@ -16,7 +16,7 @@ struct SettingsService: Sendable {
   func answer(
     _ request: SettingsRequest, from caller: Caller, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Response {
-    let subject = request.name
+    let (subject, isConfined) = (request.name, !allowed.permit(Need(.manage)))
     if request.isListing, record.values.peerRequests.layouts.lacksSettings {
       throw .refused(.settingsUnknown(subject))
     }
@@ -26,10 +26,10 @@ struct SettingsService: Sendable {
       let token = try await receiveToken(cluster, &body)
       return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
-    case .listRules: return rules(allowed, cluster)
+    case .listRules: return await rules(allowed, cluster)
     case .readReport(let prefix):
       try await reports?.refresh(prefix)
-      return rules(allowed, cluster)
+      return await rules(allowed, cluster)
     case .report(let prefix, let report):
       try await reports?.store(report, of: prefix, by: caller.name)
       return Self.done([])
@@ -38,10 +38,15 @@ struct SettingsService: Sendable {
       object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
       return .json(object.bytes)
     case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
-    case .setRules(let prefix, let effects): return Self.done(try await set(effects, for: prefix, subject, caller))
+    case .setRules(let prefix, let effects):
+      return Self.done(try await set(effects, for: prefix, subject, caller, isConfined: isConfined))
     case .removeRules(let prefix, let kinds):
       var isFound = false
-      let absent = try await record.change(subject) { isFound = $0.remove(kinds, of: prefix) || isFound }
+      let absent = try await record.change(subject) { settings throws(Failure) in
+        let earlier = settings
+        isFound = settings.remove(kinds, of: prefix) || isFound
+        try settings.checkSizes(after: earlier, isConfined: isConfined, subject)
+      }
       guard isFound else {
         let reason = "there is no such rule for '\(PrintableText.escape(prefix))' (kvctl rule list)"
         throw .refused(Failure(.notFound, "\(subject): \(reason)"))
@@ -53,19 +58,30 @@ struct SettingsService: Sendable {
   private var reports: FollowerReports? { notices.map { FollowerReports(values: record.values, notices: $0) } }
 
   /// Returns the hosts that do not use the rules yet. The client that has a prefix follow is its follower.
-  private func set(_ effects: [PrefixRule.Effect], for prefix: [UInt8], _ subject: String, _ caller: Caller)
+  private func set(
+    _ effects: [PrefixRule.Effect], for prefix: [UInt8], _ subject: String, _ caller: Caller, isConfined: Bool
+  )
     async throws(ExchangeError) -> [String]
   {
     let rules = effects.map { PrefixRule(prefix: prefix, $0) }
-    let now = Instant.wallNanoseconds / 1_000_000
-    func edit(_ settings: inout SharedSettings) {
+    let now = Instant.wallMilliseconds
+    func edit(_ settings: inout SharedSettings) throws(Failure) {
+      let before = settings
       for rule in rules {
         let earlier = FollowedPrefixes(settings.rules).rules.first { $0.prefix == prefix }?.following
         let following = rule.following?.granted(to: caller.name, after: earlier, atMilliseconds: now)
         settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
       }
+      try settings.checkSizes(after: before, isConfined: isConfined, subject)
     }
-    let features = Set(rules.compactMap(\.neededFeature))
+    var features = Set(rules.compactMap(\.neededFeature))
+    // A host that is down only has to be able to read a size.
+    if features.remove(.sizes) != nil {
+      var trial = record.values.current.value.settings
+      try mappingFailures { () throws(Failure) in try edit(&trial) }
+      let unfit = await record.hostsUnfit(for: trial)
+      guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "sizes", subject)) }
+    }
     if features.isEmpty { return try await record.change(subject, edit) }
     return try await record.changeWriteRules(of: prefix, for: features, subject, edit)
   }
@@ -138,17 +154,18 @@ struct SettingsService: Sendable {
     return object
   }
 
-  private func rules(_ allowed: Grants, _ cluster: Cluster) -> Response {
+  private func rules(_ allowed: Grants, _ cluster: Cluster) async -> Response {
     let shown = cluster.settings.rules.filter { rule in
       [Permission.list, .manage].contains { allowed.permitAny($0, below: rule.prefix) }
     }
+    await notices?.sizes.recount(shown.compactMap(\.size))
     var object = JSONObject()
     object.add("allowed", allowed.description)
     let reports = Dictionary(notices?.secondSites.map { ($0.prefix, $0.report) } ?? []) { first, _ in first }
     object.add(
       "rules",
       shown.map { rule in
-        var entry = rule.json
+        var entry = rule.json(with: rule.size.flatMap { notices?.sizes.uses(of: [$0]).first })
         if rule.following != nil { reports[rule.prefix]?.add(to: &entry) }
         return entry
       })

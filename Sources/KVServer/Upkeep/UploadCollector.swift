@@ -85,7 +85,7 @@ struct UploadCollector: Worker {
   private mutating func hasLapsed(
     _ record: ListedValue, _ key: Key, _ watched: (renewedAt: HTTPDate, since: Instant)?
   ) -> Bool {
-    guard record.contentType == UploadLease.contentType, leases.count < Self.leasesMax else { return false }
+    guard record.contentType == UploadRecord.leaseType, leases.count < Self.leasesMax else { return false }
     let since = watched.flatMap { $0.renewedAt == record.modifiedAt ? $0.since : nil } ?? .now
     leases[key] = (record.modifiedAt, since)
     return Instant.now.since(since) >= UploadLease.duration

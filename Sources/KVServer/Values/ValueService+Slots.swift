@@ -56,7 +56,7 @@ extension ValueService {
   private func parts(_ request: SlotsRequest, _ layout: Layout, _ cluster: Cluster) async throws(ExchangeError)
     -> [Member: SlotsAnswer]
   {
-    let storing = Set(layout.lists.flatMap { $0.members.filter(\.storesValues).map(\.member) }).subtracting(layout.lost)
+    let storing = layout.storingMembers
     let names = Set(layout.members.filter { storing.contains($0.member) }.map(\.name))
     let byMember = { (outcomes: [String: Result<SlotsAnswer, ExchangeError>]) in
       var parts: [Member: SlotsAnswer] = [:]

@@ -1,5 +1,6 @@
 import KVCore
 import KVLinux
+import Synchronization
 
 /// What the index has of a key.
 struct IndexedKey: Equatable {
@@ -26,13 +27,18 @@ final class IndexMap: Sendable {
   let deletions: OrderedMap.Table
   let slots: OrderedMap.Table
   let groups: OrderedMap.Table
+  /// A `Charge` for each file of an upload whose name does not show the client's key. It is kept up only while there are `sums`.
+  let charges: OrderedMap.Table
+  /// By prefix. They are not stored, so no restore and no other release can leave wrong ones.
+  let sums = Mutex<[[UInt8]: PrefixSum]>([:])
 
   /// Opens the map in its place; a new one begins with files of its own.
   init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
-    map = try OrderedMap(directory: place.path, initialBytes: Self.initialBytes, tablesMax: 6)
+    map = try OrderedMap(directory: place.path, initialBytes: Self.initialBytes, tablesMax: 7)
     (listing, keys, deletions) = (try map.table("listing"), try map.table("keys"), try map.table("deletions"))
     (slots, groups, partLists) = (try map.table("slots"), try map.table("groups"), try map.table("lists"))
+    charges = try map.table("charges")
   }
 
   // MARK: Reading
@@ -50,7 +56,11 @@ final class IndexMap: Sendable {
 
   private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.Look) throws(SystemError) -> ListedValue? {
     let name = IndexEntry.name(key)
-    guard let bytes = try look.value(of: name, in: listing) else { return nil }
+    return try Self.listed(look.value(of: name, in: listing), name)
+  }
+
+  static func listed(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> ListedValue? {
+    guard let bytes else { return nil }
     return IndexEntry.decode(name, try IndexSeal.opened(bytes, name: name))
   }
 
@@ -73,7 +83,7 @@ final class IndexMap: Sendable {
     if isDamaged { throw IndexSeal.damage }
   }
 
-  private static func decode<Record: IndexRecord>(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> Record? {
+  static func decode<Record: IndexRecord>(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> Record? {
     guard let bytes else { return nil }
     var reader = ByteReader(try IndexSeal.opened(bytes, name: name))
     do { return try Record(named: name, reading: &reader) } catch { throw IndexSeal.damage }
@@ -87,12 +97,7 @@ final class IndexMap: Sendable {
     let (slot, record) = (key.slot, indexed.record)
     let name = KeyRecord.name(key, slot)
     let old: KeyRecord? = try Self.decode(change.value(of: name, in: keys), name)
-    if let marker = indexed.marker {
-      let name = IndexEntry.name(marker.key)
-      try change.put(name, IndexSeal.sealed(IndexEntry.encode(marker), name: name), in: listing)
-    } else if old?.isMarker == true {
-      _ = try change.remove(IndexEntry.name(key.oldVersionsStem), from: listing)
-    }
+    if indexed.marker != nil || old?.isMarker == true { try setEntry(indexed.marker, of: key.oldVersionsStem, change) }
     guard old != record else { return }
     try put(record, name, in: keys, change)
     let isTombstone = record?.isTombstone == true
@@ -106,13 +111,23 @@ final class IndexMap: Sendable {
   func list(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
     let name = IndexEntry.name(key.bytes)
     _ = try change.remove(name, from: partLists)
-    guard let value else { return _ = try change.remove(name, from: listing) }
-    let entry = IndexSeal.sealed(IndexEntry.encode(value), name: name)
-    try change.put(name, entry, in: listing)
+    guard let entry = try setEntry(value, of: key.bytes, change), let value else { return }
     // A damaged or unreadable file has no checksum here, and may be a list.
     if value.checksum == nil || PartListLabel(parsing: value.contentType) != nil {
       try change.put(name, entry, in: partLists)
     }
+  }
+
+  /// The one way in which the listing changes. Returns the new entry.
+  @discardableResult
+  private func setEntry(_ value: ListedValue?, of key: [UInt8], _ change: borrowing OrderedMap.Change)
+    throws(SystemError) -> [UInt8]?
+  {
+    try recharge(key, to: value, change)
+    let name = IndexEntry.name(key)
+    let entry = value.map { IndexSeal.sealed(IndexEntry.encode($0), name: name) }
+    if let entry { try change.put(name, entry, in: listing) } else { _ = try change.remove(name, from: listing) }
+    return entry
   }
 
   func contains(_ key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) -> Bool {
@@ -125,7 +140,7 @@ final class IndexMap: Sendable {
     }
   }
 
-  private func put(
+  func put(
     _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table, _ change: borrowing OrderedMap.Change
   ) throws(SystemError) {
     guard let record else { return _ = try change.remove(name, from: table) }

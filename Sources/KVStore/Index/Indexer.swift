@@ -118,6 +118,9 @@ package final class Indexer: Sendable {
           }
           if case .set(let listed) = listing { try map.list(listed, of: key, change) }
         }
+        for (key, _) in keys where key.namedSlot != nil && map.hasSums {
+          try map.recharge(upload: key, to: files.charge(ofUpload: key), change)
+        }
       }
     }
     return readings

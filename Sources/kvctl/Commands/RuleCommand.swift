@@ -7,7 +7,7 @@ import KVLinux
 /// `kvctl rule`.
 struct RuleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "rule", abstract: "Keep old versions, or make values expire or public, by prefix.",
+    commandName: "rule", abstract: "Set versions, expiry, sizes and public access, by prefix.",
     subcommands: [SetRule.self, List.self, Remove.self, Resume.self])
 
   /// The argument that names a rule's prefix.
@@ -102,6 +102,9 @@ struct RuleCommand: ParsableCommand {
     @Flag(name: .customLong("public"), help: "Remove its public access.")
     var isPublic = false
 
+    @Flag(help: "Remove its size.")
+    var size = false
+
     @Flag(help: "Remove its origins.")
     var origins = false
 
@@ -121,7 +124,7 @@ struct RuleCommand: ParsableCommand {
       try ending { () throws(CommandError) in
         let named = [
           (expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins), (keep, .keep),
-          (follow, .following),
+          (follow, .following), (size, .size),
         ]
         let (prefix, kinds) = (try prefix.parse(), Set(named.filter(\.0).map(\.1)))
         let (nodes, asks) = (try nodeOptions.load(), !yes)

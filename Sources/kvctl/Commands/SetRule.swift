@@ -24,6 +24,12 @@ struct SetRule: ParsableCommand {
       "Keep replaced and deleted values for this long, such as 7d, for kvctl undo and undelete.", valueName: "time"))
   var keep: String?
 
+  @Option(
+    help: ArgumentHelp(
+      "Refuse writes once values, old versions and unfinished uploads have this size, such as 500G.", valueName: "size")
+  )
+  var size: String?
+
   @Flag(name: .customLong("public"), help: "Let every client read the values without a key. Listing still needs one.")
   var isPublic = false
 
@@ -43,8 +49,8 @@ struct SetRule: ParsableCommand {
   @OptionGroup var progress: ProgressOption
 
   func validate() throws {
-    if expire == nil, keep == nil, !isPublic, origins == nil {
-      throw ValidationError("name a rule: --keep, --expire, --public or --origins")
+    if expire == nil, keep == nil, size == nil, !isPublic, origins == nil {
+      throw ValidationError("name a rule: --keep, --expire, --size, --public or --origins")
     }
   }
 
@@ -68,7 +74,8 @@ struct SetRule: ParsableCommand {
         }
         let question = SettingsQuestion(nodes)
         if !dryRun { try await question.change(.setRules(prefix: prefix, effects)) }
-        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep]))
+        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep, .size]))
+        if !dryRun, rules.contains(where: { $0.kind == .size }) { await Self.warnIfNearlyFull(prefix, nodes) }
         try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
       }
     }
@@ -79,11 +86,20 @@ struct SetRule: ParsableCommand {
     var effects: [PrefixRule.Effect] = []
     if let expire { effects.append(.expiry(try CommandError.reading("--expire", expire, Expiry.init(parsingSpan:)))) }
     if let keep { effects.append(.keep(seconds: try CommandError.reading("--keep", keep, Expiry.seconds(withUnit:)))) }
+    if let size { effects.append(.size(bytes: try CommandError.reading("--size", size, PrefixSize.bytes(in:)))) }
     if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
     if let origins {
       effects.append(.origins(try CommandError.reading("--origins", origins, AllowedOrigins.init(parsing:))))
     }
     return effects
+  }
+
+  /// The rule is set whatever becomes of this.
+  private static func warnIfNearlyFull(_ prefix: [UInt8], _ nodes: Nodes) async {
+    guard let use = try? await PrefixRules.read(nodes).sizes.first(where: { $0.size.prefix == prefix }),
+      use.isNearlyFull
+    else { return }
+    Process.writeError("kvctl: warning: \(use.text) already; nothing is deleted, but writes beyond it are refused\n")
   }
 
   /// Says what would be deleted at once. A key that may set rules need not be allowed to list, so a failure only ends a question.

@@ -74,6 +74,10 @@ struct Undo: ParsableCommand {
         let order = UndoWork.Order(
           label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
           showsProgress: showsProgress)
+        if let shortage = try await order.shortage() {
+          guard dryRun else { throw CommandError(.failure, "UNDO: \(shortage); nothing was changed") }
+          Process.writeError("kvctl: warning: \(shortage)\n")
+        }
         var work = UndoWork(
           order, isDryRun: dryRun || asks, remembersPlan: asks, linesMax: asks ? Self.previewLines : .max)
         if asks {

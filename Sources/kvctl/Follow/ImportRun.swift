@@ -26,6 +26,7 @@ struct ImportRun: Sendable {
         plans.append(plan)
       } catch { try note(error) }
     }
+    try Self.checkSizes(for: plans)
     try await checkRoom(for: plans.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
     // If any bucket takes time, the surveys of the others are too old to count as their comparisons.
     let works = verifies || plans.contains(where: \.hasWork)
@@ -58,6 +59,16 @@ struct ImportRun: Sendable {
     throw CommandError(
       comparison.impossibleCount == 0 ? .preconditionFailed : .failure,
       "\(order.name): all is there but \(Counted(comparison.leftCount, "key")), named above; clients can write there")
+  }
+
+  /// It only warns: a copy may replace a value, and so need no room.
+  private static func checkSizes(for plans: [BucketPlan]) throws(CommandError) {
+    var forecast = SizeForecast(plans.last?.order.rules?.sizes ?? [])
+    for plan in plans where plan.survey.copied.valueCount > 0 {
+      let copied = plan.survey.copied
+      forecast.add(Charge(key: plan.order.prefix, bytes: max(copied.byteCount, copied.valueCount * Charge.bytesMin)))
+    }
+    if let shortage = forecast.shortage { try StandardOutput().write("warning: \(shortage)\n") }
   }
 
   private func checkRoom(for byteCount: Int) async throws(CommandError) {

@@ -48,7 +48,7 @@ struct ClusterReport: Equatable, Sendable {
   /// What is wrong, for scripts: a sentence each; empty if all is well.
   var problems: [String] {
     downNodes + unhealthyNodes + attention(isOnlyNoted: false)
-      + disagreements.filter { $0.severity != .note }.map(\.line)
+      + disagreements.filter { !Self.isOnlyNoted($0) }.map(\.line)
   }
 
   /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full, or a host is slow.
@@ -59,7 +59,12 @@ struct ClusterReport: Equatable, Sendable {
       }
       .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
     }
-    return attention(isOnlyNoted: true) + warnings + disagreements.filter { $0.severity == .note }.map(\.line)
+    return attention(isOnlyNoted: true) + warnings + disagreements.filter(Self.isOnlyNoted).map(\.line)
+  }
+
+  /// An application that fills its prefix must not make the administrator's scripts fail.
+  private static func isOnlyNoted(_ problem: Problem) -> Bool {
+    problem.severity == .note || problem.code == .prefixNearlyFull
   }
 
   /// Nil if it is not known which values the hosts have.

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// The rules by which keys keep old versions or follow another store, as far as this client may see them.
+/// The rules by which keys keep old versions, follow another store or share a size, as far as this client may see them.
 struct PrefixRules: Equatable, Sendable {
   struct Followed: Equatable, Sendable {
     let source: String
@@ -28,6 +28,7 @@ struct PrefixRules: Equatable, Sendable {
   /// After how long S3's lifecycle may remove old versions, for each prefix that has such a rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
   var followed: [[UInt8]: Followed] = [:]
+  var sizes: [SizeUse] = []
   /// Whether nothing may expire, as after a restore.
   var isExpiryPaused = false
   /// The cluster's time when they were read.
@@ -84,6 +85,13 @@ extension PrefixRules {
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
       case .following?: rules.followed[prefix] = Followed(row)
+      case .size?:
+        let bytes = { (name: String) in
+          min(max(row[name].flatMap { Int($0) } ?? 0, 0), PrefixSize.byteCounts.upperBound)
+        }
+        let size = PrefixSize(prefix: prefix, bytes: bytes("bytes"))
+        rules.sizes.append(
+          SizeUse(size, usedBytes: bytes("used"), isComplete: row["used"] != nil && row["incomplete"] == nil))
       default: break
       }
     }

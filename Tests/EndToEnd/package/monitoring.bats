@@ -37,8 +37,8 @@ tells_of_values() { told_metrics | grep -qx kvnode_store_values; }
   start_checked_node
   eventually 20 tells_of_values
   # One with a certificate also tells when it ends; cluster/many-disks looks for those of a node with Disks=, kvctl/backup for the
-  # age of a backup, and s3/second-site for that site's time.
-  { told_metrics; printf '%s\n' kvnode_{certificate_expiry,last_backup_age,follow_complete_timestamp}_seconds kvnode_disk_{info,free_bytes,size_bytes}; } | sort >told
+  # age of a backup, s3/second-site for that site's time, and s3/sizes for those of prefixes.
+  { told_metrics; printf '%s\n' kvnode_prefix_{size,used}_bytes kvnode_{certificate_expiry,last_backup_age,follow_complete_timestamp}_seconds kvnode_disk_{info,free_bytes,size_bytes}; } | sort >told
   for file in alerts.yml dashboard.json; do
     asked_metrics <(grep -E 'expr' "$REPOSITORY/monitoring/$file") >asked
     (($(wc -l <asked) > 10))

@@ -20,7 +20,8 @@ final class DiskNode: Sendable {
     parts = try NodeParts(configuration, diskID: id, of: host, executors)
     let files = parts.makeValueService()
     requests = RequestHandler(
-      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.all), node: info,
+      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.all, sizes: parts.ruleNotices.sizes),
+      node: info,
       peerRequests: files.peerRequests)
     status = parts.makeStatus(parts.makeDiskNotices())
     selfCheck = parts.makeSelfCheck(lanes: [], metrics: Metrics()) { _ in }

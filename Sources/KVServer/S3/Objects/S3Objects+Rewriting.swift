@@ -83,6 +83,10 @@ extension S3Objects {
     var request = try ValueRequest(
       storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
     (request.options.peerOperation, request.options.storedAtNanoseconds) = (.compose, storedAt)
+    // With versions, a copy onto itself keeps the object twice.
+    let claim = values.claim(for: request)
+    defer { claim?.end() }
+    try await claim?.grow(to: max(object.byteCount, Charge.bytesMin))
     let whole = Composition([Composition.Part(of: key, checksum, 0..<object.byteCount)])
     return try await stored(by: request, try await values.answer(request, bytes: whole.written).response)
   }

@@ -1,0 +1,85 @@
+import KVCore
+
+/// One host's view of a prefix with a size: the last count, and its own writes that the count may lack.
+package struct SizeAccount: Sendable {
+  /// The state of an account when a count began. The totals wrap around, and only their differences matter.
+  package struct Mark: Sendable {
+    fileprivate var number = 0
+    fileprivate var claimedBytes = 0
+    fileprivate var endedBytes = 0
+    fileprivate var time = Instant(nanoseconds: 0)
+  }
+
+  /// For how long small writes rely on a count, and which share of its room they may take.
+  package static let trustedAge = Duration.seconds(2)
+  package static let trustedShare = 100
+  /// For how long an incomplete count is repeated before it is used. Disks need a moment for a new rule or layout.
+  package static let gracePeriod = Duration.seconds(3)
+
+  private var present = Mark()
+  private var last: (count: SizeCount, bytes: Int, mark: Mark)?
+  private var wantedNumber = 0
+  private var incompleteSince: Instant?
+
+  package init() {}
+
+  // MARK: Writes
+
+  /// The use by the last count; nil before the first.
+  package func countedUse(of size: PrefixSize) -> SizeUse? {
+    last.map { SizeUse(size, usedBytes: $0.bytes, isComplete: $0.count.gaps.isEmpty) }
+  }
+
+  /// The use with this host's writes that had not ended when the last count began.
+  package func claimedUse(of size: PrefixSize) -> SizeUse {
+    let uncountedBytes = present.claimedBytes &- (last?.mark.endedBytes ?? 0)
+    return SizeUse(size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
+  }
+
+  /// Whether a write needs no new count, although other hosts may have stored values since the last.
+  package func isTrusted(forBytes byteCount: Int, of size: PrefixSize, at now: Instant) -> Bool {
+    guard let last, now.since(last.mark.time) < Self.trustedAge else { return false }
+    return present.claimedBytes &- last.mark.claimedBytes + byteCount <= claimedUse(of: size).roomBytes
+      / Self.trustedShare
+  }
+
+  package mutating func claim(bytes: Int) { present.claimedBytes &+= bytes }
+
+  /// Notes that claimed bytes are stored, or that their write has failed. The next count shows which.
+  package mutating func endClaim(bytes: Int) { present.endedBytes &+= bytes }
+
+  package var hasOpenClaims: Bool { present.claimedBytes != present.endedBytes }
+
+  // MARK: Counts
+
+  /// Asks for a count that begins after this call, and returns its number.
+  package mutating func requestCount() -> Int {
+    wantedNumber = present.number + 1
+    return wantedNumber
+  }
+
+  package func hasCount(_ number: Int) -> Bool { last?.mark.number ?? 0 >= number }
+
+  /// Whether the next count must follow at once: it was asked for, or the last one was discarded.
+  package var isUrgent: Bool { !hasCount(max(wantedNumber, present.number, 1)) }
+
+  /// While this host takes writes, it counts so often that small ones never wait.
+  package func isDue(at now: Instant, idlePeriod: Duration) -> Bool {
+    guard let last, !isUrgent else { return true }
+    let isWritten = present.claimedBytes != last.mark.endedBytes
+    return now.since(last.mark.time) >= (isWritten ? Self.trustedAge / 4 : idlePeriod)
+  }
+
+  package mutating func beginCount(at now: Instant) -> Mark {
+    (present.number, present.time) = (present.number + 1, now)
+    return present
+  }
+
+  package mutating func record(_ count: SizeCount, begunAt mark: Mark, at now: Instant) {
+    incompleteSince = count.gaps.isEmpty ? nil : incompleteSince ?? mark.time
+    if let incompleteSince, now.since(incompleteSince) < Self.gracePeriod { return }
+    var count = count
+    if let last { count.fillGaps(from: last.count) }
+    last = (count, count.sums.totalBytes, mark)
+  }
+}

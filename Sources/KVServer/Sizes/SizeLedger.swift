@@ -1,0 +1,82 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import Synchronization
+
+/// This host's accounts of the prefixes with a size. Writes claim room in it, and `SizeCounter` brings the counts.
+final class SizeLedger: Sendable {
+  /// How long a request waits for a count. It then uses the last one.
+  private static let patience = SizeAccount.gracePeriod + .seconds(2)
+
+  /// A request waits for a count.
+  let demand = Event()
+  private let counted = Event()
+  private let accounts = Mutex<[[UInt8]: SizeAccount]>([:])
+
+  /// The uses by the last counts, of those sizes that have one.
+  func uses(of sizes: [PrefixSize]) -> [SizeUse] {
+    accounts.withLock { accounts in sizes.compactMap { accounts[$0.prefix]?.countedUse(of: $0) } }
+  }
+
+  /// Waits for counts that have all writes which have ended by now, at any host.
+  func recount(_ sizes: [PrefixSize]) async {
+    guard !sizes.isEmpty else { return }
+    let numbers = accounts.withLock { accounts in
+      sizes.map { accounts[$0.prefix, default: SizeAccount()].requestCount() }
+    }
+    demand.signal()
+    _ = await counted.wait(until: .after(Self.patience)) {
+      accounts.withLock { accounts in zip(sizes, numbers).allSatisfy { accounts[$0.prefix]?.hasCount($1) ?? true } }
+    }
+  }
+
+  // MARK: Writes
+
+  /// Claims room in all the sizes, if that needs no new count.
+  func claimIfTrusted(bytes: Int, in sizes: [PrefixSize]) -> Bool {
+    accounts.withLock { [now = Instant.now] accounts in
+      guard sizes.allSatisfy({ accounts[$0.prefix]?.isTrusted(forBytes: bytes, of: $0, at: now) == true }) else {
+        return false
+      }
+      for size in sizes { accounts[size.prefix]?.claim(bytes: bytes) }
+      return true
+    }
+  }
+
+  /// Claims room in all the sizes, or returns the one that has less than `neededBytes` left; nil for these if any room will do.
+  func claim(bytes: Int, in sizes: [PrefixSize], neededBytes: Int?) -> SizeUse? {
+    accounts.withLock { accounts in
+      let uses = sizes.map { accounts[$0.prefix, default: SizeAccount()].claimedUse(of: $0) }
+      if let neededBytes, let full = uses.first(where: { $0.roomBytes < neededBytes }) { return full }
+      for size in sizes { accounts[size.prefix, default: SizeAccount()].claim(bytes: bytes) }
+      return nil
+    }
+  }
+
+  func endClaim(bytes: Int, in sizes: [PrefixSize]) {
+    accounts.withLock { for size in sizes { $0[size.prefix]?.endClaim(bytes: bytes) } }
+  }
+
+  // MARK: Counts
+
+  func isUrgent(_ sizes: [PrefixSize]) -> Bool {
+    accounts.withLock { accounts in sizes.contains { accounts[$0.prefix]?.isUrgent ?? true } }
+  }
+
+  /// Begins the counts that are due, and forgets the prefixes whose rules are gone.
+  func beginCounts(of sizes: [PrefixSize], idlePeriod: Duration) -> [(prefix: [UInt8], mark: SizeAccount.Mark)] {
+    let (prefixes, now) = (sizes.map(\.prefix), Instant.now)
+    return accounts.withLock { [kept = Set(prefixes)] accounts in
+      accounts = accounts.filter { kept.contains($0.key) || $0.value.hasOpenClaims }
+      return prefixes.filter { accounts[$0]?.isDue(at: now, idlePeriod: idlePeriod) ?? true }.map {
+        ($0, accounts[$0, default: SizeAccount()].beginCount(at: now))
+      }
+    }
+  }
+
+  func record(_ count: SizeCount, of prefix: [UInt8], begunAt mark: SizeAccount.Mark) {
+    accounts.withLock { $0[prefix]?.record(count, begunAt: mark, at: .now) }
+    counted.signal()
+  }
+}

@@ -1,0 +1,94 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// The worker that asks all disks for their sums of the prefixes with a size, for this host's ledger.
+struct SizeCounter: Worker {
+  private typealias Answers = [Member: [OwnerSums?]]
+
+  private static let retryPause = Duration.milliseconds(100)
+  /// How long the other disks are waited for once a majority of each slot's owners has answered.
+  private static let patience = Duration.seconds(1)
+  /// In a large cluster, counts without a write are so rare that they ask only so many disks a second.
+  private static let idleQuestionsPerSecond = 2
+
+  private let ledger: SizeLedger
+  private let own: PrefixSums
+  private let settings: SettingsCopy
+  private let peers: PeerClient
+  private let network: IOExecutor
+  /// Finding the gaps takes a look at every slot, and a host may be down for days.
+  private var lastGaps: (layoutVersion: UInt64, absent: Set<Member>, gaps: Set<Member>)?
+
+  init(_ ledger: SizeLedger, own: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
+    (self.ledger, self.own, self.settings, self.peers, self.network) = (ledger, own, settings, peers, network)
+  }
+
+  var events: [Event] { [settings.changes, ledger.demand] }
+
+  var pace: Duration {
+    let sizes = settings.current.value.sizes
+    return sizes.isEmpty ? Self.idlePace : ledger.isUrgent(sizes) ? Self.retryPause : SizeAccount.trustedAge / 2
+  }
+
+  mutating func step() async {
+    let cluster = settings.current.value
+    let memberCount = cluster.topology.layout?.members.count ?? 1
+    let due = ledger.beginCounts(
+      of: cluster.sizes, idlePeriod: max(Self.idlePace, .seconds(memberCount / Self.idleQuestionsPerSecond)))
+    for start in stride(from: 0, to: due.count, by: SizeQuestion.prefixesMax) {
+      let batch = due[start...].prefix(SizeQuestion.prefixesMax)
+      let answers = await answers(about: batch.map(\.prefix), cluster)
+      for (place, (prefix, mark)) in batch.enumerated() {
+        let sums = answers.compactMapValues { $0[place] }
+        let count = SizeCount(sums, gaps: gaps(beside: Set(sums.keys), cluster.topology.layout))
+        ledger.record(count, of: prefix, begunAt: mark)
+      }
+    }
+  }
+
+  private mutating func gaps(beside counted: Set<Member>, _ layout: Layout?) -> Set<Member> {
+    guard let layout else { return counted.isEmpty ? [CountedSlots.loneMember] : [] }
+    let absent = layout.storingMembers.subtracting(counted)
+    if let lastGaps, lastGaps.layoutVersion == layout.version, lastGaps.absent == absent { return lastGaps.gaps }
+    let gaps = layout.gaps(without: absent)
+    if !absent.isEmpty { lastGaps = (layout.version, absent, gaps) }
+    return gaps
+  }
+
+  private func answers(about prefixes: [[UInt8]], _ cluster: Cluster) async -> Answers {
+    guard let layout = cluster.topology.layout else {
+      let isAlone = cluster.topology.isAlone || cluster.topology.otherPeers.isEmpty
+      guard isAlone, cluster.configuration.diskPatterns.isEmpty else { return [:] }
+      return [CountedSlots.loneMember: await own.sums(of: prefixes, in: .all)]
+    }
+    let storing = layout.storingMembers
+    // A disk and its replacement have one name.
+    let named = Dictionary(grouping: layout.members.filter { storing.contains($0.member) }, by: \.name)
+    let gathering = PartsGathering<Answers>(peers: peers, network: network, patience: Self.patience) { name in
+      await answer(about: prefixes, of: named[name]?.map(\.member) ?? [], layout, cluster)
+    }
+    func merged(_ parts: [String: Result<Answers, ExchangeError>]) -> Answers {
+      Answers(parts.values.flatMap { (try? $0.get()) ?? [:] }.map { ($0.key, $0.value) }) { first, _ in first }
+    }
+    return merged(
+      await gathering.parts(of: Set(named.keys)) { parts in
+        layout.hasMajorities(without: storing.subtracting(merged(parts).filter { !$1.contains(nil) }.keys))
+      })
+  }
+
+  /// The sums of that one of the members which is in place.
+  private func answer(about prefixes: [[UInt8]], of members: [Member], _ layout: Layout, _ cluster: Cluster) async
+    -> Result<Answers, ExchangeError>
+  {
+    for member in members {
+      let question = SizeQuestion(layoutVersion: layout.version, member: member, prefixes: prefixes)
+      if case .sizes(let sums)? = await peers.ask(.sizes(question), of: member, cluster), sums.count == prefixes.count {
+        return .success([member: sums])
+      }
+    }
+    return .failure(.refused(Failure(.unavailable, "SIZES: the disk cannot count now")))
+  }
+}

@@ -1,0 +1,84 @@
+import KVCore
+import KVLinux
+
+/// How the sums follow the listing. The caller holds `ValueIndex.writing`; if its transaction fails, the map goes with its sums.
+extension IndexMap {
+  var hasSums: Bool { sums.withLock { !$0.isEmpty } }
+
+  /// To be called before an entry of the listing is set or removed.
+  func recharge(_ storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.Change)
+    throws(SystemError)
+  {
+    guard hasSums, let key = Charge.clientKey(in: storedKey),
+      sums.withLock({ $0.keys.contains { key.starts(with: $0) } }), let slot = try? Key(storedKey).slot
+    else { return }
+    let name = IndexEntry.name(storedKey)
+    let old = try Self.listed(change.value(of: name, in: listing), name)
+    replace(old.flatMap(Charge.init), by: value.flatMap(Charge.init), name, slot)
+  }
+
+  /// Records the charge of an upload's file, after its entry of the listing. If the file could not be read, its last charge stays.
+  func recharge(upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.Change)
+    throws(SystemError)
+  {
+    let name = IndexEntry.name(key.bytes)
+    let old: Charge? = try Self.decode(change.value(of: name, in: charges), name)
+    var new = old
+    if case .success(let charge) = read { new = charge }
+    // A new prefix finds the charges by way of the listing.
+    if try change.value(of: name, in: listing) == nil { new = nil }
+    guard new != old else { return }
+    try put(new, name, in: charges, change)
+    replace(old, by: new, name, key.slot)
+  }
+
+  func charge(ofUpload key: Key) throws(SystemError) -> Charge? {
+    let name = IndexEntry.name(key.bytes)
+    return try map.look { look throws(SystemError) in try Self.decode(look.value(of: name, in: charges), name) }
+  }
+
+  /// The next entries of the listing that may be charged to a prefix.
+  func chargeable(to prefix: [UInt8], after start: [UInt8], limit: Int) throws(SystemError) -> [ListedValue] {
+    let stems = Charge.storedPrefixes(of: prefix).map(IndexEntry.stem).sorted { $0.lexicographicallyPrecedes($1) }
+    var (values, lastName, isDamaged) = ([ListedValue](), [UInt8](), false)
+    try map.look { look throws(SystemError) in
+      try look.forEach(in: listing, from: start) { name, bytes in
+        guard lastName.lexicographicallyPrecedes(name), !name.lexicographicallyPrecedes(start),
+          let value = try? Self.listed(bytes, name)
+        else {
+          isDamaged = true
+          return .stop
+        }
+        lastName = name
+        guard stems.contains(where: { name.starts(with: $0) }) else {
+          return stems.first { name.lexicographicallyPrecedes($0) }.map(OrderedMap.Step.seek) ?? .stop
+        }
+        if name != start { values.append(value) }
+        return values.count < limit ? .next : .stop
+      }
+    }
+    if isDamaged { throw IndexSeal.damage }
+    return values
+  }
+
+  private func replace(_ old: Charge?, by new: Charge?, _ name: [UInt8], _ slot: Slot) {
+    sums.withLock { sums in
+      for case (let charge?, let sign) in [(old, -1), (new, 1)] {
+        for prefix in sums.keys.filter({ charge.key.starts(with: $0) }) where sums[prefix]?.includes(name) == true {
+          sums[prefix]?.add(sign * charge.bytes, at: slot)
+        }
+      }
+    }
+  }
+}
+
+extension Charge: IndexRecord {
+  func write(to writer: inout ByteWriter) {
+    writer.write(key)
+    writer.write(Int64(bytes))
+  }
+
+  init(named _: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {
+    self.init(key: try reader.bytes(max: Key.bytesMax), bytes: Int(try reader.signed64()))
+  }
+}

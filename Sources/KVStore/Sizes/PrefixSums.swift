@@ -1,0 +1,91 @@
+import KVCluster
+import KVCore
+import KVLinux
+
+/// A disk's sums of the prefixes that have a size. Each is added up once from the index, and then follows its changes.
+package struct PrefixSums: Sendable {
+  /// How many entries are added while changes cannot be written.
+  private static let batchEntriesMax = 64
+
+  private let indexer: Indexer
+
+  package init(_ indexer: Indexer) { self.indexer = indexer }
+
+  private var index: ValueIndex { indexer.index }
+
+  /// Keeps sums of exactly these prefixes from now on. New ones need `fill`.
+  package func keep(_ prefixes: [[UInt8]]) {
+    guard index.use({ $0.sums.withLock { Set($0.keys) } != Set(prefixes) }) == true else { return }
+    index.writing.withLock { _ in
+      index.change { map throws(SystemError) in
+        // Without sums, the charges of uploads have not been kept up.
+        if !map.hasSums { try map.map.change { change throws(SystemError) in try change.empty(map.charges) } }
+        map.sums.withLock { sums in
+          sums = Dictionary(prefixes.map { ($0, sums[$0] ?? PrefixSum()) }) { first, _ in first }
+        }
+      }
+    }
+  }
+
+  /// Adds the next entries to a new sum. False if there are no more.
+  package func fill(_ prefix: [UInt8]) -> Bool {
+    index.writing.withLock { _ in
+      index.use { map throws(SystemError) in
+        guard let start = map.sums.withLock({ $0[prefix]?.filledUpTo }) else { return false }
+        let entries = try map.chargeable(to: prefix, after: start, limit: Self.batchEntriesMax)
+        for entry in entries {
+          guard let key = try? Key(entry.key),
+            let charge = key.namedSlot == nil ? Charge(entry) : try charge(ofUpload: key, in: map),
+            charge.key.starts(with: prefix)
+          else { continue }
+          map.sums.withLock { $0[prefix]?.add(charge.bytes, at: key.slot) }
+        }
+        map.sums.withLock { $0[prefix]?.filledUpTo = entries.last.map { IndexEntry.name($0.key) } }
+        return !entries.isEmpty
+      } ?? false
+    }
+  }
+
+  /// The sums with all changes so far; nil for a prefix whose sum may lack values.
+  package func sums(of prefixes: [[UInt8]], in slots: CountedSlots) async -> [OwnerSums?] {
+    await indexer.files.perform {
+      indexer.update()
+      return index.writing.withLock { _ in
+        let isWhole = !index.needsBuilding && !index.unreadable.hidesKeys
+        let map = isWhole ? index.state.withLock { $0.map } : nil
+        return prefixes.map { prefix in map?.sums.withLock { $0[prefix]?.sums(of: slots) } }
+      }
+    }
+  }
+
+  private func charge(ofUpload key: Key, in map: IndexMap) throws(SystemError) -> Charge? {
+    if let known = try map.charge(ofUpload: key) { return known }
+    let read = indexer.files.charge(ofUpload: key)
+    index.change { map throws(SystemError) in
+      try map.map.change { change throws(SystemError) in try map.recharge(upload: key, to: read, change) }
+    }
+    return try map.charge(ofUpload: key)
+  }
+}
+
+extension ValueFiles {
+  /// The charge of a part of a multipart upload, or of the record of a resumable one. Only their files name the client's key.
+  func charge(ofUpload key: Key) -> Result<Charge?, StoreError> {
+    Result { () throws(StoreError) in
+      guard let place = try openPlace(of: key) else { return nil }
+      let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(place.path.fileName)
+      }
+      guard let file = opened else { return nil }
+      let status = try StoreError.reading { () throws(SystemError) in try file.status() }
+      guard let value = try StoredValue.read(file, status, of: key) else { return nil }
+      let head = value.head
+      guard UploadRecord.isStored(under: key) else { return Charge(part: head) }
+      // The host that receives a leased upload has claimed all of it.
+      guard head.fields.contentType != UploadRecord.leaseType, head.byteCount <= UploadRecord.writtenBytesMax else {
+        return nil
+      }
+      let bytes = try PlainReader(value.label).bytes(value.file, 0..<head.byteCount)
+      return (try? UploadRecord(parsing: bytes)).flatMap(Charge.init)
+    }
+  }
+}

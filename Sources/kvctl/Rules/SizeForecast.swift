@@ -1,0 +1,43 @@
+import KVCore
+
+/// The room that a command will need in the prefixes that have a size.
+struct SizeForecast {
+  private var needs: [(use: SizeUse, bytes: Int)]
+
+  init(_ uses: [SizeUse]) { needs = uses.map { ($0, 0) } }
+
+  mutating func add(_ charge: Charge) {
+    for index in needs.indices where charge.key.starts(with: needs[index].use.size.prefix) {
+      needs[index].bytes = min(needs[index].bytes + charge.bytes, PrefixSize.byteCounts.upperBound)
+    }
+  }
+
+  /// The first size that is too small, with the one that would do; nil if all fits.
+  var shortage: String? {
+    needs.first { $0.bytes > max($0.use.roomBytes, 0) }.map { use, bytes in
+      let (unit, letter) = use.usedBytes + bytes > 10 << 30 ? (1 << 30, "G") : (1 << 20, "M")
+      let command = "kvctl rule set \(ShellWord(use.name)) --size \((use.usedBytes + bytes - 1) / unit + 1)\(letter)"
+      return "\(Quantity.bytes(bytes)) are to be stored, and \(use.text); first run \(command)"
+    }
+  }
+}
+
+extension UndoWork.Order {
+  /// Why the copies that an undo stores would not fit; nil if they do. Deletions alone are never refused.
+  func shortage() async throws(CommandError) -> String? {
+    let uses = rules.sizes.filter { use in requests.contains { $0.prefix.overlaps(prefix: use.size.prefix) } }
+    guard !uses.isEmpty else { return nil }
+    let listing = VersionListing(requests, nodes, retries: retries)
+    var (plan, forecast, restores) = (UndoPlan(goal, rules), SizeForecast(uses), false)
+    while true {
+      let versions = try await listing.next()
+      for step in plan.add(versions, now: now) {
+        if step.action == .delete { forecast.add(Charge(key: step.key.bytes, bytes: 0)) }
+        guard case .restore(let version) = step.action, step.current?.looksLike(version) != true else { continue }
+        forecast.add(Charge(key: step.key.bytes, bytes: version.byteCount))
+        restores = true
+      }
+      if versions == nil { return restores ? forecast.shortage : nil }
+    }
+  }
+}

@@ -1,0 +1,88 @@
+import KVCore
+import TestSupport
+import Testing
+
+@testable import KVCluster
+
+@Suite struct SizeTests {
+  private static let layout = Layout(first: memberList([1, 2, 3, 4, 5]), proposal: ballot(1))
+  private static let size = PrefixSize(prefix: Array("team/".utf8), bytes: 1 << 40)
+
+  private static func sums(_ byteCount: Int) -> OwnerSums {
+    var sums = OwnerSums()
+    sums.add(byteCount, to: Member(1))
+    return sums
+  }
+
+  @Test(arguments: 0..<20) func eachValueCountsOnceWhateverOneHostHasMissed(round: Int) {
+    var random = SeededGenerator(round: round, 0x517e)
+    let stale = Member(.random(in: 1...5, using: &random))
+    var (answers, total) = ([Member: OwnerSums](), 0)
+    for _ in 0..<200 {
+      let counters = Self.layout.counters(of: Slot(number: .random(in: 0..<Slot.count, using: &random)))
+      let byteCount = random.size(through: 1 << 30)
+      total += byteCount
+      for member in counters where member != stale || random.once(in: 2) {
+        answers[member, default: OwnerSums()].add(byteCount, to: counters[0])
+      }
+    }
+    #expect(SizeCount(answers, gaps: []).sums.totalBytes == total)
+    answers[stale] = nil
+    #expect(SizeCount(answers, gaps: []).sums.totalBytes == total)
+  }
+
+  @Test func onlyASlotWithoutBothCountersIsAGap() {
+    #expect(Self.layout.gaps(without: [Member(1), Member(3)]).isEmpty)
+    #expect(Self.layout.gaps(without: [Member(2), Member(3)]) == [Member(2)])
+  }
+
+  /// A count sees what was stored when it began, and writes end while it is under way.
+  @Test(arguments: 0..<20) func noWriteOfThisHostIsEverLeftOut(round: Int) {
+    var (random, account) = (SeededGenerator(round: round, 0xacc0), SizeAccount())
+    var (stored, open, now) = (0, [Int](), Instant(nanoseconds: 0))
+    var running = (mark: account.beginCount(at: now), seen: 0)
+    func endCount() {
+      now = now.advanced(by: .seconds(1))
+      account.record(SizeCount([Member(1): Self.sums(running.seen)], gaps: []), begunAt: running.mark, at: now)
+      running = (account.beginCount(at: now), stored)
+    }
+    for _ in 0..<300 {
+      if random.once(in: 4) {
+        endCount()
+      } else if random.once(in: 2), let byteCount = open.popLast() {
+        stored += random.once(in: 4) ? 0 : byteCount
+        account.endClaim(bytes: byteCount)
+      } else {
+        open.insert(random.size(through: 1 << 30), at: 0)
+        account.claim(bytes: open[0])
+      }
+      #expect(account.claimedUse(of: Self.size).usedBytes >= open.reduce(stored, +))
+    }
+    let number = account.requestCount()
+    endCount()
+    #expect(!account.hasCount(number))
+    endCount()
+    #expect(account.hasCount(number) && account.claimedUse(of: Self.size).usedBytes == open.reduce(stored, +))
+  }
+
+  @Test func messagesAreReadAsWrittenAndNoSumOverflows() throws {
+    let question = NodeQuestion.sizes(SizeQuestion(layoutVersion: 7, member: Member(2), prefixes: [[1], [2, 3]]))
+    #expect(try NodeQuestion(question.bytes) == question)
+    let answer = NodeAnswer.sizes([nil, OwnerSums(), Self.sums(.max)])
+    #expect(try NodeAnswer(answer.bytes) == answer)
+    let count = SizeCount(
+      [Member(1): Self.sums(.min), Member(2): Self.sums(.max), Member(3): Self.sums(.max)], gaps: [])
+    #expect(count.sums.totalBytes == PrefixSize.byteCounts.upperBound)
+  }
+
+  @Test func aClusterHasOnlySoManySizes() throws {
+    var settings = SharedSettings()
+    for number in 0..<PrefixSize.countMax { settings.set(.size(bytes: 4096 + number), for: Array("\(number)/".utf8)) }
+    try settings.checkSizes(after: SharedSettings(), isConfined: false, "RULES")
+    #expect(
+      try SettingsVersion(SettingsVersion(settings, SettingsStamp.none.next(nonce: 1)).bytes).settings == settings)
+    let earlier = settings
+    settings.set(.size(bytes: 4096), for: Self.size.prefix)
+    #expect(throws: Failure.self) { try settings.checkSizes(after: earlier, isConfined: false, "RULES") }
+  }
+}
