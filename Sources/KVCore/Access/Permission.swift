@@ -183,7 +183,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// Whether one of them allows it for at least one key with the prefix.
   package func permitAny(_ permission: Permission, below prefix: [UInt8]) -> Bool {
     grants.contains {
-      $0.permissions.contains(permission) && (prefix.starts(with: $0.prefix) || $0.prefix.starts(with: prefix))
+      $0.permissions.contains(permission) && prefix.overlaps(prefix: $0.prefix)
     }
   }
 

@@ -44,5 +44,5 @@ struct PolicyKeys: Hashable {
   func contains(_ other: PolicyKeys) -> Bool { self == other || pattern == nil && other.prefix.starts(with: prefix) }
 
   /// Whether some key may be among both.
-  func overlaps(_ other: PolicyKeys) -> Bool { prefix.starts(with: other.prefix) || other.prefix.starts(with: prefix) }
+  func overlaps(_ other: PolicyKeys) -> Bool { prefix.overlaps(prefix: other.prefix) }
 }

@@ -31,7 +31,7 @@ struct KeepQuestion: Sendable {
       $0.isOldValue && rules.releases($0)
     }
     // A listing does not show which of them S3's versioning keeps.
-    let isBound = sum.count > 0 && rules.versioning.keys.contains { $0.starts(with: prefix) || prefix.starts(with: $0) }
+    let isBound = sum.count > 0 && rules.versioning.keys.contains { $0.overlaps(prefix: prefix) }
     return "\(isBound ? "up to " : "")\(Counted(sum.count, "old version")) (\(Quantity.bytes(sum.bytes))) "
       + "below \(PrintableText.escape(prefix)) would be destroyed at once"
   }

@@ -148,7 +148,7 @@ final class Follower {
 
   private func currentNotes() throws(CommandError) -> SlotNotes {
     let keeps =
-      order.rules?.seconds.filter { $0.key.starts(with: order.prefix) || order.prefix.starts(with: $0.key) } ?? [:]
+      order.rules?.seconds.filter { $0.key.overlaps(prefix: order.prefix) } ?? [:]
     let terms =
       "\(order.source.address) \(order.prefix) \(order.listing.isOfVersions) \(keeps.map { "\($0)" }.sorted())"
     if let notes, notes.terms == terms { return notes.notes }

@@ -33,7 +33,7 @@ struct TargetBucket: Sendable {
   /// Fails if another follower is at work there. A second site may take the place of an import, and get another address.
   func rules() async throws(CommandError) -> PrefixRules {
     let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(order.nodes) }
-    for (prefix, rule) in rules.followed where prefix.starts(with: order.prefix) || order.prefix.starts(with: prefix) {
+    for (prefix, rule) in rules.followed where prefix.overlaps(prefix: order.prefix) {
       let isSame =
         order.policy == nil
         ? rule.since == nil && rule.source == order.source.address.description : prefix == order.prefix
