@@ -45,6 +45,8 @@ struct Reply: Sendable {
 struct SimulatedClient: Sendable {
   /// The header that makes a request one of S3.
   static let s3 = "x-amz-content-sha256: UNSIGNED-PAYLOAD"
+  /// The header that has a body sent without its length.
+  static let chunked = "Transfer-Encoding: chunked"
   /// How long it waits for an answer.
   private static let patience = Duration.seconds(40)
 
@@ -64,10 +66,13 @@ struct SimulatedClient: Sendable {
     -> Reply
   {
     var reply = Reply()
+    let isChunked = headers.contains(Self.chunked)
     let headers = headers + (accessKey.map { ["Authorization: Bearer \($0)"] } ?? [])
     let lines =
-      ["\(method) /\(target) HTTP/1.1", "Host: localhost", "Connection: close", "Content-Length: \(body.count)"]
-      + headers
+      ["\(method) /\(target) HTTP/1.1", "Host: localhost", "Connection: close"]
+      + (isChunked ? [] : ["Content-Length: \(body.count)"]) + headers
+    let body =
+      isChunked ? ChunkHead.encoded(byteCount: body.count) + body + ChunkHead.chunkEnd + ChunkHead.lastChunk : body
     do {
       var stream = try await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
       reply.wasSent = true

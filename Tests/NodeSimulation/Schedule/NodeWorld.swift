@@ -84,6 +84,7 @@ final class NodeWorld: Sendable {
     for key in Keys.cold { await workload.write(.put, key, at: 0) }
     if setting.has(.versions) { try await beginVersions() }
     let heldID = setting.has(.lifecycle) ? try await beginLifecycle() : nil
+    if setting.has(.sizes) { try await beginSizes() }
     if setting.has(.imports) { try await beginImport() }
     if setting.has(.secondSites) { try await beginSecondSite() }
     let end = driver.seconds + Self.faultSeconds

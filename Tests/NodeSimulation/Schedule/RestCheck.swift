@@ -13,6 +13,7 @@ extension NodeWorld {
       }
       let files = try administrator.members.map { try $0.storedFiles() }
       var contents = try agreedContents(files.flatMap(\.self))
+      for host in administrator.members where setting.has(.sizes) { try await compareUses(at: host, with: contents) }
       let oldParts = Self.partsOfOldVersions(in: contents)
       let (versions, values) = (try takeVersions(from: &contents), try values(in: contents))
       for key in Set(files.joined().map(\.key))

@@ -24,14 +24,16 @@ enum Feature: String, CaseIterable, Sendable {
   case lifecycle
   // Followers import from another store amid the faults, or follow another cluster by its digests.
   case imports, secondSites
+  // The clients' prefixes have sizes.
+  case sizes
   // At the end, without faults, clients have keys of their own.
   case loneWriters
   // In place of all others, and only if chosen.
   case maintenance
 
-  /// The features of a schedule. Each odd seed has the README's set-up, each ninth an import, and each fifteenth a second site.
+  /// The features of a schedule. Each odd seed has the README's set-up, each fifth sizes, each ninth an import, and each fifteenth a second site.
   static func draw(seed: UInt64, _ random: inout Randomness) -> Set<Feature> {
-    let bySeed: [Feature: Bool] = [.imports: seed % 9 == 0, .secondSites: seed % 15 == 7]
+    let bySeed: [Feature: Bool] = [.imports: seed % 9 == 0, .secondSites: seed % 15 == 7, .sizes: seed % 5 == 3]
     let drawn = allCases.filter { bySeed[$0] ?? random.chance($0.probability) }
     return Set(drawn + (seed % 2 == 1 ? [.readme] : []))
   }

@@ -7,7 +7,7 @@ struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
-    + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites
+    + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes
 
   let name: String
   let features: Set<Feature>
