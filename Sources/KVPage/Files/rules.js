@@ -2,6 +2,7 @@
 
 const countedMax = 100_000;
 const unitSeconds = { d: 86_400, h: 3600, min: 60, s: 1 };
+const unitBytes = { T: 2 ** 40, G: 2 ** 30, M: 2 ** 20, K: 2 ** 10, B: 1 };
 
 /** The seconds of a time span such as `7d`. A number alone, or `m`, is too easily misread. */
 function parseSpan(text, label) {
@@ -10,9 +11,20 @@ function parseSpan(text, label) {
   return count * unitSeconds[unit];
 }
 
-function writeSpan(seconds) {
-  const [unit, size] = Object.entries(unitSeconds).find(([, each]) => seconds % each === 0);
-  return `${seconds / size}${unit}`;
+/** A number in the largest unit that divides it. */
+function writeExactly(number, units) {
+  const [unit, size] = Object.entries(units).find(([, each]) => number % each === 0);
+  return `${number / size}${unit}`;
+}
+
+const writeSpan = (seconds) => writeExactly(seconds, unitSeconds);
+
+/** The bytes of a size such as `500G`. */
+function parseSize(text) {
+  const [, count, unit] = text.trim().match(/^(\d{1,16}(?:\.\d\d?)?) *(?:([KMGT])(?:iB)?|B)$/i) ?? [];
+  const bytes = Math.floor(count * unitBytes[unit?.toUpperCase() ?? "B"]);
+  if (!(bytes >= 4096)) throw new RequestError(0, "Size: expected a number and K, M, G or T, from 4K on, such as 500G");
+  return bytes;
 }
 
 /** Counts the entries of a listing that `counts` picks, and their bytes. It stops after `limit` entries. */
@@ -49,7 +61,8 @@ function releasedVersions(prefix, seconds) {
 function rulesOf(prefix) {
   const own = (kind) => rights.rules.filter((rule) => rule.prefix === prefix && rule.kind === kind);
   const span = (kind) => own(kind).filter(({ seconds }) => seconds).map(({ seconds }) => writeSpan(seconds))[0] ?? "";
-  return { own, isPublic: own("public").some((rule) => rule.pattern === undefined), expire: span("expiry"), keep: span("keep"), isVersioned: own("versioning")[0]?.state === "enabled" };
+  const size = own("size").map(({ bytes }) => writeExactly(bytes, unitBytes))[0] ?? "";
+  return { own, size, isPublic: own("public").some((rule) => rule.pattern === undefined), expire: span("expiry"), keep: span("keep"), isVersioned: own("versioning")[0]?.state === "enabled" };
 }
 
 /** The changes from the present rules to the wanted ones: each has a line for the question, a request, and whether it may destroy. */
@@ -61,6 +74,7 @@ function ruleChanges(prefix, wanted) {
   const [expire, keep] = [[wanted.expire, "Delete values after"], [wanted.keep, "Keep old versions for"]]
     .map(([text, label]) => (text.trim() ? parseSpan(text, label) : 0));
   const isChanged = (text, seconds) => text !== (seconds ? writeSpan(seconds) : "");
+  const size = wanted.size?.trim() && parseSize(wanted.size);
   const isShortened = keep < (present.own("keep")[0]?.seconds ?? 0);
   const isBound = rights.rules.some((rule) => rule.kind === "versioning" && (covers(rule.prefix, prefix) || covers(prefix, rule.prefix)));
   const keeping = keep ? `Replaced and deleted values stay for ${writeSpan(keep)}.` : "Replaced and deleted values are gone.";
@@ -81,6 +95,9 @@ function ruleChanges(prefix, wanted) {
       line: async () => `Values are deleted ${writeSpan(expire)} after they were stored. ${await sentenceOf(
         tallyValues(prefix, ({ time }) => time <= agoText(expire)), (sum) => `${tallyText(sum)} would be deleted at once.`)}`,
     } : { line: () => `These rules end: ${present.own("expiry").map(({ text }) => printable(text)).join("; ")}.`, send: remove("expiry") }),
+    (wanted.size?.trim() ?? present.size) !== present.size && (size
+      ? { line: () => `Writes are refused beyond ${bytesText(size)}, with old versions and unfinished uploads.`, send: put(`size=${size}`) }
+      : { line: () => "This prefix's own size ends.", send: remove("size") }),
     wanted.isPublic !== present.isPublic && (wanted.isPublic
       ? { destroys: true, line: () => "Every client may read the values, without a key.", send: put("public") }
       : { line: () => "This prefix's own public access ends.", send: remove("public") }),
@@ -105,6 +122,7 @@ async function editRules(prefix, isBucket) {
     { name: "isPublic", label: "Every client may read the values", value: present.isPublic },
     { name: "expire", label: "Delete values after", value: present.expire, hint: "such as 30d; empty for never" },
     { name: "keep", label: "Keep old versions for", value: present.keep, hint: "such as 7d; empty for not at all" },
+    may("manage", "") && { name: "size", label: "Size", value: present.size, hint: "such as 500G; empty for no limit" },
     isBucket && { name: "isVersioned", label: "S3's versioning", value: present.isVersioned },
   ], "Continue", (wanted) => ruleChanges(prefix, wanted));
   if (!changes?.length) return;

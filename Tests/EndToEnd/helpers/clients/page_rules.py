@@ -31,11 +31,11 @@ def overview():
         enter(page, os.environ["SECRET"])
         page.until_text("#bucket-count", "3 buckets")
         assert rows(page, "bucket-rows") == [
-            ["backup", "–", "expires after 30d", "–", "–"],
-            ["photos", "photos/shared/ public: read", "–", "photos/shared/ origins: https://app.example", "–"],
-            ["site", "public: read, list", "–", "–", "–"],
+            ["backup", "–", "expires after 30d", "–", "–", "–"],
+            ["photos", "photos/shared/ public: read", "–", "photos/shared/ origins: https://app.example", "–", "–"],
+            ["site", "public: read, list", "–", "–", "–", "–"],
         ], rows(page, "bucket-rows")
-        assert rows(page, "other-rows") == [["<b>tmp", "–", "expires after 1h 30min", "–", "–"]]
+        assert rows(page, "other-rows") == [["<b>tmp", "–", "expires after 1h 30min", "–", "–", "–"]]
         assert page.text("#openness-list").splitlines() == ["read logo/", "read and list site/", "read photos/shared/"]
         page.click("#bucket-rows a", "photos")
         until_names(page, "shared/ public", "cat.txt")
