@@ -79,8 +79,8 @@ final class DiskBay: Sendable {
     set { state.withLock { $0.hangingUntilSeconds[lane] = newValue } }
   }
 
-  /// What a node sees of them, if it has these executors for them.
-  func system(_ lanes: [IOExecutor]) -> DiskSystem {
+  /// What a node sees of them, if it has these executors for them. A sync takes time only if it has to go to a `syncLane`.
+  func system(_ lanes: [IOExecutor], syncLane: IOExecutor?) -> DiskSystem {
     final class Rest: Sendable {
       let lanes: Mutex<ArraySlice<IOExecutor>>
       init(_ lanes: [IOExecutor]) { self.lanes = Mutex(lanes[...]) }
@@ -93,7 +93,7 @@ final class DiskBay: Sendable {
       guard let lane = rest.lanes.withLock({ $0.popFirst() }) else {
         throw Violation("a node keeps the threads of disks that are gone")
       }
-      return Executors(network: host.network, disk: lane, sync: lane, closer: host.closer)
+      return Executors(network: host.network, disk: lane, sync: syncLane ?? lane, closer: host.closer)
     }
   }
 }

@@ -36,11 +36,13 @@ final class SimulatedHost: Sendable {
   private let closer: FileCloser
   private let skewNanoseconds: Int64
   private let isAmongDisks: Bool
+  /// Several slow disks whose syncs take no time would look like a slow link.
+  private let timesSyncs: Bool
   private let state: Mutex<State>
 
   init(_ index: Int, _ setting: Setting, _ driver: Driver, _ network: SimulatedNetwork, _ closer: FileCloser) {
     (self.index, self.driver, self.network, self.closer) = (index, driver, network, closer)
-    isAmongDisks = setting.has(.disks)
+    (isAmongDisks, timesSyncs) = (setting.has(.disks), setting.has(.sickHost))
     let order: DiskJournal.Order = setting.has(.journal) ? .journal : .eachFile
     dataDisk = SimulatedDisk(path: "data\(index + 1)", order, driver, fuse, hasIndex: setting.has(.kills))
     systemDisk = SimulatedDisk(path: "state\(index + 1)", order, driver, fuse)
@@ -106,7 +108,7 @@ final class SimulatedHost: Sendable {
           + $0.ticks(0...0.0005 + slowSeconds / 10)
       }
     }
-    let system = bay.system(lanes.dropFirst(3).map(\.executor))
+    let system = bay.system(lanes.dropFirst(3).map(\.executor), syncLane: timesSyncs ? lanes[1].executor : nil)
     let executors = Executors(
       network: lanes[0].executor, disk: lanes[1].executor, sync: lanes[2].executor, closer: closer)
     let process = driver.add(lanes)
