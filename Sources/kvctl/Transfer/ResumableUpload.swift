@@ -139,7 +139,8 @@ final class ResumableUpload {
     head.fields = ["Content-Length": "0", Field.complete: "?0", Field.length: "\(status.byteCount)"]
     terms.appendTypeAndConditions(to: &head.fields)
     let answer = try await connection.ask(head)
-    isDeclined = [405, 501].contains(answer.status)
+    // In one PUT, the value needs no room beside the one that it replaces.
+    isDeclined = [405, 501, 507].contains(answer.status)
     guard answer.status == 201 else { throw try await connection.failure(answer, method: "POST") }
     handle = answer.fields["Location"]?.split(separator: "=").last.flatMap { UploadHandle(Array($0.utf8)[...]) }
     guard let handle else { throw CommandError(.failure, "PUT \(key): \(connection.endpoint) names no upload") }

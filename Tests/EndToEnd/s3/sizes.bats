@@ -95,6 +95,7 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
   eventually 60 kvctl status
   assert_matches 'note: 90 % of a size or more is used: bucket/ uses 1.0 MiB' "$(kvctl status)"
   assert_matches 'bucket/ +size 1.1 MiB, 1.0 MiB used' "$(kvctl rule list)"
+  show_key
   assert_metric 1 'kvnode_prefix_used_bytes{prefix="bucket/"}' "$MIB"
   assert_metric 1 'kvnode_prefix_size_bytes{prefix="team/"}' $((1 << 40))
 
@@ -106,8 +107,9 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
     assert_matches 'a size needs manage for all keys' "$(cat body)"
   done
   assert_equal 200 "$(http --user "application:$SECRET-application" -X PUT "$(url 1 '?rules&prefix=bucket/&public')")"
-  KVNODE_TOKEN_FILE=root.token kvctl rule remove bucket/ --size
-  KVNODE_TOKEN_FILE=root.token kvctl put bucket/other mib
+  export KVNODE_TOKEN_FILE=root.token
+  kvctl rule remove bucket/ --size
+  kvctl put bucket/other mib
 }
 
 # fill WRITER: stores values through one of three hosts, or through the first if that is down, until one is refused.
@@ -153,7 +155,7 @@ uses_its_files() { uses $(($(copies_of 'bucket%2F*' | wc -l) * MIB / COPIES)) "$
   use_s3
   random_file large $((100 * MIB))
   kvctl rule set bucket/ --size 250M
-  aws --endpoint-url "$ENDPOINT" s3 cp large s3://bucket/first
+  aws --endpoint-url "$ENDPOINT" s3 cp --no-progress large s3://bucket/first
   kvctl put bucket/second large
   run ! aws --endpoint-url "$ENDPOINT" s3 cp large s3://bucket/third
   assert_matches 'QuotaExceeded.*of its size of 250 MiB' "$output"
