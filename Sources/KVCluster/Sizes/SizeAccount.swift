@@ -17,7 +17,7 @@ package struct SizeAccount: Sendable {
   package static let gracePeriod = Duration.seconds(3)
 
   private var present = Mark()
-  private var last: (count: SizeCount, bytes: Int, mark: Mark)?
+  private var last: (count: SizeCount, bytes: Int, mark: Mark, endedAt: Instant)?
   private var wantedNumber = 0
   private var incompleteSince: Instant?
 
@@ -38,9 +38,9 @@ package struct SizeAccount: Sendable {
 
   /// Whether a write needs no new count, although other hosts may have stored values since the last.
   package func isTrusted(forBytes byteCount: Int, of size: PrefixSize, at now: Instant) -> Bool {
-    guard let last, now.since(last.mark.time) < Self.trustedAge else { return false }
-    return present.claimedBytes &- last.mark.claimedBytes + byteCount <= claimedUse(of: size).roomBytes
-      / Self.trustedShare
+    guard let last, now.since(last.endedAt) < Self.trustedAge else { return false }
+    let admittedBytes = present.claimedBytes &- last.mark.claimedBytes
+    return admittedBytes + byteCount <= claimedUse(of: size).roomBytes / Self.trustedShare
   }
 
   package mutating func claim(bytes: Int) { present.claimedBytes &+= bytes }
@@ -80,6 +80,6 @@ package struct SizeAccount: Sendable {
     if let incompleteSince, now.since(incompleteSince) < Self.gracePeriod { return }
     var count = count
     if let last { count.fillGaps(from: last.count) }
-    last = (count, count.sums.totalBytes, mark)
+    last = (count, count.sums.totalBytes, mark, now)
   }
 }

@@ -1,6 +1,6 @@
 /// The bytes that one stored file adds to the use of the prefixes of a client's key.
 package struct Charge: Equatable, Sendable {
-  /// The least charge, so that a size limits the number of keys too.
+  /// The least charge, so that a size limits the number of values too.
   package static let bytesMin = 4096
 
   package let key: [UInt8]

@@ -17,8 +17,10 @@ extension LargeValues {
   {
     defer { claim.end() }
     try await claim.grow(to: max(request.valueBytes ?? 0, Charge.bytesMin))
-    if request.valueBytes != nil { return try await answerAdmitted(request, &body) }
     var (request, byteCount) = (request, 0)
+    // A client could have any value split by asking for room, and the parts of a replaced value stay uncounted.
+    if !request.key.isReserved { request.options.roomBytes = nil }
+    if request.valueBytes != nil { return try await answerAdmitted(request, &body) }
     request.body = .chunked
     return try await RequestBody.supplied { [request] () async throws(ExchangeError) in
       try await body.invite()

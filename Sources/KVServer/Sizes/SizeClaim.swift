@@ -33,26 +33,36 @@ final class SizeClaim: Sendable {
     let totalBytes = min(byteCount, PrefixSize.byteCounts.upperBound)
     let addedBytes = totalBytes - state.withLock { $0.claimedBytes }
     guard addedBytes > 0 else { return }
-    let isPaidFor = totalBytes <= state.withLock { $0.creditBytes } ?? 0
-    if isPaidFor || !ledger.claimIfTrusted(bytes: addedBytes, in: presentSizes) {
-      try await claim(addedBytes, of: totalBytes, recounting: !isPaidFor)
+    if totalBytes <= state.withLock({ $0.creditBytes }) ?? 0 {
+      _ = ledger.claim(bytes: addedBytes, in: sizes, neededBytes: nil)
+    } else if !ledger.claimIfTrusted(bytes: addedBytes, in: presentSizes) {
+      try await claimAfterCount(addedBytes, of: totalBytes)
     }
     state.withLock { $0.claimedBytes = totalBytes }
   }
 
-  /// Leaves the first so many bytes, or all, to the next count.
-  func end(upTo byteCount: Int = .max) {
+  /// Leaves the first so many bytes to the next count.
+  func end(upTo byteCount: Int) {
     state.withLock { state in
       let endedBytes = min(byteCount, state.claimedBytes)
       ledger.endClaim(bytes: endedBytes - exchange(&state.endedBytes, with: endedBytes), in: sizes)
     }
   }
 
-  private func claim(_ addedBytes: Int, of totalBytes: Int, recounting: Bool) async throws(ExchangeError) {
+  func end() {
+    end(upTo: .max)
+    if state.withLock({ $0.creditBytes.take() }) != nil { ledger.endCredit(of: key) }
+  }
+
+  private func claimAfterCount(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) {
     var lastRoomBytes = Int.min
     for pauseCount in 0... {
-      if recounting { await ledger.recount(current.value.sizes.filter { key.starts(with: $0.prefix) }) }
-      guard let full = try await attempt(addedBytes, of: totalBytes) else { return }
+      await ledger.recount(current.value.sizes.filter { key.starts(with: $0.prefix) })
+      if ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: addedBytes) == nil { return }
+      // Another client may delete the value that gives a credit. So that is read after each count, and all bytes are claimed.
+      let creditBytes = try await readCredit()
+      let neededBytes = totalBytes > creditBytes ? addedBytes - creditBytes : nil
+      guard let full = ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: neededBytes) else { return }
       guard full.roomBytes > lastRoomBytes, pauseCount < Self.pausesMax,
         await IOExecutor.current.wait(until: .after(Self.settlingPause)) == .timedOut
       else { throw .refused(full.refusal(ofBytes: addedBytes, about: "PUT \(PrintableText.escape(key))")) }
@@ -60,14 +70,13 @@ final class SizeClaim: Sendable {
     }
   }
 
-  /// Returns the size that lacks room. All bytes are claimed despite a credit: another client may delete the value that gives it.
-  private func attempt(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) -> SizeUse? {
-    let known = state.withLock { $0.creditBytes }
-    if known == nil, ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: addedBytes) == nil { return nil }
-    let creditBytes = if let known { known } else { try await credit() }
-    state.withLock { $0.creditBytes = creditBytes }
-    return ledger.claim(
-      bytes: addedBytes, in: presentSizes, neededBytes: totalBytes > creditBytes ? addedBytes - creditBytes : nil)
+  private func readCredit() async throws(ExchangeError) -> Int {
+    let byteCount = try await credit()
+    return state.withLock { state in
+      guard state.creditBytes != nil || byteCount > 0 && ledger.beginCredit(of: key) else { return 0 }
+      state.creditBytes = byteCount
+      return byteCount
+    }
   }
 
   /// The administrator may have raised or removed a size to let a long upload end.

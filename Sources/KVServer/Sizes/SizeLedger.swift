@@ -8,11 +8,14 @@ import Synchronization
 final class SizeLedger: Sendable {
   /// How long a request waits for a count. It then uses the last one.
   private static let patience = SizeAccount.gracePeriod + .seconds(2)
+  /// How many writes of one key may count on the room of its value at once: an attempt that hangs, and its retry.
+  private static let creditsMax = 2
 
   /// A request waits for a count.
   let demand = Event()
   private let counted = Event()
   private let accounts = Mutex<[[UInt8]: SizeAccount]>([:])
+  private let creditCounts = Mutex<[[UInt8]: Int]>([:])
 
   /// The uses by the last counts, of those sizes that have one.
   func uses(of sizes: [PrefixSize]) -> [SizeUse] {
@@ -57,6 +60,17 @@ final class SizeLedger: Sendable {
   func endClaim(bytes: Int, in sizes: [PrefixSize]) {
     accounts.withLock { for size in sizes { $0[size.prefix]?.endClaim(bytes: bytes) } }
   }
+
+  /// False if the key has too many such writes. Otherwise `endCredit` must follow.
+  func beginCredit(of key: [UInt8]) -> Bool {
+    creditCounts.withLock { counts in
+      guard counts[key, default: 0] < Self.creditsMax else { return false }
+      counts[key, default: 0] += 1
+      return true
+    }
+  }
+
+  func endCredit(of key: [UInt8]) { creditCounts.withLock { $0[key] = $0[key].flatMap { $0 > 1 ? $0 - 1 : nil } } }
 
   // MARK: Counts
 

@@ -83,7 +83,8 @@ struct SizeCounter: Worker {
   private func answer(about prefixes: [[UInt8]], of members: [Member], _ layout: Layout, _ cluster: Cluster) async
     -> Result<Answers, ExchangeError>
   {
-    for member in members {
+    // Writes wait for the count, and must not wait for a host that hangs.
+    for member in members where cluster.topology.peer(of: member).map(peers.health.state) != .silent {
       let question = SizeQuestion(layoutVersion: layout.version, member: member, prefixes: prefixes)
       if case .sizes(let sums)? = await peers.ask(.sizes(question), of: member, cluster), sums.count == prefixes.count {
         return .success([member: sums])

@@ -13,12 +13,15 @@ struct SumsKeeper: Worker {
   func begin() async { await step() }
 
   func step() async {
-    var unfilled = settings.current.value.sizes.map(\.prefix)
-    sums.keep(unfilled)
-    // In turns, so that a small prefix does not wait for a large one.
-    while !unfilled.isEmpty, !Task.isCancelled {
-      let prefix = unfilled.removeFirst()
-      if sums.fill(prefix) { unfilled.append(prefix) }
+    var (kept, unfilled) = (Cluster?.none, [[UInt8]]())
+    // In turns, so that a small prefix does not wait for a large one, even if its rule comes later.
+    while !Task.isCancelled {
+      if case let cluster = settings.current.value, cluster !== kept {
+        (kept, unfilled) = (cluster, cluster.sizes.map(\.prefix))
+        sums.keep(unfilled)
+      }
+      guard let prefix = unfilled.popLast() else { return }
+      if sums.fill(prefix) { unfilled.insert(prefix, at: 0) }
       if IOExecutor.turnIsOver { await IOExecutor.pause() }
     }
   }

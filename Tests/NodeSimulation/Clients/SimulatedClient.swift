@@ -62,7 +62,11 @@ struct SimulatedClient: Sendable {
     SimulatedClient(network: network, driver: driver, accessKey: accessKey)
   }
 
-  func send(_ method: String, _ target: String, _ headers: [String] = [], _ body: [UInt8] = [], to host: Int) async
+  /// With `holdingBytes`, so many of the last bytes follow only after two seconds.
+  func send(
+    _ method: String, _ target: String, _ headers: [String] = [], _ body: [UInt8] = [], to host: Int,
+    holdingBytes: Int = 0
+  ) async
     -> Reply
   {
     var reply = Reply()
@@ -76,7 +80,8 @@ struct SimulatedClient: Sendable {
     do {
       var stream = try await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
       reply.wasSent = true
-      try await stream.send(Array((lines + ["", ""]).joined(separator: "\r\n").utf8) + body)
+      try await stream.send(Array((lines + ["", ""]).joined(separator: "\r\n").utf8) + body.dropLast(holdingBytes))
+      if holdingBytes > 0, await pause(2) { try await stream.send(Array(body.suffix(holdingBytes))) }
       guard let head = try await Messages().response(from: &stream, within: .whole(Self.patience))?.get() else {
         return reply
       }

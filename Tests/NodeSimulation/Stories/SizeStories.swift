@@ -6,6 +6,7 @@ extension Story {
   static let ofSizes = [
     Story("size-counts", with: [.readme, .parts]) { try await $0.countAllKinds() },
     Story("size-refusals", with: [.readme]) { try await $0.writeToFullPrefix() },
+    Story("size-credits", with: [.readme, .parts]) { try await $0.replaceInFullPrefix() },
     Story("size-versions", with: [.readme]) { try await $0.keepVersionsInFullPrefix() },
     Story("size-completion", with: [.readme, .parts]) { try await $0.completeInFullPrefix() },
     Story("size-lifted", with: [.readme]) { try await $0.liftOwnSize() },
@@ -117,6 +118,24 @@ extension NodeWorld {
     try reach("the status names the prefix", if: await client.status(of: 0)?.nearlyFull?.contains(Self.prefix) == true)
   }
 
+  /// The room of a value that is replaced cannot be used again and again.
+  fileprivate func replaceInFullPrefix() async throws {
+    try await setSize(10_000)
+    try expectTaken("a value that fits", await write("0", bytes: 10_000, ["Kvnode-Room: 99999"]))
+    guard try !memberFiles().contains(where: \.key.isPart) else { throw Violation("a client has a small value split") }
+    let (key, value) = ("\(Self.prefix)0", [UInt8](repeating: 1, count: 10_000))
+    let replies = await Array(0..<4).concurrentMap(on: .current) { _ in
+      await self.client.send("PUT", key, [], value, to: 0, holdingBytes: 1)
+    }
+    guard replies.count(where: { $0.outcome == .done }) == 2 else {
+      throw Violation("not just two writes get the room of one value")
+    }
+    async let doubled = client.send("PUT", key, [SimulatedClient.chunked], value + value, to: 0, holdingBytes: 15_000)
+    await pause(1)
+    try await ask("DELETE", key)
+    try expectRefused("the replacement of a deleted value", await doubled)
+  }
+
   fileprivate func keepVersionsInFullPrefix() async throws {
     try await insistOnS3("\(Keys.bucket)?versioning", Self.versioning)
     try await setSize(10_000)
@@ -195,6 +214,15 @@ extension NodeWorld {
     try await hosts[2].start()
     try expectRefused("a write before the first complete count", await reply)
     try await reach("the count is complete again") { await !reportsProblem(.sizeUncounted) }
+    try await setSize(1 << 20)
+    network.isolate(2, true)
+    await pause(30)
+    for _ in 0..<20 {
+      let begun = driver.seconds
+      try expectTaken("a value of a healthy host", await write(name, bytes: 10_000))
+      guard driver.seconds < begun + 1 else { throw Violation("a write waits for the count of a silent host") }
+      await pause(1)
+    }
   }
 
   fileprivate func countDuringMove() async throws {
