@@ -52,8 +52,8 @@ package struct S3BucketRules: Sendable {
       Array((Self.kvctlMark + words.map { "\($0):" }.joined()).utf8)
       + PercentCoding.encode(Array(rule.prefix.dropFirst(prefix.count)))
     guard id.count > PrefixRule.nameBytesMax else { return String(decoding: id, as: UTF8.self) }
-    // FNV-1a. It only tells the rules of one bucket apart.
-    let hash = id.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
+    // It only tells the rules of one bucket apart.
+    let hash = FNV1a.hash(id)
     return "\(String(decoding: id.prefix(PrefixRule.nameBytesMax - 17), as: UTF8.self)):\(String(hash, radix: 16))"
   }
 
