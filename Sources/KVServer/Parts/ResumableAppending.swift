@@ -122,9 +122,10 @@ extension ResumableUploads {
       throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
     }
     var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
-    let claim = SizeClaim(of: record.key.bytes, in: values.sizes, values.current) {
+    let credit = SizeClaim.Credit(name: Key.placedPrefix + "\(record.handle)/\(offset)".utf8) {
       record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count }
     }
+    let claim = SizeClaim(of: record.key.bytes, in: values.sizes, values.current, credit: credit)
     defer { claim?.end() }
     try await claim?.grow(to: stretch.count)
     try await upload.append(&body, &source)

@@ -6,8 +6,13 @@ import Synchronization
 
 /// The room that one write holds in the sizes of its key's prefixes. The write must `end` it.
 final class SizeClaim: Sendable {
-  /// Finds out how many bytes the write will free. That takes a read, so it is asked only before a refusal.
-  typealias Credit = @Sendable () async throws(ExchangeError) -> Int
+  /// The room of what the write replaces.
+  struct Credit {
+    /// The same for all writes that replace the same value or part.
+    var name: [UInt8] = []
+    /// That takes a read, so it is asked only before a refusal.
+    var bytes: @Sendable () async throws(ExchangeError) -> Int = { 0 }
+  }
 
   /// For a moment, a completed upload counts beside its parts, and a deleted value on its slower owner. Clients do not repeat
   /// a refused write, so it waits while the use falls.
@@ -22,11 +27,14 @@ final class SizeClaim: Sendable {
   private let state = Mutex<(claimedBytes: Int, endedBytes: Int, creditBytes: Int?)>((0, 0, nil))
 
   /// Nil if no prefix of the key has a size.
-  init?(of key: [UInt8], in ledger: SizeLedger, _ current: CurrentCluster, credit: @escaping Credit = { 0 }) {
+  init?(of key: [UInt8], in ledger: SizeLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
     sizes = current.value.sizes.filter { key.starts(with: $0.prefix) }
     guard !sizes.isEmpty else { return nil }
     (self.key, self.current, self.ledger, self.credit) = (key, current, ledger, credit)
   }
+
+  var smallestSizeBytes: Int { sizes.reduce(.max) { min($0, $1.bytes) } }
+  var hasCredit: Bool { state.withLock { $0.creditBytes != nil } }
 
   /// Holds room for so many bytes in all, or refuses the write.
   func grow(to byteCount: Int) async throws(ExchangeError) {
@@ -41,6 +49,11 @@ final class SizeClaim: Sendable {
     state.withLock { $0.claimedBytes = totalBytes }
   }
 
+  /// For the end of a body, which its client can hold back until the replaced value would be kept as a version.
+  func confirmCredit() async throws(ExchangeError) {
+    if hasCredit { try await claimAfterCount(0, of: state.withLock { $0.claimedBytes }) }
+  }
+
   /// Leaves the first so many bytes to the next count.
   func end(upTo byteCount: Int) {
     state.withLock { state in
@@ -51,7 +64,7 @@ final class SizeClaim: Sendable {
 
   func end() {
     end(upTo: .max)
-    if state.withLock({ $0.creditBytes.take() }) != nil { ledger.endCredit(of: key) }
+    if state.withLock({ $0.creditBytes.take() }) != nil { ledger.endCredit(of: credit.name) }
   }
 
   private func claimAfterCount(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) {
@@ -65,15 +78,18 @@ final class SizeClaim: Sendable {
       guard let full = ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: neededBytes) else { return }
       guard full.roomBytes > lastRoomBytes, pauseCount < Self.pausesMax,
         await IOExecutor.current.wait(until: .after(Self.settlingPause)) == .timedOut
-      else { throw .refused(full.refusal(ofBytes: addedBytes, about: "PUT \(PrintableText.escape(key))")) }
+      else {
+        let subject = "PUT \(PrintableText.escape(key))"
+        throw .refused(full.refusal(ofBytes: addedBytes > 0 ? addedBytes : totalBytes, about: subject))
+      }
       lastRoomBytes = full.roomBytes
     }
   }
 
   private func readCredit() async throws(ExchangeError) -> Int {
-    let byteCount = try await credit()
+    let byteCount = try await credit.bytes()
     return state.withLock { state in
-      guard state.creditBytes != nil || byteCount > 0 && ledger.beginCredit(of: key) else { return 0 }
+      guard state.creditBytes != nil || byteCount > 0 && ledger.beginCredit(of: credit.name) else { return 0 }
       state.creditBytes = byteCount
       return byteCount
     }

@@ -7,6 +7,8 @@ extension Story {
     Story("size-counts", with: [.readme, .parts]) { try await $0.countAllKinds() },
     Story("size-refusals", with: [.readme]) { try await $0.writeToFullPrefix() },
     Story("size-credits", with: [.readme, .parts]) { try await $0.replaceInFullPrefix() },
+    Story("size-repeated-parts", with: [.readme, .parts]) { try await $0.repeatPartsInFullPrefix() },
+    Story("size-late-versions", with: [.readme]) { try await $0.keepVersionsAmidReplacement() },
     Story("size-versions", with: [.readme]) { try await $0.keepVersionsInFullPrefix() },
     Story("size-completion", with: [.readme, .parts]) { try await $0.completeInFullPrefix() },
     Story("size-lifted", with: [.readme]) { try await $0.liftOwnSize() },
@@ -120,9 +122,10 @@ extension NodeWorld {
 
   /// The room of a value that is replaced cannot be used again and again.
   fileprivate func replaceInFullPrefix() async throws {
-    try await setSize(10_000)
+    try await setSize(100_000)
     try expectTaken("a value that fits", await write("0", bytes: 10_000, ["Kvnode-Room: 99999"]))
     guard try !memberFiles().contains(where: \.key.isPart) else { throw Violation("a client has a small value split") }
+    try await setSize(10_000)
     let (key, value) = ("\(Self.prefix)0", [UInt8](repeating: 1, count: 10_000))
     let replies = await Array(0..<4).concurrentMap(on: .current) { _ in
       await self.client.send("PUT", key, [], value, to: 0, holdingBytes: 1)
@@ -136,6 +139,36 @@ extension NodeWorld {
     try expectRefused("the replacement of a deleted value", await doubled)
   }
 
+  /// Each part has its own credit, and a high number does not get it split.
+  fileprivate func repeatPartsInFullPrefix() async throws {
+    try await setSize(4096 + 3 * 5000)
+    let (target, part) = (Self.prefix + (try await beginMultipart("m")), [UInt8](repeating: 1, count: 5000))
+    for what in ["a part that fits", "a repeated part"] {
+      let replies = await [1, 2, 10_000].concurrentMap(on: .current) {
+        await self.client.send("PUT", "\(target)&partNumber=\($0)", Self.s3, part, to: 0, holdingBytes: 1)
+      }
+      for reply in replies { try expectTaken(what, reply) }
+    }
+    guard try !memberFiles().contains(where: \.key.isPart) else { throw Violation("a client has a small part split") }
+  }
+
+  /// A write that had a credit when it began does not add a version.
+  fileprivate func keepVersionsAmidReplacement() async throws {
+    let (key, value, token) = ("\(Self.prefix)a", [UInt8](repeating: 1, count: 10_000), ["Idempotency-Key: first"])
+    try await setSize(10_000)
+    try expectTaken("a value that fits", await write("a", bytes: 10_000))
+    async let replacement = client.send("PUT", key, [], value, to: 0, holdingBytes: 1)
+    await pause(0.5)
+    try await ask("PUT", "\(Self.rule)&keep=7d")
+    try expectRefused("a replacement that versions have overtaken", await replacement)
+    try await setSize(20_000)
+    try expectTaken("a version that fits", await write("a", bytes: 10_000, token))
+    async let retry = client.send("PUT", key, token, value, to: 0, holdingBytes: 1)
+    await pause(1)
+    try await ask("DELETE", key)
+    guard await retry.status == 412 else { throw Violation("a retry stores a deleted value again") }
+  }
+
   fileprivate func keepVersionsInFullPrefix() async throws {
     try await insistOnS3("\(Keys.bucket)?versioning", Self.versioning)
     try await setSize(10_000)
@@ -143,6 +176,8 @@ extension NodeWorld {
       try expectTaken(what, await write("a", bytes: 10_000, ["Idempotency-Key: first"]))
     }
     try expectRefused("a further version", await write("a", bytes: 10_000, ["Idempotency-Key: second"]))
+    let unmeasured = ["Idempotency-Key: first", SimulatedClient.chunked]
+    try expectRefused("a retry without a length", await write("a", bytes: 10_000, unmeasured))
     let ontoItself = ["x-amz-copy-source: /\(Self.prefix)a", "x-amz-metadata-directive: REPLACE"]
     try expectRefused("a copy onto itself", await write("a", bytes: 0, Self.s3 + ontoItself))
     try expectTaken("a change of tags", await client.putS3("\(Self.prefix)a?tagging", Workload.tagging(1), to: 0))
