@@ -50,7 +50,7 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
 
   kvctl put beside mib
   kvctl put bucket/before mib
-  assert_equal '' "$(put 2 bucket/before mib "$MIB")"
+  assert_equal bucket/before "$(put 2 bucket/before mib "$MIB")"
   assert_equal 200 "$(s3 3 bucket/before --upload-file mib)"
   gives 4 bucket/before mib
   del 1 bucket/after
