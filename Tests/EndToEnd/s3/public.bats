@@ -83,7 +83,7 @@ signed_by_version_2() {
 
 # bats test_tags=slow,needs:chromium
 @test "a browser frames values, shows a PDF, and runs stored scripts only under a bucket's host name" {
-  timeout 400 /usr/bin/python3 "$HELPERS/clients/s3_frames.py" 3>&-
+  timeout 400 /usr/bin/python3 "$HELPERS/clients/s3_frames.py" frames 3>&-
 }
 
 @test "only a PDF, a 304 and a bucket's host name are without the sandbox" {
