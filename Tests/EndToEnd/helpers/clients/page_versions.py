@@ -74,7 +74,7 @@ def figures():
         page.until_text("#figures", "old versions take 2.00 KiB")
         page.click("nav a", "Buckets")
         page.until_text("#other-rows", "docs/")
-        assert rows(page, "other-rows") == [["docs/", "–", "–", "–", "keeps replaced and deleted values for 7d"]]
+        assert rows(page, "other-rows") == [["docs/", "–", "–", "–", "keeps replaced and deleted values for 7d", "–"]]
 
 
 if __name__ == "__main__":
