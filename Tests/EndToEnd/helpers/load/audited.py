@@ -100,6 +100,8 @@ class Connection:
         except OSError as error:
             raise Refused(error) from error
         self.rest = b""
+        # A reset is reported once. If the send has got it, the stream seems to end in order.
+        self.send_error = None
 
     def __enter__(self):
         return self
@@ -116,17 +118,21 @@ class Connection:
                 self.socket.shutdown(socket.SHUT_WR)
         except socket.timeout as error:
             raise Unanswered(error) from error
-        except OSError:
-            pass
+        except OSError as error:
+            self.send_error = error
 
     def receive(self, most=CHUNK_BYTES):
         if self.rest:
             taken, self.rest = self.rest[:most], self.rest[most:]
             return taken
         try:
-            return self.socket.recv(most)
+            part = self.socket.recv(most)
         except OSError as error:
             raise Unanswered(error) from error
+        if not part and self.send_error:
+            raise Unanswered(self.send_error)
+        self.send_error = None
+        return part
 
     def receive_until(self, mark):
         """What comes up to a mark and it, or all where it does not come."""
