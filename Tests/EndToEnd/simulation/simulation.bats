@@ -5,8 +5,8 @@
 
 load ../helpers/lib/support
 
-# Up to seven minutes each where nothing else runs.
-setup_file() { export BATS_TEST_TIMEOUT=3600; }
+# The schedules of whole nodes take nearly an hour beside all other suites.
+setup_file() { export BATS_TEST_TIMEOUT=7200; }
 
 simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 
