@@ -63,21 +63,18 @@ write_until_told() {
 has_answers() { (($(wc -l <answers) >= $1)); }
 
 @test "when the first owner's disk fails under four writers of a key, each acknowledged write is a version" {
-  local node disk writers=()
+  local node writers=()
   assert_equal 200 "$(s3 1 'bucket?versioning' -X PUT --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')"
   random_file value0 1000
   random_file value1 300000
   assert_equal 200 "$(s3 1 bucket/key --upload-file value0)"
-  disk=$(kvctl where bucket/key | grep -m 1 -oP '^disk +\S+ \(ok\): \K[^,]+')
   touch answers
   for node in "${NODES[@]}"; do
     write_until_told "$node" 3>&- &
     writers+=("$!")
   done
   eventually 60 has_answers 20
-  "$HELPERS/fakes/cut_disk.py" "$disk"
-  is_named() { [[ $(kvctl status 2>&1) == *"out of service: $disk"* ]]; }
-  eventually 60 is_named
+  fail_disk_of bucket/key
   touch enough
   wait "${writers[@]}"
   for node in "${NODES[@]}"; do assert_equal 200 "$(s3 "$node" bucket/key --upload-file value1)"; done

@@ -230,6 +230,51 @@ write() { printf %s "$3" | "$1" put "$2" -; }
   assert_equal text "$(kvctl get photos/after)"
 }
 
+# write_until_told KVCTL NAME: makes versions of photos/hot. Some fail with a disk.
+write_until_told() {
+  local number
+  for number in {1..2000}; do
+    write "$1" photos/hot "$2 $number" || true
+    if [[ -e enough ]]; then return; fi
+  done
+}
+
+# race_while_disk_fails KVCTL: two clients of that site write one key, and the cluster loses a disk with it.
+race_while_disk_fails() {
+  local name writers=()
+  for name in one two; do
+    write_until_told "$1" "$name" 3>&- &
+    writers+=($!)
+  done
+  eventually 120 "$site" stat photos/hot
+  fail_disk_of photos/hot
+  touch enough
+  wait "${writers[@]}"
+}
+
+# bats test_tags=slow,only:readme
+@test "all versions of two writers of one key arrive in their order while a disk of the first site fails" {
+  run_other_kvnode
+  cluster_does fill_versions photos
+  cluster_does set_versioning photos Enabled
+  give_key second 'read,list:photos/ status'
+  follow_cluster photos/
+  race_while_disk_fails kvctl
+  await_complete
+  cluster_does compare photos
+}
+
+# bats test_tags=slow,only:readme
+@test "all versions of two writers of one key arrive in their order while a disk of the second site fails" {
+  run_other_kvnode
+  stores_do fill_versions photos
+  stores_do set_versioning photos Enabled
+  follow photos/
+  race_while_disk_fails other
+  await_complete
+  stores_do compare photos
+}
+
 # bats test_tags=slow,only:readme
 @test "after a kill of the follower, ten changes among thousands of keys list few entries" {
   local number listed

@@ -153,6 +153,39 @@ uses_its_files() { uses $(($(copies_of 'bucket%2F*' | wc -l) * MIB / COPIES)) "$
   (($(used) >= 53 * MIB && $(used) <= 66 * MIB))
 }
 
+# replace_until_told N: through that host, stores valueN at bucket/key and tries to add a key. The outcomes go to `replaced` and `added`.
+replace_until_told() {
+  mkdir "writer$1" && cd "writer$1" || return
+  for _ in {1..2000}; do
+    outcome "$1" bucket/key --upload-file "../value$1" >>../replaced
+    outcome "$1" "bucket/new$1" --upload-file "../value$1" >>../added
+    if [[ -e ../enough ]]; then return; fi
+  done
+}
+
+# bats test_tags=slow,only:readme
+@test "two S3 clients replace one value of a full prefix while a disk with it fails, and neither can add a key" {
+  local node writers=()
+  kvctl rule set bucket/ --size 2.5M
+  kvctl put bucket/key mib
+  kvctl put bucket/other mib
+  for node in 1 2; do
+    random_file "value$node" "$MIB"
+    replace_until_told "$node" 3>&- &
+    writers+=($!)
+  done
+  eventually 60 test -s added
+  fail_disk_of bucket/key
+  touch enough
+  wait "${writers[@]}"
+  sort replaced | uniq -c
+  assert_equal '' "$(grep -vxE '200|InternalError|ServiceUnavailable|SlowDown' replaced)"
+  assert_equal QuotaExceeded "$(sort -u added)"
+  gives 3 bucket/key value1 || gives 3 bucket/key value2
+  assert_equal 200 "$(s3 4 bucket/key --upload-file mib)"
+  for node in "${HOSTS[@]}"; do eventually 60 uses $((2 * MIB)) "$node"; done
+}
+
 # bats test_tags=slow
 @test "the AWS CLI, rclone and kvctl fill a prefix in parts, and report its size" {
   use_s3

@@ -109,6 +109,16 @@ on_all_copies() { if ((COPIES == 1)); then "$@"; else eventually 60 "$@"; fi; }
 # host_of DISK|FILE: the number of the host with that disk, such as node2/1, or with that file of a store.
 host_of() { grep -oP '(^|/)node\K\d(?=/|$)' <<<"${1#"$CLUSTER"}"; }
 
+# fail_disk_of KEY: the file system with one of its copies fails for good. Returns once the status says so.
+fail_disk_of() {
+  local disk
+  disk=$(kvctl where "$1" | grep -m 1 -oP '^disk +\S+ \(ok\): \K[^,]+')
+  "$HELPERS/fakes/cut_disk.py" "$disk"
+  eventually 60 is_out_of_service "$disk"
+}
+
+is_out_of_service() { [[ $(kvctl status 2>&1) == *"out of service: $1"* ]]; }
+
 # value_files KEY NAME: like value_file, for each copy.
 value_files() { value_file "$@"; }
 
