@@ -7,25 +7,38 @@ extension LargeValues {
   func claim(for request: ValueRequest) -> SizeClaim? {
     guard let key = request.chargedKey else { return nil }
     let credit = SizeClaim.Credit(name: request.key.bytes) { () async throws(ExchangeError) in
-      try await self.bytesFreed(by: request)
+      try await self.allowance(for: request)
     }
     return SizeClaim(of: key, in: sizes, current, credit: credit)
   }
 
-  /// Stores a value if there is room. A body without a length gets its room piece by piece.
+  /// Stores a value if there is room.
   func put(_ request: ValueRequest, within claim: SizeClaim, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer
   {
     defer { claim.end() }
     try await claim.grow(to: max(request.valueBytes ?? 0, Charge.bytesMin))
-    var (request, byteCount) = (request, 0)
-    // A client could have any value split by asking for room, and the parts of a replaced value stay uncounted.
+    var request = Self.limitingRoom(of: request, to: claim)
+    // A retry is recognised despite its condition, and must store nothing otherwise.
+    let isRetry = claim.allowance?.isOfRetry == true
+    if isRetry { request.preconditions = .never }
+    let isSettled = request.valueBytes != nil && (isRetry || claim.allowance == nil)
+    return isSettled ? try await answerAdmitted(request, &body) : try await putMetered(request, within: claim, &body)
+  }
+
+  /// A client could have any value split by asking for room, and the parts of a replaced value stay uncounted.
+  private static func limitingRoom(of request: ValueRequest, to claim: SizeClaim) -> ValueRequest {
+    var request = request
     if !request.key.isReserved { request.options.roomBytes = nil }
     request.options.roomBytes = request.options.roomBytes.map { min($0, claim.smallestSizeBytes) }
-    // Beside versions only a retry has a credit. It is recognised despite its condition, and must store nothing otherwise.
-    let isRetry = claim.hasCredit && versionPolicy(of: request.key).keeps(nil)
-    if isRetry { request.preconditions = .never }
-    if request.valueBytes != nil, isRetry || !claim.hasCredit { return try await answerAdmitted(request, &body) }
+    return request
+  }
+
+  /// A body without a length gets its room piece by piece, and a replacement ends only if its credit still holds.
+  private func putMetered(
+    _ request: ValueRequest, within claim: SizeClaim, _ body: inout RequestBody
+  ) async throws(ExchangeError) -> Answer {
+    var (request, byteCount) = (request, 0)
     request.body = .chunked
     return try await RequestBody.supplied { [request] () async throws(ExchangeError) in
       try await body.invite()
@@ -43,16 +56,16 @@ extension LargeValues {
   }
 
   /// The charge of the key's value, if the write replaces that for good, or is a retry of the write that has stored it.
-  private func bytesFreed(by request: ValueRequest) async throws(ExchangeError) -> Int {
+  private func allowance(for request: ValueRequest) async throws(ExchangeError) -> SizeClaim.Allowance {
     let key = request.key
-    guard let head = try await singleFiles.state(of: key).value else { return 0 }
-    if versionPolicy(of: key).keeps(head.versionRecord) {
+    guard let head = try await singleFiles.state(of: key).value else { return .nothing }
+    let byteCount = Charge(key: key.bytes, bytes: head.byteCount).bytes
+    if VersionPolicy(of: key.bytes, current.value.versionRules).keeps(head.versionRecord) {
       guard let token = request.token, request.valueBytes != nil,
         try await singleFiles.chosen(key, about: request.subject)?.request == token
-      else { return 0 }
+      else { return .nothing }
+      return SizeClaim.Allowance(bytes: byteCount, isOfRetry: true)
     }
-    return Charge(key: key.bytes, bytes: head.byteCount).bytes
+    return SizeClaim.Allowance(bytes: byteCount)
   }
-
-  private func versionPolicy(of key: Key) -> VersionPolicy { VersionPolicy(of: key.bytes, current.value.versionRules) }
 }

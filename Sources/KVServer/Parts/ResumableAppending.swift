@@ -123,7 +123,7 @@ extension ResumableUploads {
     }
     var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
     let credit = SizeClaim.Credit(name: Key.placedPrefix + "\(record.handle)/\(offset)".utf8) {
-      record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count }
+      SizeClaim.Allowance(bytes: record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count })
     }
     let claim = SizeClaim(of: record.key.bytes, in: values.sizes, values.current, credit: credit)
     defer { claim?.end() }

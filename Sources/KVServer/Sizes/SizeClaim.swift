@@ -11,7 +11,16 @@ final class SizeClaim: Sendable {
     /// The same for all writes that replace the same value or part.
     var name: [UInt8] = []
     /// That takes a read, so it is asked only before a refusal.
-    var bytes: @Sendable () async throws(ExchangeError) -> Int = { 0 }
+    var read: @Sendable () async throws(ExchangeError) -> Allowance = { .nothing }
+  }
+
+  /// What a credit came to when it was read.
+  struct Allowance {
+    static let nothing = Allowance(bytes: 0)
+
+    var bytes: Int
+    /// The bytes are those of the write's own earlier attempt, which would stay as a version.
+    var isOfRetry = false
   }
 
   /// For a moment, a completed upload counts beside its parts, and a deleted value on its slower owner. Clients do not repeat
@@ -24,7 +33,7 @@ final class SizeClaim: Sendable {
   private let current: CurrentCluster
   private let ledger: SizeLedger
   private let credit: Credit
-  private let state = Mutex<(claimedBytes: Int, endedBytes: Int, creditBytes: Int?)>((0, 0, nil))
+  private let state = Mutex<(claimedBytes: Int, endedBytes: Int, allowance: Allowance?)>((0, 0, nil))
 
   /// Nil if no prefix of the key has a size.
   init?(of key: [UInt8], in ledger: SizeLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
@@ -34,14 +43,15 @@ final class SizeClaim: Sendable {
   }
 
   var smallestSizeBytes: Int { sizes.reduce(.max) { min($0, $1.bytes) } }
-  var hasCredit: Bool { state.withLock { $0.creditBytes != nil } }
+  /// Nil while the write has not needed its credit, or has none.
+  var allowance: Allowance? { state.withLock { $0.allowance } }
 
   /// Holds room for so many bytes in all, or refuses the write.
   func grow(to byteCount: Int) async throws(ExchangeError) {
     let totalBytes = min(byteCount, PrefixSize.byteCounts.upperBound)
     let addedBytes = totalBytes - state.withLock { $0.claimedBytes }
     guard addedBytes > 0 else { return }
-    if totalBytes <= state.withLock({ $0.creditBytes }) ?? 0 {
+    if totalBytes <= allowance?.bytes ?? 0 {
       _ = ledger.claim(bytes: addedBytes, in: sizes, neededBytes: nil)
     } else if !ledger.claimIfTrusted(bytes: addedBytes, in: presentSizes) {
       try await claimAfterCount(addedBytes, of: totalBytes)
@@ -51,7 +61,7 @@ final class SizeClaim: Sendable {
 
   /// For the end of a body, which its client can hold back until the replaced value would be kept as a version.
   func confirmCredit() async throws(ExchangeError) {
-    if hasCredit { try await claimAfterCount(0, of: state.withLock { $0.claimedBytes }) }
+    if allowance != nil { try await claimAfterCount(0, of: state.withLock { $0.claimedBytes }) }
   }
 
   /// Leaves the first so many bytes to the next count.
@@ -64,9 +74,10 @@ final class SizeClaim: Sendable {
 
   func end() {
     end(upTo: .max)
-    if state.withLock({ $0.creditBytes.take() }) != nil { ledger.endCredit(of: credit.name) }
+    if state.withLock({ $0.allowance.take() }) != nil { ledger.endCredit(of: credit.name) }
   }
 
+  /// With no bytes to add, it checks that those which are claimed still fit.
   private func claimAfterCount(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) {
     var lastRoomBytes = Int.min
     for pauseCount in 0... {
@@ -87,11 +98,11 @@ final class SizeClaim: Sendable {
   }
 
   private func readCredit() async throws(ExchangeError) -> Int {
-    let byteCount = try await credit.bytes()
+    let found = try await credit.read()
     return state.withLock { state in
-      guard state.creditBytes != nil || byteCount > 0 && ledger.beginCredit(of: credit.name) else { return 0 }
-      state.creditBytes = byteCount
-      return byteCount
+      guard state.allowance != nil || found.bytes > 0 && ledger.beginCredit(of: credit.name) else { return 0 }
+      state.allowance = found
+      return found.bytes
     }
   }
 
