@@ -14,6 +14,7 @@ extension Story {
     Story("size-lifted", with: [.readme]) { try await $0.liftOwnSize() },
     Story("size-writers", with: [.readme]) { try await $0.raceForRoom() },
     Story("size-absent-host", with: [.readme]) { try await $0.countBesideAbsentHost() },
+    Story("size-silent-host", with: [.readme]) { try await $0.writeBesideSilentHost() },
     Story("size-uncounted", with: [.oneCopy]) { try await $0.loseOnlySums() },
     Story("size-moves", with: [.readme]) { try await $0.countDuringMove() },
   ]
@@ -249,12 +250,20 @@ extension NodeWorld {
     try await hosts[2].start()
     try expectRefused("a write before the first complete count", await reply)
     try await reach("the count is complete again") { await !reportsProblem(.sizeUncounted) }
-    try await setSize(1 << 20)
+  }
+
+  fileprivate func writeBesideSilentHost() async throws {
+    await calmNetwork()
+    try await setSize(500_000)
+    // The next count is due only in ten seconds, so none is under way when the host falls silent.
+    try await store(count: 1)
+    await pause(2)
     network.isolate(2, true)
-    await pause(30)
+    // One greeting has failed by then. Only after three failures is no request sent to the host.
+    await pause(4.5)
     for _ in 0..<20 {
       let begun = driver.seconds
-      try expectTaken("a value of a healthy host", await write(name, bytes: 10_000))
+      try await store(count: 1)
       guard driver.seconds < begun + 1 else { throw Violation("a write waits for the count of a silent host") }
       await pause(1)
     }

@@ -110,7 +110,14 @@ extension NodeWorld {
     // The simulated link has only a delay, so the disk has to build the queue.
     hosts[2].syncSecondsMin = 2
     network.clearTraffic()
-    for key in keys { try await ask("PUT", key, value) }
+    // Only so many messages are in flight to a host, but each takes the values of many writers.
+    try await withThrowingDiscardingTaskGroup { group in
+      for writer in 0..<40 {
+        group.addTask {
+          for index in stride(from: writer, to: keys.count, by: 40) { try await self.ask("PUT", keys[index], value) }
+        }
+      }
+    }
     await pause(0.3)
     guard network.traffic(of: 2).receivedBytes < keys.count * value.count * 3 / 4 else {
       throw Violation("a slow host is sent every small value")
