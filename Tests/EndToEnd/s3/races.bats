@@ -51,32 +51,22 @@ has_stored_since() {
   for kind in 'POST completions' 'PATCH completions' copies; do grep -qE "^$kind: [1-9]" counts; done
 }
 
-# write_until_told N: PUTs through that host until the file `enough` exists, and notes each status and version.
-write_until_told() {
-  mkdir "writer$1"
-  cd "writer$1" || return
-  until [[ -e ../enough ]] || ((SECONDS > 300)); do
-    echo "$(s3 "$1" bucket/key --upload-file "../value$(($1 % 2))") $(field x-amz-version-id)" >>../answers
-  done
-}
+# write_version N: PUTs through that host, and notes the status and version.
+write_version() { echo "$(s3 "$1" bucket/key --upload-file "../value$(($1 % 2))") $(field x-amz-version-id)" >>../answers; }
 
 has_answers() { (($(wc -l <answers) >= $1)); }
 
 @test "when the first owner's disk fails under four writers of a key, each acknowledged write is a version" {
-  local node writers=()
+  local node
   assert_equal 200 "$(s3 1 'bucket?versioning' -X PUT --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>')"
   random_file value0 1000
   random_file value1 300000
   assert_equal 200 "$(s3 1 bucket/key --upload-file value0)"
   touch answers
-  for node in "${NODES[@]}"; do
-    write_until_told "$node" 3>&- &
-    writers+=("$!")
-  done
+  for node in "${NODES[@]}"; do start_writer "$node" write_version "$node"; done
   eventually 60 has_answers 20
   fail_disk_of bucket/key
-  touch enough
-  wait "${writers[@]}"
+  stop_writers
   for node in "${NODES[@]}"; do assert_equal 200 "$(s3 "$node" bucket/key --upload-file value1)"; done
   cut -d ' ' -f 1 answers | sort | uniq -c
   assert_equal '' "$(grep -vE '^(200|500|503) ' answers)"

@@ -230,26 +230,16 @@ write() { printf %s "$3" | "$1" put "$2" -; }
   assert_equal text "$(kvctl get photos/after)"
 }
 
-# write_until_told KVCTL NAME: makes versions of photos/hot. Some fail with a disk.
-write_until_told() {
-  local number
-  for number in {1..2000}; do
-    write "$1" photos/hot "$2 $number" || true
-    if [[ -e enough ]]; then return; fi
-  done
-}
+# write_version KVCTL NAME: it may fail with a disk.
+write_version() { write "$1" photos/hot "$2 $turn" || true; }
 
 # race_while_disk_fails KVCTL: two clients of that site write one key, and the cluster loses a disk with it.
 race_while_disk_fails() {
-  local name writers=()
-  for name in one two; do
-    write_until_told "$1" "$name" 3>&- &
-    writers+=($!)
-  done
+  local name
+  for name in one two; do start_writer "$name" write_version "$1" "$name"; done
   eventually 120 "$site" stat photos/hot
   fail_disk_of photos/hot
-  touch enough
-  wait "${writers[@]}"
+  stop_writers
 }
 
 # bats test_tags=slow,only:readme

@@ -153,31 +153,25 @@ uses_its_files() { uses $(($(copies_of 'bucket%2F*' | wc -l) * MIB / COPIES)) "$
   (($(used) >= 53 * MIB && $(used) <= 66 * MIB))
 }
 
-# replace_until_told N: through that host, stores valueN at bucket/key and tries to add a key. The outcomes go to `replaced` and `added`.
-replace_until_told() {
-  mkdir "writer$1" && cd "writer$1" || return
-  for _ in {1..2000}; do
-    outcome "$1" bucket/key --upload-file "../value$1" >>../replaced
-    outcome "$1" "bucket/new$1" --upload-file "../value$1" >>../added
-    if [[ -e ../enough ]]; then return; fi
-  done
+# replace_and_add N: through that host, stores valueN at bucket/key and at a new key, and notes the outcomes.
+replace_and_add() {
+  outcome "$1" bucket/key --upload-file "../value$1" >>../replaced
+  outcome "$1" "bucket/new$1" --upload-file "../value$1" >>../added
 }
 
 # bats test_tags=slow,only:readme
 @test "two S3 clients replace one value of a full prefix while a disk with it fails, and neither can add a key" {
-  local node writers=()
+  local node
   kvctl rule set bucket/ --size 2.5M
   kvctl put bucket/key mib
   kvctl put bucket/other mib
   for node in 1 2; do
     random_file "value$node" "$MIB"
-    replace_until_told "$node" 3>&- &
-    writers+=($!)
+    start_writer "$node" replace_and_add "$node"
   done
   eventually 60 test -s added
   fail_disk_of bucket/key
-  touch enough
-  wait "${writers[@]}"
+  stop_writers
   sort replaced | uniq -c
   assert_equal '' "$(grep -vxE '200|InternalError|ServiceUnavailable|SlowDown' replaced)"
   assert_equal QuotaExceeded "$(sort -u added)"

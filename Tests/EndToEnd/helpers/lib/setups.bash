@@ -109,6 +109,23 @@ on_all_copies() { if ((COPIES == 1)); then "$@"; else eventually 60 "$@"; fi; }
 # host_of DISK|FILE: the number of the host with that disk, such as node2/1, or with that file of a store.
 host_of() { grep -oP '(^|/)node\K\d(?=/|$)' <<<"${1#"$CLUSTER"}"; }
 
+# start_writer NAME COMMAND...: repeats it in the new directory writerNAME, until stop_writers or for five minutes. `turn` counts.
+start_writer() {
+  (
+    mkdir "writer$1" && cd "writer$1" || exit
+    for ((turn = 1, end = SECONDS + 300; SECONDS < end; turn++)); do
+      "${@:2}"
+      if [[ -e ../enough ]]; then break; fi
+    done
+  ) 3>&- &
+  writers+=($!)
+}
+
+stop_writers() {
+  touch enough
+  wait "${writers[@]}"
+}
+
 # fail_disk_of KEY: the file system with one of its copies fails for good. Returns once the status says so.
 fail_disk_of() {
   local disk
