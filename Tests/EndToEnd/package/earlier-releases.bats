@@ -1,4 +1,5 @@
 # What earlier releases have stored opens whole. helpers/data/stores/README.md says how the archives came about.
+# store-of-e0279c7a.bats opens the store of 0.10.0.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -6,6 +7,8 @@ load ../helpers/lib/support
 load ../helpers/lib/layout
 load ../helpers/lib/parts
 load ../helpers/lib/founded
+load ../helpers/lib/archives
+load ../helpers/lib/archived-contents
 
 setup() {
   prepare_test_cluster
@@ -24,30 +27,13 @@ opens() {
   serves_expected
 }
 
-unpack() { tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/data/stores/$1.tar.xz" --directory "$CLUSTER"; }
-
 serves_expected() {
-  local node key digest type count=0
+  local node
   for node in 1 2 3; do launch_node "$node"; done
   for node in 1 2 3; do await_node "$node"; done
   eventually 120 is_settled 0 1 2 3
-  while read -r key digest type; do
-    for node in 1 2 3; do is_as_stored "$node" "$key" "$digest" "$type"; done
-    count=$((count + 1))
-  done <"$CLUSTER/expected"
-  ((count > 20))
-  assert_equal "$((count - 1))" "$(curl --silent --fail "$(url 2 '?list')" | jq '.values | length')"
-}
-
-# is_as_stored N KEY SHA256|absent TYPE
-is_as_stored() {
-  local told
-  told=$(curl --silent --path-as-is --output body --write-out '%{http_code} %{content_type}' "$(url "$1" "$2")")
-  if [[ $3 == absent ]]; then
-    assert_equal "$2 404" "$2 ${told%% *}"
-  else
-    assert_equal "$2 200 $4 $3" "$2 $told $(sha256sum <body | cut -d ' ' -f 1)"
-  fi
+  has_expected_values 1 2 3
+  assert_equal "$(($(wc -l <"$CLUSTER/expected") - 1))" "$(curl --silent --fail "$(url 2 '?list')" | jq '.values | length')"
 }
 
 @test "the values of three hosts of the first release, which knew no layout" {
@@ -67,56 +53,6 @@ is_as_stored() {
   opens e1af79b 1
   completes_resumable_upload
   completes_multipart_upload
-}
-
-completes_resumable_upload() {
-  local upload
-  upload=$(cat "$CLUSTER/resumable")
-  yes resumed | head -c 300000 >value
-  assert_equal '204 200000' "$(http --head "$(url 3 "$upload")") $(field Upload-Offset)"
-  bytes_of value 200000 100000 >rest
-  assert_equal 201 "$(http -X PATCH -H 'Content-Type: application/partial-upload' -H 'Upload-Offset: 200000' \
-    -H 'Upload-Complete: ?1' --data-binary @rest "$(url 2 "$upload")")"
-  is_as_stored 1 resumed "$(sha256sum <value | cut -d ' ' -f 1)" text/plain
-}
-
-# It has two parts, and gets a third.
-completes_multipart_upload() {
-  local id number parts=
-  local s3=(--aws-sigv4 aws:amz:us-east-1:s3 --user any:any -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
-  id=$(cat "$CLUSTER/multipart")
-  assert_equal 200 "$(http "${s3[@]}" "$(url 1 'bucket?uploads=')")"
-  assert_matches "<UploadId>$id</UploadId>" "$(cat body)"
-  for number in 1 2 3; do
-    yes "part $number" | head -c $((5 << 20)) >"part$number"
-    parts+="<Part><PartNumber>$number</PartNumber><ETag>\"$(md5sum <"part$number" | cut -d ' ' -f 1)\"</ETag></Part>"
-  done
-  assert_equal 200 "$(http "${s3[@]}" -T part3 "$(url 2 "bucket/pieces?partNumber=3&uploadId=$id")")"
-  assert_equal 200 "$(http "${s3[@]}" --data-binary "<CompleteMultipartUpload>$parts</CompleteMultipartUpload>" \
-    "$(url 3 "bucket/pieces?uploadId=$id")")"
-  assert_equal '200 text/plain red' \
-    "$(http "${s3[@]}" "$(url 1 bucket/pieces)") $(field Content-Type) $(field x-amz-meta-colour)"
-  cat part1 part2 part3 | cmp - body
-}
-
-# certify_again: the archive has no certificates, since they would expire.
-certify_again() {
-  local node
-  printf '%s\n' '[Peers]' node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3 >peers.conf
-  "$KVCTL" cert init pem --config peers.conf
-  for node in 1 2 3; do
-    cp pem/authority.pem "$CLUSTER/node$node"
-    (umask 077 && cat "pem/node$node".{pem,key} >"$CLUSTER/node$node/host.pem")
-  done
-}
-
-# history KEY: the text of each version, newest first, with - for a deletion.
-history() {
-  local id
-  for id in $(curl --silent --fail "$(url 2 "$1?versions")" | jq -r '.versions[].version'); do
-    curl --silent --fail "$(url 3 "$1?version=$id")" || printf -
-    echo
-  done | paste -sd ' '
 }
 
 @test "the README's cluster with its disks, versions, a lock, keys and rules" {
@@ -145,6 +81,50 @@ history() {
     assert_equal 403 "$(http --user app:secret-of-app "$(url "$node" vault/locked)")"
     assert_equal 401 "$(http --user revoked:secret-of-revoked "$(url "$node" docs/plan)")"
   done
+}
+
+# restore_host N: a backup names the directories of its host, so kvctl runs where $CLUSTER has the path at which the backup was made.
+# It starts no node, since the certificates in the backup expire and must be replaced first.
+restore_host() {
+  local origin
+  origin=$(cat "$CLUSTER/origin")
+  mkdir -p bin
+  ln -sf /bin/true bin/systemctl
+  # shellcheck disable=SC2016 # Expanded by the shell in the namespace.
+  PATH=$PWD/bin:$PATH unshare --mount sh -ec 'mount -t tmpfs tmpfs /run; mount --rbind --mkdir "$0" "$1"; shift; exec "$@"' \
+    "$CLUSTER" "$origin" "$KVCTL" restore "$origin/backup" --yes --config "$origin/node$1.conf"
+}
+
+@test "a backup of 0.10.0 is restored onto empty hosts, with its values, versions, keys, rules and uploads" {
+  local node
+  if ((EUID != 0)); then skip 'mounting needs root'; fi
+  rm -r "$CLUSTER"
+  for node in 1 2 3; do format_disks "$node"; done
+  mount_disks
+  unpack e0279c7a-backup
+  for node in 1 2 3; do
+    mkdir "$CLUSTER"/{"node$node","node$node.conf.d","data$node"}
+    printf '%s\n' '[Node]' "Name=node$node" >"$CLUSTER/node$node.conf"
+    restore_host "$node"
+  done
+  adapt_paths
+  certify_again
+  be_patient
+  show_key
+  start_with_states 1 2 3
+  eventually 120 is_settled 0 1 2 3
+  check_values
+  check_versions_and_locks
+  check_public_access
+  check_size
+  check_imported_values
+  check_followed_prefixes
+  check_keys_and_history
+  completes_resumable_upload
+  completes_multipart_upload
+  assert_equal paused "$(curl --silent --fail "$(url 1 '?rules')" | jq -r .expiry)"
+  kvctl_of_root rule resume --yes
+  check_expiry
 }
 
 @test "the kvctl of the first release stores, fetches and lists" {

@@ -1,0 +1,86 @@
+# shellcheck shell=bash
+# Opens and checks the archives in helpers/data/stores. To be loaded after support and parts.
+
+# The arguments with which curl signs a request of S3.
+readonly S3=(--aws-sigv4 aws:amz:us-east-1:s3 --user "main:$MAIN_SECRET" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD')
+
+unpack() { tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/data/stores/$1.tar.xz" --directory "$CLUSTER"; }
+
+# start_with_states N...: starts these nodes with the state directories $CLUSTER/stateN.
+start_with_states() {
+  local node
+  # shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
+  for node; do launch_node "$node" sh -c 'exec "$@" --state "$0"' "$CLUSTER/state$node"; done
+  for node; do await_node "$node"; done
+}
+
+# has_expected_values N...: each of these nodes serves every key as the file `expected` describes it.
+has_expected_values() {
+  local - && set +T
+  local node key digest type count=0
+  while read -r key digest type; do
+    for node; do is_as_stored "$node" "$key" "$digest" "$type"; done
+    count=$((count + 1))
+  done <"$CLUSTER/expected"
+  ((count > 20))
+}
+
+# is_as_stored N KEY SHA256|absent TYPE
+is_as_stored() {
+  local told
+  told=$(curl --silent --path-as-is --output body --write-out '%{http_code} %{content_type}' "$(url "$1" "$2")")
+  if [[ $3 == absent ]]; then
+    assert_equal "$2 404" "$2 ${told%% *}"
+  else
+    assert_equal "$2 200 $4 $3" "$2 $told $(sha256sum <body | cut -d ' ' -f 1)"
+  fi
+}
+
+completes_resumable_upload() {
+  local upload
+  upload=$(cat "$CLUSTER/resumable")
+  yes resumed | head -c 300000 >value
+  assert_equal '204 200000' "$(http --head "$(url 3 "$upload")") $(field Upload-Offset)"
+  bytes_of value 200000 100000 >rest
+  assert_equal 201 "$(http -X PATCH -H 'Content-Type: application/partial-upload' -H 'Upload-Offset: 200000' \
+    -H 'Upload-Complete: ?1' --data-binary @rest "$(url 2 "$upload")")"
+  is_as_stored 1 resumed "$(sha256sum <value | cut -d ' ' -f 1)" text/plain
+}
+
+# The upload has two parts, and gets a third.
+completes_multipart_upload() {
+  local id number parts=
+  id=$(cat "$CLUSTER/multipart")
+  assert_equal 200 "$(http "${S3[@]}" "$(url 1 'bucket?uploads=')")"
+  assert_matches "<UploadId>$id</UploadId>" "$(cat body)"
+  for number in 1 2 3; do
+    yes "part $number" | head -c $((5 << 20)) >"part$number"
+    parts+="<Part><PartNumber>$number</PartNumber><ETag>\"$(md5sum <"part$number" | cut -d ' ' -f 1)\"</ETag></Part>"
+  done
+  assert_equal 200 "$(http "${S3[@]}" -T part3 "$(url 2 "bucket/pieces?partNumber=3&uploadId=$id")")"
+  assert_equal 200 "$(http "${S3[@]}" --data-binary "<CompleteMultipartUpload>$parts</CompleteMultipartUpload>" \
+    "$(url 3 "bucket/pieces?uploadId=$id")")"
+  assert_equal '200 text/plain red' \
+    "$(http "${S3[@]}" "$(url 1 bucket/pieces)") $(field Content-Type) $(field x-amz-meta-colour)"
+  cat part1 part2 part3 | cmp - body
+}
+
+# certify_again: gives the hosts new certificates, since any in an archive would expire.
+certify_again() {
+  local node
+  printf '%s\n' '[Peers]' node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3 >peers.conf
+  "$KVCTL" cert init pem --config peers.conf
+  for node in 1 2 3; do
+    cp pem/authority.pem "$CLUSTER/node$node"
+    (umask 077 && cat "pem/node$node".{pem,key} >"$CLUSTER/node$node/host.pem")
+  done
+}
+
+# history KEY: the text of each version, newest first, with - for a deletion.
+history() {
+  local id
+  for id in $(curl --silent --fail "$(url 2 "$1?versions")" | jq -r '.versions[].version'); do
+    curl --silent --fail "$(url 3 "$1?version=$id")" || printf -
+    echo
+  done | paste -sd ' '
+}
