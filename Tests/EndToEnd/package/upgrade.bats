@@ -1,8 +1,8 @@
 # Clusters of earlier builds are upgraded host by host, while clients write, read, delete and list through all hosts.
 # Those of 739ddd1, which knows no layout, do not serve until all hosts are upgraded.
 #
-# KVNODE_739DDD1, KVNODE_CEF3BCE, KVNODE_E1AF79B and KVNODE_AB8B73A0 name the earlier builds of kvnode, as scripts/build-commit
-# makes them. With KVNODE_LONG set those that are not named are built here, which takes minutes.
+# KVNODE_739DDD1, KVNODE_CEF3BCE, KVNODE_E1AF79B, KVNODE_AB8B73A0 and KVNODE_E0279C7A name the earlier builds of kvnode, as
+# scripts/build-commit makes them. With KVNODE_LONG set those that are not named are built here, which takes minutes.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -19,7 +19,7 @@ OVERTAKEN_MAX=5
 setup_file() {
   export BATS_TEST_TIMEOUT=1800
   local commit
-  for commit in 739ddd1 cef3bce e1af79b ab8b73a0; do
+  for commit in 739ddd1 cef3bce e1af79b ab8b73a0 e0279c7a; do
     if [[ ! -v $(setting_of "$commit") && -z $(lack_of "$commit") ]]; then
       "$REPOSITORY/scripts/build-commit" "$commit" "$BATS_FILE_TMPDIR/$commit" 2>"$BATS_FILE_TMPDIR/log" || {
         tail -n 30 "$BATS_FILE_TMPDIR/log" >&2
@@ -267,20 +267,28 @@ files_of() { find "$CLUSTER/node$1/values" -type f -exec md5sum {} + | sort; }
 
 @test "from e1af79b, with three copies" { upgrades e1af79b 3; }
 
-@test "from ab8b73a0, on the README's cluster, with a rule that keeps versions" {
-  local text
-  if [[ $(lack_of ab8b73a0) ]]; then skip "$(lack_of ab8b73a0)"; fi
+# start_earlier_by_init COMMIT: the README's cluster of that build, with a rule that keeps versions and a deleted key below it.
+# Sets `earlier` to that build.
+start_earlier_by_init() {
+  local setting text
+  if [[ $(lack_of "$1") ]]; then skip "$(lack_of "$1")"; fi
   if ((EUID != 0)); then skip 'mounting needs root'; fi
+  setting=$(setting_of "$1")
+  earlier=${!setting}
   require_free_ports
-  KVNODE=$KVNODE_AB8B73A0 found_by_init "${NODES[@]}"
+  KVNODE=$earlier found_by_init "${NODES[@]}"
   mount_disks
   show_key
-  KVNODE=$KVNODE_AB8B73A0 start_cluster
-  KVNODE=$KVNODE_AB8B73A0 kvctl_of_root status --wait
+  KVNODE=$earlier start_cluster
+  KVNODE=$earlier kvctl_of_root status --wait
   # The keys that are passed between the two releases begin so.
-  KVNODE=$KVNODE_AB8B73A0 kvctl_of_root rule set from --keep 7d
+  KVNODE=$earlier kvctl_of_root rule set from --keep 7d
   for text in first second; do curl --silent --fail -X PUT --data "$text" "$(url 2 from-before)"; done
   del 3 from-before
+}
+
+# Upgrades that cluster under load, and checks the versions from before and during the upgrade.
+upgrades_with_versions() {
   start_clients 20
   upgrade_all
   nothing_was_wrong 3
@@ -291,6 +299,34 @@ files_of() { find "$CLUSTER/node$1/values" -type f -exec md5sum {} + | sort; }
   assert_equal 'second 4' "$(get 4 from-before) $(kvctl_of_root versions from-before | wc -l)"
   assert_equal 4 "$(kvctl_of_root versions "$(key_owned_by 1 from3to1-)" | wc -l)"
 }
+
+@test "from ab8b73a0, on the README's cluster, with a rule that keeps versions" {
+  start_earlier_by_init ab8b73a0
+  upgrades_with_versions
+}
+
+@test "from e0279c7a, on the README's cluster, with versions, a size and the history" {
+  local node
+  start_earlier_by_init e0279c7a
+  curl --silent --fail -X PUT "$(url 2 '?rules&prefix=from-team/&size=65536')"
+  random_file report 40960
+  curl --silent --fail --upload-file report "$(url 1 from-team/report)"
+  # The audit expects only its own keys in a listing. The old version and the delete marker count towards the size.
+  del 1 from-team/report
+  changes 1 >changes-before
+  assert_matches '"what":"[^"]*from-team/[^}]*"token":"main"' "$(head -n 1 changes-before)"
+  upgrades_with_versions
+  eventually 60 lists_rule 'size 64 KiB, 44 KiB used'
+  for node in "${NODES[@]}"; do
+    assert_equal 507 "$(curl --silent --output /dev/null --write-out '%{http_code}' --upload-file report "$(url "$node" from-team/second)")"
+    # The latest change is the size that was set after the upgrade.
+    changes "$node" | tail -n +2 | diff changes-before -
+  done
+  echo small | curl --silent --fail --upload-file - "$(url 4 from-team/small)"
+}
+
+# changes N: the history of access keys and rules, a line for each change, the latest first.
+changes() { curl --silent --fail "$(url "$1" '?changes')" | jq -c '.changes[] | {time, what, before, after, token, client, host}'; }
 
 lists_rule() { [[ $(kvctl_of_root rule list) == *"$1"* ]]; }
 
