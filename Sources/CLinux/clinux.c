@@ -275,3 +275,12 @@ long clinux_send_room(int socket) {
   uint32_t queued = info[SK_MEMINFO_WMEM_QUEUED], allocated = info[SK_MEMINFO_WMEM_ALLOC];
   return (long)info[SK_MEMINFO_SNDBUF] - (long)(queued > allocated ? queued : allocated);
 }
+
+// Null unless the program is linked with the address sanitizer.
+void __lsan_do_leak_check(void) __attribute__((weak));
+
+void clinux_exit(int status) {
+  fflush(stdout);
+  if (__lsan_do_leak_check) __lsan_do_leak_check();
+  _exit(status);
+}

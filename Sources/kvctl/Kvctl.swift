@@ -45,6 +45,7 @@ struct Kvctl: ParsableCommand {
       var command = try parseAsRoot(arguments)
       Slips.warn(Slips.ofRepeats(in: arguments, meaning: meaning))
       try command.run()
+      Process.exit(0)
     } catch {
       end(with: error, arguments, command)
     }
@@ -60,7 +61,7 @@ struct Kvctl: ParsableCommand {
   /// Ends the process as the error says; what the library says of a command line is cut to one line.
   private static func end(with error: any Error, _ arguments: [String], _ command: String?) -> Never {
     // A command has told why.
-    if error is ExitCode { exit(withError: error) }
+    if let code = error as? ExitCode { Process.exit(code.rawValue) }
     let status = exitCode(for: error)
     if status.isSuccess, Invocation.asksForText(arguments) {
       let asksForScript = arguments.contains { $0.hasPrefix("--generate-completion-script") }

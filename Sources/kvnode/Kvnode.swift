@@ -30,6 +30,7 @@ enum Kvnode {
       Process.limitHeaps()
       run(load(files, asForReload: false), files, stateDirectory: options.stateDirectory)
     }
+    Process.exit(0)
   }
 
   /// It reads no secret and no store.
@@ -89,24 +90,14 @@ enum Kvnode {
         configuration, version: Version.current, openFilesMax: openFilesMax, logger: logger,
         droppedLogLines: { log.droppedCount }, stateDirectory: stateDirectory)
       record(loaded, in: configuration.dataDirectory, logger)
-      logger.info(
-        "serving",
-        metadata: [
-          "version": "\(Version.current)", "node": "\(configuration.nodeName)",
-          "listen": "\(sockets.map(\.name).joined(separator: " "))", "data": "\(configuration.dataDirectory)",
-          "peers": "\(configuration.peers.count)", "processors": "\(Process.processorCount)",
-          "memory": "\(Process.memoryBytes >> 20)M",
-        ])
-      for call in Process.refusedCalls {
-        logger.warning(
-          "a filter refuses the system call \(call), which makes small reads slower: allow it (SystemCallFilter=, RestrictSUIDSGID=)"
-        )
-      }
-      if configuration.servesThisHostOnly {
-        logger.notice("only this host is served until [Peers], AllowedClients= or Open=yes lets others in")
-      }
+      logStart(configuration, sockets, logger)
       start.end()
-      node.run(sockets, signals: signals, reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) })
+      node.run(
+        sockets, signals: signals, reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) },
+        forceExit: {
+          log.flush(within: logFlushTimeout)
+          Process.exit(0)
+        })
     } catch let error as SocketsError where error.needsAdministrator {
       end(ExitStatus.configuration, ["\(error)"])
     } catch let error as TLSError {
@@ -115,6 +106,25 @@ enum Kvnode {
       end(ExitStatus.configuration, ["\(error)"])
     } catch {
       end(ExitStatus.unavailable, ["\(error)"])
+    }
+  }
+
+  private static func logStart(_ configuration: Configuration, _ sockets: [ListeningSocket], _ logger: Logger) {
+    logger.info(
+      "serving",
+      metadata: [
+        "version": "\(Version.current)", "node": "\(configuration.nodeName)",
+        "listen": "\(sockets.map(\.name).joined(separator: " "))", "data": "\(configuration.dataDirectory)",
+        "peers": "\(configuration.peers.count)", "processors": "\(Process.processorCount)",
+        "memory": "\(Process.memoryBytes >> 20)M",
+      ])
+    for call in Process.refusedCalls {
+      logger.warning(
+        "a filter refuses the system call \(call), which makes small reads slower: allow it (SystemCallFilter=, RestrictSUIDSGID=)"
+      )
+    }
+    if configuration.servesThisHostOnly {
+      logger.notice("only this host is served until [Peers], AllowedClients= or Open=yes lets others in")
     }
   }
 

@@ -102,3 +102,6 @@ void clinux_trim_heap(void);
 
 // M_ARENA_MAX of mallopt(3).
 void clinux_limit_heaps(int count);
+
+// Flushes standard output and calls _exit(2). A build with the address sanitizer first checks for leaks, as its exit handler would.
+_Noreturn void clinux_exit(int status);

@@ -65,8 +65,11 @@ package enum Process {
     _ = try systemCall("unlink") { unlink(path) }
   }
 
-  /// Ends the process at once with a status of sysexits.h.
-  package static func exit(_ status: Int32) -> Never { Glibc.exit(status) }
+  /// Ends the process at once with a status of sysexits.h, without running exit handlers.
+  ///
+  /// A program that has started threads must end this way instead of returning from `main`. Its threads are never joined, and
+  /// OpenSSL's exit handler would free state that they still use.
+  package static func exit(_ status: Int32) -> Never { clinux_exit(status) }
 
   /// Writes to standard error, as far as it goes.
   package static func writeError(_ text: String) { write(text, to: STDERR_FILENO) }

@@ -81,9 +81,10 @@ package final class Node: Sendable {
 
   /// `serve` for a thread that has nothing else to do.
   package func run(
-    _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload
+    _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload,
+    forceExit: @escaping @Sendable () -> Void
   ) {
-    executors.network.runToEnd { await self.serve(sockets, signals: signals, reload: reload) }
+    executors.network.runToEnd { await self.serve(sockets, signals: signals, reload: reload, forceExit: forceExit) }
   }
 
   private enum Event: Sendable {
@@ -97,9 +98,11 @@ package final class Node: Sendable {
   /// Serves the sockets until a signal says stop, then lets running transfers finish within `DrainTimeout=`;
   /// a second stop signal ends them at once. What is cut off ends in a reset, never as if it were complete.
   ///
-  /// `reload` reads the configuration anew, or says why it cannot be used.
-  package func serve(
-    _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload
+  /// `reload` reads the configuration again, or says why it cannot be used. `forceExit` must end the process; it is called
+  /// if a hung disk keeps this function from returning.
+  private func serve(
+    _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload,
+    forceExit: @escaping @Sendable () -> Void
   ) async {
     await prepare()
     await withTaskGroup(of: Event.self) { events in
@@ -141,7 +144,7 @@ package final class Node: Sendable {
           fallthrough
         case .served:
           events.cancelAll()
-          disks.exitIfHeldUp(on: executors.network, logger)
+          disks.exitIfHeldUp(on: executors.network, logger, forceExit)
         case .signal(nil), .drainEnded, .upkeepEnded: break
         }
         if case .signal(.some) = event {

@@ -26,6 +26,21 @@ teardown() {
   get 1 "$key" | cmp - value
 }
 
+@test "kvnode and kvctl run no exit handlers once they have started threads" {
+  local preloaded=(env LD_PRELOAD="$PWD/exit_handler.so") kvctl=${KVNODE%/*}/kvctl
+  cc -O2 -shared -fPIC -o exit_handler.so "$HELPERS/fakes/exit_handler.c"
+  run -134 "${preloaded[@]}" true
+  start_node 1 "${preloaded[@]}"
+  echo value >value
+  run -0 "${preloaded[@]}" "$kvctl" put "$key" value --node 127.0.0.1
+  run -2 "${preloaded[@]}" "$kvctl" get "$(key_owned_by 1 absent)" --node 127.0.0.1
+  # A second node fails to start, because the first has the port.
+  run -69 "${preloaded[@]}" "$KVNODE" --config "$CLUSTER/node1.conf"
+  kill "$(node_pid 1)"
+  wait "$(node_pid 1)"
+  assert_matches stopped "$(tail -n 1 "$CLUSTER/node1.log")"
+}
+
 # threads_named NAME: how many such threads node 1 has.
 threads_named() { cat "/proc/$(node_pid 1)/task/"*/comm | grep -cxE "$1-[0-9]+"; }
 

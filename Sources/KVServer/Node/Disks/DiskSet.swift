@@ -75,13 +75,12 @@ final class DiskSet: Sendable {
   }
 
   /// Ends the process after a while. A task that waits for a disk cannot be cancelled, and would keep the node from stopping.
-  func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger) {
+  func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger, _ forceExit: @escaping @Sendable () -> Void) {
     guard !reports.disks.isEmpty else { return }
     Task(executorPreference: threads) {
       _ = await threads.wait(until: .after(DiskThreads.patience))
       logger.warning("a disk holds up the stop, so the node ends at once")
-      _ = await threads.wait(until: .after(.milliseconds(200)))
-      Process.exit(0)
+      forceExit()
     }
   }
 
