@@ -299,8 +299,8 @@ has_left() { curl --silent --fail "$(url 1 '?layout')" | jq -e --arg name "$1" '
   done
   settle
   for node in 1 2; do list_copies "$node" 3 1 2; done
-  kvctl cert init "$FOUNDED/pem"
-  encrypt_all
+  kvctl cert init "$PWD/pem"
+  encrypt_all "$PWD/pem"
   for node in 1 2; do reload_and_wait "$node"; done
   eventually 60 is_settled 0 1 2
   store 50

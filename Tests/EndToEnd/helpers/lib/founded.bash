@@ -42,18 +42,11 @@ show_key() {
   echo "user = \"main:$MAIN_SECRET\"" >"$CLUSTER/.curlrc"
 }
 
-# copy_founded: puts a copy of four such hosts into $CLUSTER. They are founded once for all suites that share KVNODE_SHARED.
+# copy_founded: puts a copy of four such hosts into $CLUSTER.
 copy_founded() {
-  local original=${KVNODE_SHARED:-$BATS_SUITE_TMPDIR}/founded-by-init lock
-  exec {lock}>"$original.lock"
-  flock --timeout 800 "$lock"
-  if [[ ! -e $original/origin ]]; then
-    rm -rf "$original"
-    CLUSTER=$original found_by_init "${NODES[@]}"
-  fi
-  exec {lock}>&-
+  found_once founded-by-init found_by_init "${NODES[@]}"
   mkdir -p "$CLUSTER"
-  cp -a "$original/." "$CLUSTER"
+  cp -a "$ORIGINALS/founded-by-init/." "$CLUSTER"
   adapt_paths
   mount_disks
 }

@@ -45,7 +45,10 @@ prepare_cluster() {
       copy_founded
       cp -p "$CLUSTER/node1/root.token" .
       ;;
-    by-hand) found_cluster && write_test_configurations ;;
+    by-hand)
+      found_cluster
+      write_test_configurations
+      ;;
     lone) write_lone_host ;;
   esac
   be_patient

@@ -16,6 +16,25 @@ MAIN_SECRET=wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY
 
 source "$REPOSITORY/scripts/cluster.bash"
 
+# Each kind of cluster is founded below this directory when the first test needs it. test.sh names one for all its suites.
+ORIGINALS=${KVNODE_SHARED:-${BATS_SUITE_TMPDIR-}}
+# The data directories of a cluster by hand, once found_cluster has run.
+export FOUNDED=$ORIGINALS/founded-by-hand/data
+
+# found_once NAME COMMAND...: runs the command with CLUSTER=$ORIGINALS/NAME, unless that has succeeded before.
+found_once() {
+  local original=$ORIGINALS/$1 lock
+  if [[ -e $original.done ]]; then return; fi
+  exec {lock}>"$original.lock"
+  flock --timeout 800 "$lock"
+  if [[ ! -e $original.done ]]; then
+    rm -rf "$original"
+    CLUSTER=$original "${@:2}"
+    touch "$original.done"
+  fi
+  exec {lock}>&-
+}
+
 # One cluster for all tests of a suite: for its setup_file and teardown_file, and its setup.
 start_patient_suite_cluster() {
   prepare_suite_cluster
@@ -46,24 +65,25 @@ prepare_test_cluster() {
 # The configurations of all nodes, with encryption if the tests are to have it.
 write_test_configurations() {
   write_configurations
-  if [[ ${KVNODE_TLS-} ]]; then encrypt_all; fi
+  if [[ ${KVNODE_TLS-} ]]; then encrypt_all "$ORIGINALS/founded-by-hand/pem"; fi
 }
 
-# Has all nodes encrypt, with the certificates that were made for the suites.
+# encrypt_all DIRECTORY: has all nodes encrypt, with the certificates that `kvctl cert init` has made there.
 encrypt_all() {
   local node
-  export CURL_CA_BUNDLE=$FOUNDED/pem/authority.pem WGETRC=$CLUSTER/wgetrc
+  export CURL_CA_BUNDLE=$1/authority.pem WGETRC=$CLUSTER/wgetrc
   echo "ca_certificate = $CURL_CA_BUNDLE" >"$WGETRC"
   for node in "${NODES[@]}"; do
-    configure "$node" 00-tls '[TLS]' "Certificate=$FOUNDED/pem/node$node.pem" "PrivateKey=$FOUNDED/pem/node$node.key" \
-      "PeerAuthorities=$FOUNDED/pem/authority.pem" Peers=required
+    configure "$node" 00-tls '[TLS]' "Certificate=$1/node$node.pem" "PrivateKey=$1/node$node.key" \
+      "PeerAuthorities=$1/authority.pem" Peers=required
   done
 }
 
 # Gives the four nodes the data directories of nodes that have agreed on a layout already.
 found_cluster() {
+  KVNODE=$KVNODE found_once founded-by-hand "$HELPERS/lib/found-by-hand"
   mkdir -p "$CLUSTER"
-  cp -a "${FOUNDED:?}/." "$CLUSTER"
+  cp -a "$FOUNDED/." "$CLUSTER"
 }
 
 # Makes the four nodes such as 0.1.0 leaves them: each has a value, and none a layout.
@@ -104,7 +124,7 @@ raw() {
 # talk N NC-ARGUMENT...: what nc does.
 talk() {
   if [[ ${KVNODE_TLS-} ]]; then
-    timeout 1000 socat -t 1000 - "OPENSSL:$(node_address "$1"):$PORT,cafile=$FOUNDED/pem/authority.pem"
+    timeout 1000 socat -t 1000 - "OPENSSL:$(node_address "$1"):$PORT,cafile=$CURL_CA_BUNDLE"
   else
     timeout 1000 nc "${@:2}" "$(node_address "$1")" "$PORT"
   fi

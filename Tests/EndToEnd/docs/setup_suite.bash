@@ -1,1 +1,0 @@
-../helpers/lib/setup_suite.bash
