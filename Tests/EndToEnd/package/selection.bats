@@ -24,7 +24,7 @@ slow_counts() { selection describe "$1" | sed -n 1p | grep -oP '\S+ \(\d+\)'; }
   local sixth sums
   mapfile -t sums < <(for sixth in {1..6}; do
     slow_counts "$sixth" | awk 'NR == FNR { seconds[$2] = $1; next } { sum += ($1 in seconds ? seconds[$1] : 40) } END { print sum }' \
-      "$HELPERS/data/slow-seconds.txt" -
+      "$HELPERS/data/suite-seconds.txt" -
   done | sort -n)
   echo "${sums[*]}"
   ((sums[0] > 0 && 5 * sums[5] < 6 * sums[0]))
@@ -34,7 +34,7 @@ slow_counts() { selection describe "$1" | sed -n 1p | grep -oP '\S+ \(\d+\)'; }
 write_suite() {
   local test
   mkdir -p made/topic made/helpers/data
-  touch made/helpers/data/slow-seconds.txt
+  touch made/helpers/data/suite-seconds.txt
   {
     echo "# bats file_tags=$2"
     for test in "${@:3}"; do printf '# bats test_tags=%s\n@test "%s" { true; }\n' "${test#*=}" "${test%%=*}"; done

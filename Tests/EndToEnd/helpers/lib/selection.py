@@ -12,7 +12,7 @@ SELECTION is `all`, `quick` (neither `slow` nor `needs:`), or 1 to 6: that sixth
 KVNODE_SETUP names the set-up. Without it, each test runs on the README's cluster, or by hand if it has the tag `only:by-hand`.
 
 The slow tests of a suite stay together, because some share a build or continue one another. The sixths take about equally long by
-helpers/data/slow-seconds.txt.
+helpers/data/suite-seconds.txt.
 """
 
 import os
@@ -27,7 +27,7 @@ Tags = set[str]
 Choice = tuple[str, list[list[str]], list[Tags]]
 
 SIXTHS = ["1", "2", "3", "4", "5", "6"]
-# For a suite that slow-seconds.txt does not list.
+# For a suite that suite-seconds.txt does not list.
 USUAL_SECONDS = 40
 
 # The filter for the tests of each set-up.
@@ -61,10 +61,10 @@ def read_suites(directory: Path) -> dict[str, list[Tags]]:
 
 def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> dict[str, int]:
     """How long the slow tests take, for each suite that has any, the longest first."""
-    lines = (directory / "helpers/data/slow-seconds.txt").read_text().splitlines()
+    lines = (directory / "helpers/data/suite-seconds.txt").read_text().splitlines()
     listed = {name: int(seconds) for seconds, name in (line.split() for line in lines if line and not line.startswith("#"))}
     if unknown := sorted(listed.keys() - suites.keys()):
-        sys.exit(f"slow-seconds.txt lists suites that do not exist: {' '.join(unknown)}")
+        sys.exit(f"suite-seconds.txt lists suites that do not exist: {' '.join(unknown)}")
     slow = [name for name, tests in suites.items() if any("slow" in tags for tags in tests)]
     return dict(sorted(((name, listed.get(name, USUAL_SECONDS)) for name in slow), key=lambda pair: -pair[1]))
 
