@@ -44,10 +44,10 @@ install() {
 build_package() {
   require_swift
   require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" netcat-openbsd procps
-  echo "building the packages into $DIST, which takes some minutes the first time"
+  echo "building the packages into $DIST, which takes about six minutes the first time"
   as_builder mkdir -p "$DIST"
   if ! as_builder env KVNODE_SCRATCH_PATH="$SCRATCH" packaging/build-deb.sh --output "$DIST" 2>&1 |
-    as_builder tee "$DIST/build.log" | show_progress; then
+    as_builder tee "$DIST/build.log" | scripts/show-build-progress "$SCRATCH"; then
     tail -n 40 "$DIST/build.log" >&2
     echo "install.sh: building the packages failed; the complete output is in $DIST/build.log" >&2
     exit 1
@@ -56,20 +56,6 @@ build_package() {
 }
 
 newest_version() { dpkg-parsechangelog --file packaging/debian/changelog --show-field Version; }
-
-# The steps that Swift counts, in one line on a terminal, and elsewhere a line for every few.
-show_progress() {
-  local step shown=0
-  while read -r step _; do
-    [[ $step =~ ^\[[0-9]+/[0-9]+\]$ ]] || continue
-    if [[ -t 1 ]]; then
-      printf '\r  %-12s' "$step"
-    elif ((++shown % 20 == 1)); then
-      echo "  $step"
-    fi
-  done
-  if [[ -t 1 ]]; then echo; fi
-}
 
 # apt, unlike dpkg, brings the libraries that the packages depend on.
 install_package() {

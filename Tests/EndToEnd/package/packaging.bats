@@ -68,3 +68,24 @@ upgraded_from() {
     find Tests bench scripts -name '*.bats' -o -name '*.bash'
   } | sort -u | xargs shellcheck --external-sources --severity warning
 }
+
+@test "the progress of a build names the targets that it compiles, and not those of another build" {
+  local build progress compilers=()
+  cp "$(type -P sh)" swift-frontend
+  mkfifo output held
+  for target in "$place/KVCore" "$place/kvctl" /other/KVServer; do
+    ./swift-frontend -c 'read -r line' - -I "$target" -module-name "${target##*/}" -O <>held 3>&- &
+    compilers+=($!)
+  done
+  "$REPOSITORY/scripts/show-build-progress" "$place" <output >shown 3>&- &
+  progress=$!
+  exec {build}>output
+  eventually 10 grep -qE '^  [0-9]+:[0-9]{2}  compiling KVCore, kvctl$' shown
+  kill "${compilers[@]}"
+  wait "${compilers[@]}" || true
+  echo 'Build complete! (300s)' >&"$build"
+  eventually 10 grep -q ' packaging$' shown
+  exec {build}>&-
+  wait "$progress"
+  run -1 grep KVServer shown
+}
