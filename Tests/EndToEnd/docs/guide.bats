@@ -42,6 +42,7 @@ setup() {
   cp monday.tar original
 }
 
+# bats test_tags=smoke
 @test "README: the first value" {
   random_file myfile 100000
   example README.md 'Store a file'
@@ -53,6 +54,7 @@ setup() {
   assert_equal 'ERROR: GET mykey: no such key' "$(get 2 mykey)"
 }
 
+# bats test_tags=smoke
 @test "using.md: nc" {
   example docs/using.md '**Store** a file'
   example docs/using.md 'The number is the length'
@@ -65,6 +67,7 @@ setup() {
   example docs/using.md '**Errors** are'
 }
 
+# bats test_tags=smoke
 @test "using.md: HTTP" {
   example docs/using.md 'The path is the key'
   cmp original monday.tar
@@ -74,6 +77,7 @@ setup() {
   cmp original monday.tar
 }
 
+# bats test_tags=smoke
 @test "using.md: S3" {
   export HOME=$PWD AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
   del 1 backup/monday.tar
@@ -81,6 +85,7 @@ setup() {
   cmp original monday.tar
 }
 
+# bats test_tags=smoke
 @test "using.md: kvctl" {
   mkdir photos
   random_file photos/cat.jpg 100000

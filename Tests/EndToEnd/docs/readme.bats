@@ -12,6 +12,7 @@ teardown_file() { remove_cluster; }
 
 setup() { enter_test; }
 
+# bats test_tags=smoke
 @test "a text is put through every node and read back through every node" {
   echo "The quick brown fox" >myfile
   for putter in "${NODES[@]}"; do
@@ -26,6 +27,7 @@ setup() { enter_test; }
   done
 }
 
+# bats test_tags=smoke
 @test "a binary value is put through every node and read back through every node" {
   random_file myfile 1000000
   for putter in "${NODES[@]}"; do
@@ -39,6 +41,7 @@ setup() { enter_test; }
   done
 }
 
+# bats test_tags=smoke
 @test "DEL through any node takes the key away for all, answers nothing, and is no error for an absent key" {
   for deleter in "${NODES[@]}"; do
     echo value >myfile
@@ -54,6 +57,7 @@ setup() { enter_test; }
   done
 }
 
+# bats test_tags=smoke
 @test "a PUT that states its length stores the same value" {
   random_file myfile 54321
   for putter in "${NODES[@]}"; do
@@ -64,6 +68,7 @@ setup() { enter_test; }
   done
 }
 
+# bats test_tags=smoke
 @test "a second PUT replaces the value, a shorter one too" {
   echo "a longer first value" >first
   echo second >second
@@ -74,6 +79,7 @@ setup() { enter_test; }
   done
 }
 
+# bats test_tags=smoke
 @test "a line may end in CR LF, and words may be several spaces apart" {
   raw 1 'PUT   spaced  \r\nvalue' >answer
   cmp answer <(echo spaced)

@@ -131,6 +131,7 @@ thaw() {
   recovers
 }
 
+# bats test_tags=smoke
 @test "a disk that fails every call: all requests work, and a new mount cures it" {
   "$HELPERS/fakes/cut_disk.py" "$disk"
   all_requests_work

@@ -79,7 +79,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
     "$(put 1 "$key" value)"
 }
 
-# bats test_tags=only:clusters
+# bats test_tags=smoke,only:clusters
 @test "one node down leaves the keys of the others as they were, and with three copies its own" {
   local owners=(1 3 4)
   if ((COPIES == 3)); then owners+=(2); fi
@@ -179,7 +179,7 @@ accepts_nothing() { ! nc -z -w 1 "127.0.0.$1" 7776; }
   absent
 }
 
-# bats test_tags=only:readme
+# bats test_tags=smoke,only:readme
 @test "the first of three owners dies in the midst of a PUT: the answer is true, also after its restart" {
   local stored=before
   start_with_key
@@ -442,6 +442,7 @@ none_sends() { ! sending_node; }
   done
 }
 
+# bats test_tags=smoke
 @test "every node killed at once and started again" {
   start_with_key
   random_file value 1000000

@@ -42,6 +42,7 @@ stop_faucet() {
 
 shows_only_hosts() { ends_with 0 kvctl status && assert_equal '' "$(tail -n +6 <<<"$output")"; }
 
+# bats test_tags=smoke
 @test "put and get: files, on every node" {
   local node
   kvctl put files value
@@ -147,6 +148,7 @@ shows_only_hosts() { ends_with 0 kvctl status && assert_equal '' "$(tail -n +6 <
   assert_equal "kvctl: DEL absent: no such key" "$stderr"
 }
 
+# bats test_tags=smoke
 @test "del deletes" {
   kvctl put doomed value
   kvctl del doomed
@@ -442,6 +444,7 @@ print("".join("%%%02X" % n for n in urllib.parse.unquote_to_bytes(sys.stdin.read
   rm "$file"
 }
 
+# bats test_tags=smoke
 @test "ls: prefix, limit, long and JSON" {
   local number
   for number in 1 2 3 4 5; do kvctl put "list/$number" value; done
@@ -640,7 +643,7 @@ locked_twice() { [[ $(grep -cs 'LOCK_EX.* = 0' trace) == 2 ]]; }
   [[ ! -e values && ! -e quarantine && ! -e format ]]
 }
 
-# bats test_tags=only:clusters
+# bats test_tags=smoke,only:clusters
 @test "status: all is well" {
   # What earlier tests have damaged counts as a problem until an operator clears the quarantine.
   rm -f "$CLUSTER"/node*/quarantine/*
@@ -792,6 +795,7 @@ make_tree() {
   [[ ! -L safe/tree/ok && ! -e elsewhere/victim ]]
 }
 
+# bats test_tags=smoke
 @test "sync: both ways, with and without --delete and --dry-run" {
   local state
   make_tree tree

@@ -16,14 +16,14 @@ slow_counts() { selection describe "$1" | sed -n 1p | grep -oP '\S+ \(\d+\)'; }
   assert_equal "$(slow_counts all | sort)" "$(for sixth in {1..6}; do slow_counts "$sixth"; done | sort)"
   # bats itself finds no further one.
   cd "$REPOSITORY/Tests/EndToEnd" || return
-  assert_equal "$(grep -l '_tags=.*slow' ./*/*.bats | xargs bats --count --filter-tags slow --setup-suite-file cluster/setup_suite.bash)" \
+  assert_equal "$(grep -l '_tags=.*slow' ./*/*.bats | xargs bats --count --filter-tags slow)" \
     "$(selection describe all | awk 'NR == 1 { print $1 }')"
 }
 
 @test "no sixth is expected to take a fifth longer than another" {
   local sixth sums
   mapfile -t sums < <(for sixth in {1..6}; do
-    slow_counts "$sixth" | awk 'NR == FNR { seconds[$2] = $1; next } { sum += ($1 in seconds ? seconds[$1] : 40) } END { print sum }' \
+    slow_counts "$sixth" | awk 'NR == FNR { seconds[$3] = $2; next } { sum += (seconds[$1] ? seconds[$1] : 40) } END { print sum }' \
       "$HELPERS/data/suite-seconds.txt" -
   done | sort -n)
   echo "${sums[*]}"
@@ -51,23 +51,43 @@ run_by_bats() {
 }
 
 @test "bats runs the chosen tests, and only their programs are needed" {
-  write_suite a '' plain= go=needs:go long=slow long-fish=slow,needs:fish
+  write_suite a '' main=smoke plain= seeds=search go=needs:go long=slow long-fish=slow,needs:fish
   write_suite b needs:chromium page= long-page=slow,needs:axe
   write_suite c slow whole=
-  assert_equal plain "$(run_by_bats quick)"
-  assert_equal '' "$(selection needs quick made)"
+  assert_equal main "$(run_by_bats smoke)"
+  assert_equal plain "$(run_by_bats standard)"
+  assert_equal 'main plain' "$(run_by_bats smoke+standard)"
+  assert_equal '' "$(selection needs smoke+standard made)"
+  assert_equal 'go long long-fish page plain' "$(run_by_bats standard+1)"
   assert_equal 'go long long-fish page' "$(run_by_bats 1)"
   assert_equal 'chromium fish go' "$(selection needs 1 made)"
   assert_equal 'go long-page page' "$(run_by_bats 2)"
   assert_equal 'axe chromium go' "$(selection needs 2 made)"
   assert_equal 'go page whole' "$(run_by_bats 3)"
-  assert_equal 'go long long-fish long-page page plain whole' "$(run_by_bats all)"
+  assert_equal 'go long long-fish long-page main page plain seeds whole' "$(run_by_bats all)"
+}
+
+@test "a test cannot be in two tiers" {
+  local tags
+  for tags in smoke,slow smoke,needs:go smoke,search search,slow; do
+    write_suite a '' "test=$tags"
+    run -1 selection suites all made
+    assert_matches 'topic/a has a test whose tags contradict each other' "$output"
+  done
+}
+
+@test "the suites whose chosen tests take longest are started first" {
+  write_suite a '' plain= long=slow
+  write_suite b '' plain=
+  printf '%s\n' '10 100 topic/a' '50 0 topic/b' >made/helpers/data/suite-seconds.txt
+  assert_equal 'topic/b topic/a' "$(selection suites standard made | cut -d ' ' -f 1 | xargs)"
+  assert_equal 'topic/a topic/b' "$(selection suites standard+1 made | cut -d ' ' -f 1 | xargs)"
 }
 
 # run_in_setups: each test that bats runs, with its set-up.
 run_in_setups() {
   local suite setup options
-  selection setups quick made | while read -r suite setup options; do
+  selection setups standard made | while read -r suite setup options; do
     # shellcheck disable=SC2086 # One word an option.
     bats --tap $options "made/$suite.bats" </dev/null | awk -v setup="$setup" '$1 == "ok" { print $3 "@" setup }'
   done | xargs
@@ -81,7 +101,7 @@ run_in_setups() {
   assert_equal 'any@readme peers@readme copies@readme hand@by-hand' "$(KVNODE_SETUP='' run_in_setups)"
   assert_equal 'any@by-hand hand@by-hand peers@by-hand' "$(KVNODE_SETUP=by-hand run_in_setups)"
   assert_equal 'any@lone' "$(KVNODE_SETUP=lone run_in_setups)"
-  KVNODE_SETUP=other run -1 selection setups quick made
+  KVNODE_SETUP=other run -1 selection setups standard made
 }
 
 # installed_for PROGRAM...: the packages that test.sh would ask for.
@@ -103,14 +123,16 @@ installed_for() {
   assert_equal 'a test that runs go must have the tag needs:go' "$output"
 }
 
-# integrate NUMBER QUICK TURN [LINT]: runs .ci/run in a repository whose scripts run these commands.
+# integrate NUMBER SMOKE LATER [LINT [PACKAGE]]: runs .ci/run in a repository whose scripts run these commands. LATER is for each
+# run of tests after ./test.sh.
 integrate() {
   export KVNODE_SCRATCH_PATH=$PWD/kept
-  mkdir -p .ci scripts
+  mkdir -p .ci scripts packaging
   cp "$REPOSITORY/.ci/run" .ci
-  printf '#!/bin/sh\nif [ -z "$*$KVNODE_SETUP" ]; then %s; else echo "got $*$KVNODE_SETUP"; %s; fi\n' "$2" "$3" >test.sh
+  printf '#!/bin/sh\ncase $*$KVNODE_SETUP in --install) ;; "") %s ;; *) echo "got $*$KVNODE_SETUP"; %s ;; esac\n' "$2" "$3" >test.sh
   printf '#!/bin/sh\n%s\n' "${4-}" >scripts/lint-python
-  chmod +x test.sh scripts/lint-python
+  printf '#!/bin/sh\ntouch "$2/kvnode_1_all.deb"\n%s\n' "${5-}" >packaging/build-deb.sh
+  chmod +x test.sh scripts/lint-python packaging/build-deb.sh
   cp test.sh scripts/mutate-nodes
   git init --quiet 2>/dev/null
   git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit --quiet --allow-empty --message test
@@ -128,8 +150,13 @@ integrate() {
   local number
   integrate 0 true true
   for number in {0..65}; do KVNODE_SETUP='' bash .ci/run "$number" | sed -n 's/^got //p' | xargs; done | sort -u >turns
-  printf '%s\n' '--sixth '{1..6} lone by-hand "--scratch $(pwd -P)/kept/mutants --share "{1..6}/6 \
-    '--upgrade '{e1af79b,ab8b73a0} | sort | diff - turns
+  printf -- '--standard %s\n' '--sixth '{1..6} lone by-hand "--scratch $(pwd -P)/kept/mutants --share "{1..6}/6 \
+    '--upgrade '{e0279c7a,ab8b73a0} | sort | diff - turns
+}
+
+@test "continuous integration builds one package, and all runs after the first one test it" {
+  run -0 integrate 9 'test -z "$KVNODE_DEB"' 'test -e "$KVNODE_DEB"' true 'echo "$KVNODE_TARGETS" >>builds'
+  assert_equal programs,simulations "$(cat builds)"
 }
 
 # shellcheck disable=SC2016 # For the scripts.
@@ -155,6 +182,27 @@ integrate() {
   assert_equal '21 passed, 2 failed, 0 skipped' "${lines[-1]}"
   run -1 integrate 6 'echo 20 passed, 0 failed, 0 skipped' 'exit 1'
   assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
+  run -1 integrate 9 'echo 20 passed, 0 failed, 0 skipped' '[ $# = 0 ]'
+  assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
+  run -1 integrate 9 'echo 20 passed, 0 failed, 0 skipped' '[ $# != 0 ]'
+  assert_equal '20 passed, 1 failed, 0 skipped' "${lines[-1]}"
   run -1 integrate 0 true true 'exit 1'
   assert_equal '0 passed, 1 failed, 0 skipped' "${lines[-1]}"
+  run -1 integrate 0 true true true 'echo the compiler says no; exit 1'
+  assert_matches 'the compiler says no.*0 passed, 1 failed, 0 skipped$' "$output"
+}
+
+@test "the cost of a suite includes the processes that it orphans, and measuring changes neither its output nor its status" {
+  local busy='import time
+while time.process_time() < 1: pass'
+  # The suite ends once its orphan has been reaped, when the process id no longer exists.
+  local suite='orphan=$(/usr/bin/python3 -c "$0" >/dev/null & echo $!)
+    while kill -0 "$orphan" 2>/dev/null; do sleep 0.1; done
+    echo out && echo err >&2 && exit 3'
+  source "$REPOSITORY/Tests/Runner/costs.bash"
+  # shellcheck disable=SC2034 # For costs.bash.
+  results=$PWD
+  run -3 --separate-stderr measured suite 'topic/a b' "$HELPERS/lib/reaper.py" sh -c "$suite" "$busy"
+  assert_equal 'out err' "$output $stderr"
+  assert_matches '^ +[1-9][0-9]* +[0-9]+  topic/a b$' "$(list_costs suite)"
 }

@@ -56,6 +56,7 @@ http_python() { timeout 120 /usr/bin/python3 "$HELPERS/$1" "${@:2}"; }
 # eof_is_early STATUS: what curl says of a transfer that broke off: short of its length, or reset.
 eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
 
+# bats test_tags=smoke
 @test "PUT is 201 for a new value and 204 for a replaced one, with the checksum as ETag; every node has it" {
   local node reader
   for node in "${NODES[@]}"; do
@@ -129,6 +130,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   assert_equal 400 "$(http -T value -H "Content-Type: $(printf 'x%.0s' {1..256})" "$(url 1 "$other")")"
 }
 
+# bats test_tags=smoke
 @test "Range gives 206 with the bytes asked for, and 416 where there are none" {
   local key node case range status from count
   seq 100000 | head -c 100000 >value
@@ -194,6 +196,7 @@ eof_is_early() { [[ $1 == 18 || $1 == 56 ]]; }
   done
 }
 
+# bats test_tags=smoke
 @test "If-Match and If-None-Match keep a PUT and a DELETE from what the client does not know: 412" {
   local key node
   echo one >one
@@ -406,6 +409,7 @@ is_allowed() {
   http_python load/race.py replace "$other" 32 "$COPIES"
 }
 
+# bats test_tags=smoke
 @test "404 for what is not there, and DELETE that says whether it was" {
   local key node
   echo one >one
@@ -569,6 +573,7 @@ abort_upload() {
   eventually 10 staging_is_empty "$owner"
 }
 
+# bats test_tags=smoke
 @test "an aborted upload commits nothing" {
   local key name
   random_file old 1000

@@ -42,6 +42,7 @@ teardown() { kill_started; }
   aws s3 rb s3://aws
 }
 
+# bats test_tags=smoke
 @test "boto3: parts at once, conditions, many deletions" {
   killing 3 /usr/bin/python3 "$HELPERS/clients/s3_client.py" "$ENDPOINT" "$TREE/big"
 }
@@ -170,6 +171,7 @@ as_adder() {
   diff --recursive tree back
 }
 
+# bats test_tags=smoke
 @test "curl: a large object in one piece, and back" {
   s3_curl -X PUT "$ENDPOINT/curl"
   killing 3 s3_curl --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --limit-rate 20M --upload-file "$TREE/big" "$ENDPOINT/curl/big"

@@ -20,6 +20,9 @@ declare -rA PACKAGES_OF=(
 declare -rA DAEMON_OF=([docker-registry]=docker-registry [prometheus]=prometheus [promtool]=prometheus [varnishd]=varnish)
 readonly FETCHED_CLIENTS=(awscrt axe duckdb garage minio polars s5cmd tus-js-client)
 
+# The smoke tests build no package, boot no machine and start no proxy.
+install_smoke_packages() { require_packages "${BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}"; }
+
 install_common_packages() {
   require_packages "${BUILD_PACKAGES[@]}" "${PACKAGE_BUILD_PACKAGES[@]}" "${TEST_PACKAGES[@]}" "${MACHINE_PACKAGES[@]}"
   require_packages_unstarted "${TEST_DAEMONS[@]}"
@@ -42,9 +45,9 @@ install_needed_packages() {
   require_packages_unstarted "${daemons[@]}"
 }
 
-# fetch_clients LOG-DIRECTORY PROGRAM...: a test whose client cannot be fetched is skipped; an older jq only takes longer.
+# fetch_clients LOG-DIRECTORY PROGRAM...: a test whose client cannot be fetched is skipped.
 fetch_clients() {
-  local client jq lib=Tests/EndToEnd/helpers/lib clients=(mc ${S3TESTS:+s3-tests})
+  local client lib=Tests/EndToEnd/helpers/lib clients=(mc ${S3TESTS:+s3-tests})
   for client in "${@:2}"; do
     if [[ $client == axe ]]; then
       $lib/fetch-axe >"$1/axe.log" 2>&1 || true
@@ -53,7 +56,12 @@ fetch_clients() {
     fi
   done
   for client in "${clients[@]}"; do $lib/fetch-client "$client" >"$1/$client.log" 2>&1 || true; done
-  if jq=$($lib/fetch-client jq 2>"$1/jq.log"); then PATH=${jq%/*}:$PATH; fi
+}
+
+# prefer_fast_jq LOG-DIRECTORY: puts a newer jq on PATH if one can be fetched. Debian's only takes longer.
+prefer_fast_jq() {
+  local jq
+  if jq=$(Tests/EndToEnd/helpers/lib/fetch-client jq 2>"$1/jq.log"); then PATH=${jq%/*}:$PATH; fi
 }
 
 # hide_other_programs DIRECTORY PROGRAM...: makes the programs of Debian that no chosen test names fail. A test that lacks its tag

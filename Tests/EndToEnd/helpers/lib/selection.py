@@ -6,13 +6,17 @@
     selection.py needs SELECTION [DIRECTORY]     the programs that their tags needs:PROGRAM name
     selection.py describe SELECTION [DIRECTORY]  how many tests of which suites these are
 
-SELECTION is `all`, `quick` (neither `slow` nor `needs:`), or 1 to 6: that sixth of the slow tests, and all tests that only their
-`needs:` keeps out of `quick`. DIRECTORY is Tests/EndToEnd by default.
+SELECTION is one of these, or several joined by `+`. DIRECTORY is Tests/EndToEnd by default.
+
+    smoke     the tests with that tag
+    standard  the tests with none of the tags `smoke`, `slow`, `search` and `needs:`
+    1 to 6    that sixth of the slow tests, and all tests that only their `needs:` keeps out of `standard`
+    all       every test
 
 KVNODE_SETUP names the set-up. Without it, each test runs on the README's cluster, or by hand if it has the tag `only:by-hand`.
 
 The slow tests of a suite stay together, because some share a build or continue one another. The sixths take about equally long by
-helpers/data/suite-seconds.txt.
+helpers/data/suite-seconds.txt, and the suites that take longest are listed first.
 """
 
 import os
@@ -27,6 +31,7 @@ Tags = set[str]
 Choice = tuple[str, list[list[str]], list[Tags]]
 
 SIXTHS = ["1", "2", "3", "4", "5", "6"]
+PARTS = {"smoke", "standard", "all", *SIXTHS}
 # For a suite that suite-seconds.txt does not list.
 USUAL_SECONDS = 40
 
@@ -56,17 +61,22 @@ def read_suites(directory: Path) -> dict[str, list[Tags]]:
             sys.exit(f"{name} has no test")
         if name.startswith("machines/") and needs(tests):
             sys.exit(f"{name} has a tag needs:, but the suites on booted machines all run with the same options")
+        for tags in tests:
+            if tags & {"smoke", "search"} and len(tags & {"smoke", "search", "slow"}) + len(needs([tags])) > 1:
+                sys.exit(f"{name} has a test whose tags contradict each other: {','.join(sorted(tags))}")
     return suites
 
 
-def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> dict[str, int]:
-    """How long the slow tests take, for each suite that has any, the longest first."""
+def read_seconds(directory: Path, suites: dict[str, list[Tags]]) -> tuple[dict[str, int], dict[str, int]]:
+    """How long the standard tests of each suite take; and the slow ones, for each suite that has any, the longest first."""
     lines = (directory / "helpers/data/suite-seconds.txt").read_text().splitlines()
-    listed = {name: int(seconds) for seconds, name in (line.split() for line in lines if line and not line.startswith("#"))}
+    rows = (line.split() for line in lines if line and not line.startswith("#"))
+    listed = {name: (int(standard), int(slow)) for standard, slow, name in rows}
     if unknown := sorted(listed.keys() - suites.keys()):
         sys.exit(f"suite-seconds.txt lists suites that do not exist: {' '.join(unknown)}")
-    slow = [name for name, tests in suites.items() if any("slow" in tags for tags in tests)]
-    return dict(sorted(((name, listed.get(name, USUAL_SECONDS)) for name in slow), key=lambda pair: -pair[1]))
+    seconds = {name: listed.get(name, (USUAL_SECONDS, USUAL_SECONDS)) for name in suites}
+    slow = [(name, seconds[name][1] or USUAL_SECONDS) for name, tests in suites.items() if any("slow" in tags for tags in tests)]
+    return {name: seconds[name][0] for name in suites}, dict(sorted(slow, key=lambda pair: -pair[1]))
 
 
 def divide(seconds: dict[str, int]) -> dict[str, list[str]]:
@@ -81,26 +91,31 @@ def needs(tests: Iterable[Tags]) -> list[str]:
     return sorted({tag for tags in tests for tag in tags if tag.startswith("needs:")})
 
 
-def filters(selection: str, tests: list[Tags], with_slow: bool) -> list[list[str]]:
+def filters(parts: list[str], tests: list[Tags], with_slow: bool) -> list[list[str]]:
     """Lists of tags, as bats takes them: a test runs if it fits all tags of one list."""
-    if selection == "all":
+    if "all" in parts:
         return [["slow"], ["!slow"]]
-    if selection == "quick":
-        return [["!slow", *(f"!{tag}" for tag in needs(tests))]]
-    return [["slow"]] * with_slow + [["!slow", tag] for tag in needs(tests)]
+    lists = [["slow"]] * with_slow + [["smoke"]] * ("smoke" in parts)
+    if "standard" in parts:
+        lists.append(["!smoke", "!slow", "!search", *(f"!{tag}" for tag in needs(tests))])
+    if any(part in SIXTHS for part in parts):
+        lists += [["!slow", tag] for tag in needs(tests)]
+    return lists
 
 
 def fits(tags: Tags, wanted: list[str]) -> bool:
     return all((tag.removeprefix("!") in tags) != tag.startswith("!") for tag in wanted)
 
 
-def select(selection: str, directory: Path) -> Iterator[Choice]:
-    """Yields each suite that has tests to run, with its filters and those tests. Long slow suites come first."""
+def select(parts: list[str], directory: Path) -> Iterator[Choice]:
+    """Yields each suite that has tests to run, with its filters and those tests. Long suites come first, so that none ends alone."""
     suites = read_suites(directory)
-    seconds = read_seconds(directory, suites)
-    slow = {"quick": [], "all": list(seconds), **divide(seconds)}[selection]
-    for name in slow + [name for name in suites if name not in slow]:
-        lists = filters(selection, suites[name], name in slow)
+    standard_seconds, slow_seconds = read_seconds(directory, suites)
+    slow_suites = {"all": list(slow_seconds), **divide(slow_seconds)}
+    slow = {name: slow_seconds[name] for part in parts for name in slow_suites.get(part, [])}
+    has_standard = "standard" in parts or "all" in parts
+    for name in sorted(suites, key=lambda name: -slow.get(name, 0) - has_standard * standard_seconds[name]):
+        lists = filters(parts, suites[name], name in slow)
         if tests := [tags for tags in suites[name] if any(fits(tags, wanted) for wanted in lists)]:
             yield name, lists, tests
 
@@ -128,9 +143,9 @@ def describe(chosen: list[Choice]) -> None:
 
 
 def main(verb: str = "", selection: str = "", directory: str | Path = Path(__file__).resolve().parents[2]) -> None:
-    if verb not in ("suites", "setups", "needs", "describe") or selection not in ("quick", "all", *SIXTHS):
+    if verb not in ("suites", "setups", "needs", "describe") or not PARTS.issuperset(selection.split("+")):
         sys.exit(__doc__)
-    chosen = list(select(selection, Path(directory)))
+    chosen = list(select(selection.split("+"), Path(directory)))
     if verb == "suites":
         for name, lists, _ in chosen:
             print(name, options(lists))
