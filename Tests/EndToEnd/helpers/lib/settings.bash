@@ -2,10 +2,11 @@
 # What the suites about access keys and rules share. To be loaded after support, kvctl and layout.
 
 # prepare_closed_cluster COPIES: four new nodes that serve no client without a key. kvctl uses the token root, which is in a file.
+# The nodes are for one test or, in setup_file, for all.
 prepare_closed_cluster() {
-  prepare_test_cluster
+  if [[ ${BATS_TEST_TMPDIR-} ]]; then prepare_test_cluster; else prepare_suite_cluster; fi
   rm -rf "$CLUSTER"/node?
-  cd "$BATS_TEST_TMPDIR" || return
+  cd "${BATS_TEST_TMPDIR:-$BATS_FILE_TMPDIR}" || return
   (
     umask 077
     head -c 32 /dev/urandom | base64 >"$CLUSTER/secret"
@@ -19,6 +20,12 @@ prepare_closed_cluster() {
 start_closed_cluster() {
   start_cluster
   eventually 30 is_settled 0 "${NODES[@]}"
+}
+
+# For the setup of a test on a shared cluster: changes to the test's directory, and puts root.token there.
+enter_closed_test() {
+  cd "$BATS_TEST_TMPDIR" || return
+  cp -p "$KVNODE_TOKEN_FILE" root.token
 }
 
 # As in layout.bash, with root's token.
@@ -44,3 +51,8 @@ assert_all_answer() {
 store() { echo "value of $1" | kvctl put "$1" - >/dev/null; }
 
 is_gone() { answers 404 1 root "$1"; }
+
+is_empty() { [[ -z $(kvctl ls "$1") ]]; }
+
+# new_key NAME OPTION...: its secret is in NAME.token.
+new_key() { (umask 077 && kvctl token new "$@" >"$1.token"); }
