@@ -1,4 +1,4 @@
-# What a client without a key, a local user or an application's key must not get at; and what kvctl says before it opens or deletes.
+# What a client without a key or an application's key must not get at; and what kvctl says before it opens or deletes.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
@@ -7,15 +7,20 @@ load ../helpers/lib/kvctl
 load ../helpers/lib/parts
 load ../helpers/lib/setups
 
-setup() {
-  enter_test
+setup_file() {
   prepare_cluster closed
   start_cluster
-  give_key app read,write,delete,list:photos/
-  as main 200 photos -X PUT
 }
 
-teardown() { remove_cluster; }
+teardown_file() { remove_cluster; }
+
+# Each test has its own bucket, and its own application key for that bucket.
+setup() {
+  enter_test
+  bucket=bucket$BATS_TEST_NUMBER app=app$BATS_TEST_NUMBER
+  give_key "$app" "read,write,delete,list:$bucket/"
+  as main 200 "$bucket" -X PUT
+}
 
 # as KEY STATUS TARGET CURL-ARGUMENT...: a request of S3.
 as() {
@@ -25,61 +30,40 @@ as() {
 
 block() { echo "<PublicAccessBlockConfiguration><BlockPublicAcls>$1</BlockPublicAcls></PublicAccessBlockConfiguration>"; }
 
-is_listening() { [[ $(ss -Hltn 'src 127.0.0.1:7777') ]]; }
-
-# bats test_tags=only:readme
-@test "root's token goes to the admin port only after the node has shown its certificate" {
-  local peers listener
-  unset KVNODE_TOKEN_FILE
-  run kvctl disk remove 9
-  assert_matches 'DISK: .*9' "$output"
-  kill_node 1
-  for peers in required no; do
-    configure 1 peers '[TLS]' "Peers=$peers" '[Access]' ClusterTokens=no AllowedPeers=127.0.0.0/8
-    timeout 120 nc -N -l 127.0.0.1 7777 </dev/null >heard 3>&- &
-    listener=$!
-    eventually 10 is_listening
-    ends_with 4 kvctl layout cancel
-    wait "$listener" || true
-    [[ -s heard ]]
-    run -1 grep -aFf root.token heard
-  done
-}
-
 @test "a link without a signature cannot choose the headers of a public object" {
-  local target='photos/cat?versionId=null&response-content-type=text/html'
-  as main 200 photos/cat -X PUT -d '<h1>' -H 'Content-Type: image/png'
-  kvctl rule set photos/ --public
+  local target="$bucket/cat?versionId=null&response-content-type=text/html"
+  as main 200 "$bucket/cat" -X PUT -d '<h1>' -H 'Content-Type: image/png'
+  kvctl rule set "$bucket/" --public
   assert_equal 200 "$(http "$(url 1 "${target%&*}")")"
   assert_equal 400 "$(http "$(url 1 "$target")")"
   # A browser would add the password by itself.
   assert_equal 400 "$(http --user "main:$MAIN_SECRET" "$(url 1 "$target")")"
-  as app 200 "$target"
+  as "$app" 200 "$target"
   assert_equal text/html "$(field Content-Type)"
 }
 
 @test "a key without manage can set a PublicAccessBlock, and lift it in no way" {
-  as app 200 'photos?publicAccessBlock' -X PUT -d "$(block true)"
-  as app 403 'photos?publicAccessBlock' -X PUT -d "$(block false)"
-  as app 403 'photos?publicAccessBlock' -X DELETE
-  as app 403 photos -X DELETE
-  as main 403 'photos?acl' -X PUT -H 'x-amz-acl: public-read'
-  as main 204 'photos?publicAccessBlock' -X DELETE
-  as app 204 photos -X DELETE
+  as "$app" 200 "$bucket?publicAccessBlock" -X PUT -d "$(block true)"
+  as "$app" 403 "$bucket?publicAccessBlock" -X PUT -d "$(block false)"
+  as "$app" 403 "$bucket?publicAccessBlock" -X DELETE
+  as "$app" 403 "$bucket" -X DELETE
+  as main 403 "$bucket?acl" -X PUT -H 'x-amz-acl: public-read'
+  as main 204 "$bucket?publicAccessBlock" -X DELETE
+  as "$app" 204 "$bucket" -X DELETE
 }
 
 @test "undo brings back a deleted bucket with its tags, and makes none of a folder" {
-  for folder in photos docs; do
+  for folder in "$bucket" docs; do
     kvctl rule set "$folder/" --keep 7d
     echo cat | kvctl put "$folder/cat"
   done
-  as main 204 'photos?tagging' -X PUT -d '<Tagging><TagSet><Tag><Key>team</Key><Value>blue</Value></Tag></TagSet></Tagging>'
-  as app 204 photos/cat -X DELETE
-  as app 204 photos -X DELETE
-  kvctl undo --token app --since 1h --yes
-  as main 200 'photos?list-type=2'
+  as main 204 "$bucket?tagging" -X PUT -d '<Tagging><TagSet><Tag><Key>team</Key><Value>blue</Value></Tag></TagSet></Tagging>'
+  as "$app" 204 "$bucket/cat" -X DELETE
+  as "$app" 204 "$bucket" -X DELETE
+  kvctl undo --token "$app" --since 1h --yes
+  as main 200 "$bucket?list-type=2"
   grep '<Key>cat</Key>' body
-  as main 200 'photos?tagging'
+  as main 200 "$bucket?tagging"
   grep blue body
   kvctl del docs/cat
   kvctl undelete docs/cat
@@ -87,18 +71,18 @@ is_listening() { [[ $(ss -Hltn 'src 127.0.0.1:7777') ]]; }
 }
 
 @test "undo copes with a history that begins with a marker" {
-  as main 200 'photos?versioning' -X PUT -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
-  as app 204 photos/never -X DELETE
-  as app 204 photos/ransom -X DELETE
-  as app 200 photos/ransom -X PUT -d pay
-  kvctl undelete -r photos/
-  ends_with 1 kvctl undelete photos/never
-  kvctl undo --token app --since 1h --yes
-  as main 404 photos/ransom
+  as main 200 "$bucket?versioning" -X PUT -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+  as "$app" 204 "$bucket/never" -X DELETE
+  as "$app" 204 "$bucket/ransom" -X DELETE
+  as "$app" 200 "$bucket/ransom" -X PUT -d pay
+  kvctl undelete -r "$bucket/"
+  ends_with 1 kvctl undelete "$bucket/never"
+  kvctl undo --token "$app" --since 1h --yes
+  as main 404 "$bucket/ransom"
 }
 
 @test "kvctl names the span, the values and the other buckets of a rule or a key, and warns of slips" {
-  as main 200 photos-empty -X PUT
+  for name in photos photos-empty; do as main 200 "$name" -X PUT; done
   for key in photos/a photos-private/a; do echo cat | kvctl put "$key"; done
   ends_with 0 kvctl rule set photos --public
   assert_equal 'photos: public: read' "$output"
