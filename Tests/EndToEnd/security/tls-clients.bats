@@ -1,53 +1,26 @@
-# Certificates that stand for tokens, who must encrypt, and the admin port with both.
+# Certificates that stand for tokens, resumed sessions, and the admin port with tokens and TLS. The tests share one cluster, and
+# each creates the client certificates that it uses. tls-clients-settings.bats has the tests that need other settings.
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 load ../helpers/lib/certificates
+load ../helpers/lib/tls-clients
 
-setup() {
-  cd "$BATS_TEST_TMPDIR" || return
-  prepare_test_cluster
-  be_patient
-  KVCTL=${KVNODE%/*}/kvctl
-  mkdir "$CLUSTER/pem"
-  make_authority hosts
-  make_authority people
-  for node in "${NODES[@]}"; do make_certificate "$node" hosts "IP:127.0.0.$node"; done
-  tokens=$CLUSTER/tokens
-  token_of backup read,write
-  token_of watch status
-  use_tls
-  configure all access '[Access]' "Tokens=$tokens" Anonymous=none AdminTokens=yes
+setup_file() {
+  cd "$BATS_FILE_TMPDIR" || return
+  prepare_suite_cluster
+  configure_client_certificates
+  token_of chief all
+  start_cluster
 }
 
-teardown() { kill_cluster; }
+teardown_file() { kill_cluster; }
 
-# token_of NAME PERMISSIONS: adds one whose text is NAME.
-token_of() { echo "$1=sha256:$(printf %s "$1" | sha256sum | cut -d' ' -f1) $2" >>"$tokens"; }
-
-# use_tls LINE...: with the nodes' certificates, and further lines of [TLS].
-use_tls() {
-  for node in "${NODES[@]}"; do
-    configure "$node" tls '[TLS]' "Certificate=$CLUSTER/pem/$node.pem" "PrivateKey=$CLUSTER/pem/$node.key" \
-      "PeerAuthorities=$CLUSTER/pem/hosts.pem" Peers=required "ClientAuthorities=$CLUSTER/pem/people.pem" "$@"
-  done
-}
-
-# http CURL-ARGUMENT...: prints the status; the answer is in `body`.
-http() {
-  : >body
-  curl --silent --max-time 30 --output body --write-out '%{http_code}' --cacert "$CLUSTER/pem/hosts.pem" "$@"
-}
-
-# as NAME CURL-ARGUMENT...: with the certificate of that name.
-as() { http --cert "$CLUSTER/pem/$1.pem" --key "$CLUSTER/pem/$1.key" "${@:2}"; }
-
-url() { echo "https://127.0.0.$1:7776/$2"; }
+setup() { cd "$BATS_TEST_TMPDIR" || return; }
 
 @test "a client's certificate does what the token of its name may, and nothing else" {
   for name in backup other; do make_certificate "$name" people "DNS:$name"; done
-  start_cluster
   echo value >value
   for node in "${NODES[@]}"; do
     assert_equal 201 "$(as backup --upload-file value "$(url "$node" "key$node")")"
@@ -63,8 +36,7 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   # No token has this name.
   assert_equal 401 "$(as other "$(url 1 key1)")"
   token_of other read
-  kill -HUP "$(node_pid 1)"
-  eventually 10 grep -q 'configuration reloaded' "$CLUSTER/node1.log"
+  reload_and_wait 1
   assert_equal 200 "$(as other "$(url 1 key1)")"
   # By the classic dialect, and as kvctl shows it.
   (echo "GET key1"; sleep 1) | openssl s_client -quiet -connect 127.0.0.1:7776 -cert "$CLUSTER/pem/backup.pem" \
@@ -86,7 +58,6 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   mv "$CLUSTER"/pem/backup.* foreign
   make_certificate second people IP:127.0.0.2
   make_certificate node2 people DNS:node2
-  start_cluster
   own=$(key_owned_by 1 own)
   mark=(-H 'Kvnode-Relayed-By: node2' -H "Kvnode-Peers: $(fingerprint 1)")
   assert_equal 404 "$(as 2 "${mark[@]}" "$(url 1 "$own")")"
@@ -105,7 +76,6 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
     -extfile <(echo basicConstraints=critical,CA:TRUE) -out "$CLUSTER/pem/between.pem" 2>>openssl.log
   make_certificate backup between DNS:backup
   cat "$CLUSTER/pem/between.pem" >>"$CLUSTER/pem/backup.pem"
-  start_cluster
   echo value >value
   assert_equal 201 "$(as backup --upload-file value "$(url 1 key)")"
   for version in tls1_2 tls1_3; do
@@ -120,9 +90,14 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   done
 }
 
+# resumed_handshakes N: how many TLS sessions node N has resumed.
+resumed_handshakes() {
+  curl --silent -H 'Authorization: Bearer watch' "http://127.0.0.$1:7777/metrics" |
+    sed -n 's/^kvnode_tls_handshakes_total{resumed="yes"} //p' | grep .
+}
+
 @test "nodes go on with earlier sessions among themselves" {
-  token_of chief all
-  start_cluster
+  before=$(resumed_handshakes 2)
   random_file value 3000000
   key=$(key_owned_by 2 far)
   assert_equal 201 "$(http -H 'Authorization: Bearer backup' --upload-file value "$(url 1 "$key")")"
@@ -136,35 +111,11 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   wait "${readers[@]}"
   # They may have come one after another. A DELETE always gets a new connection.
   assert_equal 204 "$(http -H 'Authorization: Bearer chief' --request DELETE "$(url 1 "$key")")"
-  curl --silent -H 'Authorization: Bearer watch' http://127.0.0.2:7777/metrics >metrics
-  (($(sed -n 's/^kvnode_tls_handshakes_total{resumed="yes"} //p' metrics) > 0))
-}
-
-@test "Required=all turns away nodes, and other hosts at the admin port, that do not encrypt" {
-  use_tls Required=all
-  for node in "${NODES[@]}"; do
-    configure "$node" admin '[Node]' "AdminListen=0.0.0.0:1777$node"
-  done
-  start_cluster
-  own=$(key_owned_by 1 own)
-  bearer=(-H 'Authorization: Bearer backup')
-  assert_equal 404 "$(http "${bearer[@]}" "$(url 1 "$own")")"
-  assert_equal 403 "$(http "${bearer[@]}" "http://127.0.0.1:7776/$own")"
-  assert_equal 403 "$(http -H 'Kvnode-Relayed-By: node2' -H "Kvnode-Peers: $(fingerprint 1)" "http://127.0.0.1:7776/$own")"
-  assert_equal "GET $own: the connection must be encrypted (Required= in [TLS])" "$(cat body)"
-  assert_equal 200 "$(http 'http://127.0.0.1:7776/?health')"
-  watch=(-H 'Authorization: Bearer watch')
-  assert_equal 200 "$(http "${watch[@]}" http://127.0.0.1:17771/status)"
-  use_tls Required=all Peers=no
-  run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config
-  assert_equal 78 "$status"
-  assert_matches 'Required=all: expected Peers=accepted or Peers=required in \[TLS\] beside it' "$output"
+  (($(resumed_handshakes 2) > before))
 }
 
 @test "the admin port takes tokens and TLS" {
-  token_of chief all
   make_certificate chief people DNS:chief
-  start_cluster
   nothing='LAYOUT: no change is under way'
   for scheme in http https; do
     place=$scheme://127.0.0.1:7777
@@ -194,44 +145,4 @@ url() { echo "https://127.0.0.$1:7776/$2"; }
   # A handshake that is none ends that connection alone.
   printf '\x16nonsense' | timeout 30 nc 127.0.0.1 7777 >nothing || true
   assert_equal 200 "$(http -H 'Authorization: Bearer watch' https://127.0.0.1:7777/status)"
-}
-
-@test "kvctl cert client makes certificates for names, by an authority of their own" {
-  token_of laptop read,write,list
-  run "$KVCTL" cert client made laptop backup
-  assert_equal 0 "$status"
-  assert_equal "clients laptop backup" "$(sed 's,^made/,,; s,\.pem$,,' <<<"$output" | paste -sd' ')"
-  assert_equal 600 "$(stat -c %a made/*.key | sort -u)"
-  openssl verify -x509_strict -purpose sslclient -CAfile made/clients.pem made/laptop.pem made/backup.pem
-  run ! openssl verify -purpose sslserver -CAfile made/clients.pem made/laptop.pem
-  use_tls "ClientAuthorities=$PWD/made/clients.pem"
-  start_cluster
-  echo value >value
-  KVNODE_CERT=made/laptop.pem KVNODE_KEY=made/laptop.key "$KVCTL" --node 127.0.0.3 --ca "$CLUSTER/pem/hosts.pem" put key value
-  cp made/backup.* "$CLUSTER/pem"
-  assert_equal 200 "$(as backup "$(url 2 key)")"
-  for name in clients authority; do
-    run "$KVCTL" cert client made "$name"
-    assert_equal 1 "$status"
-    assert_matches "$name: this name is taken, by an authority's files" "$output"
-  done
-}
-
-@test "what [TLS] and [Access] say of clients and of the admin port is checked" {
-  check() { run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config; }
-  check
-  assert_equal 0 "$status"
-  use_tls "ClientAuthorities=$CLUSTER/pem/none.pem"
-  check
-  assert_equal 78 "$status"
-  assert_matches "none.pem: No such file" "$output"
-  use_tls
-  configure all access '[Access]' Anonymous=none
-  check
-  assert_equal 78 "$status"
-  assert_matches 'ClientAuthorities=.*: expected Tokens= in \[Access\] beside it' "$output"
-  configure all access '[Access]' AdminTokens=yes
-  check
-  assert_equal 78 "$status"
-  assert_matches 'AdminTokens=yes: expected Tokens= beside it' "$output"
 }
