@@ -242,3 +242,29 @@ sys.stdin.read()
   wait "${wrong[@]}"
   assert_metric 1 'kvnode_requests_refused_total{status="401"}' 12
 }
+
+# tells REGEX: whether the status has such a line.
+tells() { grep -qE -e "$1" <(kvctl status --token-file token 2>&1); }
+
+@test "status names a host that was left out when the access settings were copied, and that the others refuse it" {
+  configure 1 own '[Access]' Anonymous=all
+  (umask 077 && new_token admin --allow all >token)
+  start_cluster
+  ends_with 1 kvctl status --token-file token
+  assert_equal "problem: a setting differs: Anonymous= is all on node1; none on node2, node3 and node4" "$(grep ^problem <<<"$output")"
+  rm "$CLUSTER/node4.conf.d/access.conf"
+  kill_node 4
+  start_node 4
+  eventually 20 tells 'problem: node4: node1 and 2 other hosts refuse this host: node4 does not show .* \(Secret=\)'
+  ends_with 1 kvctl status --token-file token
+  assert_matches "problem: the access settings differ: tokens needed on node1, node2 and node3; no token needed on node4" "$output"
+  on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf" --token-file token
+  assert_matches "Copy the settings of \\[Access\\]" "$output"
+}
+
+@test "hosts that send each other access keys do not accept unsigned requests" {
+  echo unsigned >>"$secret"
+  configure 2 keys '[Access]' ClusterTokens=yes AllowedPeers=127.0.0.0/8
+  run -78 "$KVNODE" --config "$CLUSTER/node2.conf" --check-config
+  assert_matches 'unsigned: expected no such line beside ClusterTokens=yes' "$output"
+}
