@@ -1,4 +1,5 @@
-# Old versions with kvctl: rule --keep, versions, get --version, undelete and undo.
+# Old versions with kvctl: rule --keep, versions, get --version, undelete and undo. The tests share one cluster;
+# undo-cluster.bats has those that need their own.
 
 # shellcheck disable=SC2030,SC2031,SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -7,197 +8,138 @@ load ../helpers/lib/clocks
 load ../helpers/lib/kvctl
 load ../helpers/lib/layout
 load ../helpers/lib/settings
+load ../helpers/lib/undo
 load ../helpers/lib/setups
+
+setup_file() {
+  prepare_cluster closed
+  start_cluster
+}
+
+teardown_file() { remove_cluster; }
 
 setup() {
   enter_test
-  prepare_cluster closed
-  start_cluster
-  kvctl rule set docs/ --keep 7d >/dev/null
+  ln -s "$KVNODE_TOKEN_FILE" root.token
+  # Each test has its own folder with a keep rule, and its own names for a bucket and an access key.
+  docs=$BATS_TEST_NUMBER-docs bucket=$BATS_TEST_NUMBER-bucket app=app$BATS_TEST_NUMBER
+  kvctl rule set "$docs/" --keep 7d >/dev/null
 }
 
-teardown() {
-  if [[ ${undoer-} ]]; then kill -KILL "$undoer" 2>/dev/null || true; fi
-  remove_cluster
-}
-
-# write KEY TEXT [OPTION...]
-write() { printf %s "$2" | kvctl put "$1" - "${@:3}" >/dev/null; }
-
-# as NAME COMMAND...: with that access key.
-as() { KVNODE_TOKEN_FILE=$PWD/$1.token "${@:2}"; }
-
-new_key() { (umask 077 && kvctl token new "$@" >"$1.token" 2>/dev/null); }
-
-# The time of the newest version below docs/.
-latest() { kvctl versions -r docs/ | awk '{ print $2 }' | sort | tail -n 1; }
-
-# id_of KEY N: the id of its Nth newest version.
-id_of() { kvctl versions "$1" | awk -v line="$2" 'NR == line { print $1 }'; }
-
-# All keys below docs/ with their values, in a line.
-contents() {
-  local key
-  for key in $(kvctl ls docs/); do printf '%s=%s ' "${key#docs/}" "$(kvctl get "$key")"; done
-}
-
-version_count() { kvctl versions -r docs/ | wc -l; }
-
-# ask_on_terminal ARGUMENT...: starts kvctl on a terminal, and returns at its question. What it shows is in the file shown.
-ask_on_terminal() {
-  mkfifo keyboard
-  script --quiet --flush --return --command "$(printf '%q ' "$KVCTL" "$@" --config "$CLUSTER/node1.conf")" /dev/null \
-    <keyboard >shown 3>&- &
-  undoer=$!
-  exec {keyboard}>keyboard
-  eventually 20 grep -qF '[y/N]' shown
-}
-
-# reply WORD: answers that question, and sets status.
-reply() {
-  echo "$1" >&"$keyboard"
-  status=0
-  wait "$undoer" || status=$?
-  exec {keyboard}>&-
-  rm keyboard
-  undoer=
-  cat shown
-}
-
-@test "the examples of versions.md work as they stand" {
-  export KVNODE_CONFIG=$CLUSTER/node1.conf PATH=${KVCTL%/*}:$PATH
-  example docs/versions.md 'Old versions are off'
-  new_key app --bucket docs
-  write docs/plan.txt first
-  write docs/plan.txt second
-  example docs/versions.md 'List the versions'
-  assert_equal first "$(cat old.txt)"
-  write docs/drafts/a draft
-  kvctl del docs/plan.txt docs/drafts/a
-  example docs/versions.md 'Bring back'
-  assert_equal 'drafts/a=draft plan.txt=second ' "$(contents)"
-  as app write docs/plan.txt encrypted
-  example docs/versions.md 'First revoke'
-  assert_equal 'drafts/a=draft plan.txt=second ' "$(contents)"
-  example docs/versions.md 'Put all keys'
-  assert_equal '' "$(contents)"
-  example docs/versions.md 'To end it'
-  ends_with 0 kvctl rule list
-  assert_equal 'no rules' "$output"
-}
+teardown() { kill_undoer; }
 
 @test "versions are listed, fetched, described and removed by their ids" {
-  write docs/a one --content-type text/plain
-  write docs/a three
-  kvctl del docs/a
-  ends_with 0 kvctl versions docs/a
-  assert_equal '- deleted root docs/a|5 old root docs/a|3 old root docs/a|' "$(awk '{ printf "%s %s %s %s|", $3, $4, $5, $6 }' <<<"$output")"
-  assert_equal "[None, 5, 3] root" "$(kvctl versions docs/a --json | json '"%s %s" % ([v.get("bytes") for v in d["versions"]], d["versions"][0]["token"])')"
+  write "$docs/a" one --content-type text/plain
+  write "$docs/a" three
+  kvctl del "$docs/a"
+  ends_with 0 kvctl versions "$docs/a"
+  assert_equal "- deleted root $docs/a|5 old root $docs/a|3 old root $docs/a|" "$(awk '{ printf "%s %s %s %s|", $3, $4, $5, $6 }' <<<"$output")"
+  assert_equal "[None, 5, 3] root" "$(kvctl versions "$docs/a" --json | json '"%s %s" % ([v.get("bytes") for v in d["versions"]], d["versions"][0]["token"])')"
   local first
-  first=$(id_of docs/a 3)
-  assert_equal oneone "$(kvctl get docs/a --version "$first")$(kvctl cat --version="$first" docs/a)"
-  assert_equal text/plain "$(kvctl stat docs/a --version "$first" --json | json 'd["type"]')"
-  ends_with 2 kvctl get docs/a --version "$(id_of docs/a 1)"
-  ends_with 64 kvctl get docs/a --version 3
+  first=$(id_of "$docs/a" 3)
+  assert_equal oneone "$(kvctl get "$docs/a" --version "$first")$(kvctl cat --version="$first" "$docs/a")"
+  assert_equal text/plain "$(kvctl stat "$docs/a" --version "$first" --json | json 'd["type"]')"
+  ends_with 2 kvctl get "$docs/a" --version "$(id_of "$docs/a" 1)"
+  ends_with 64 kvctl get "$docs/a" --version 3
   ends_with 64 kvctl get --version "$first"
-  ends_with 64 kvctl del docs/a --version ''
-  ends_with 2 kvctl versions docs/none
-  new_key app --bucket docs
-  ends_with 1 as app kvctl del docs/a --version "$first"
+  ends_with 64 kvctl del "$docs/a" --version ''
+  ends_with 2 kvctl versions "$docs/none"
+  new_key "$app" --bucket "$docs"
+  ends_with 1 as "$app" kvctl del "$docs/a" --version "$first"
   assert_matches purge "$stderr"
-  kvctl del docs/a --version "$first"
-  ends_with 2 kvctl del docs/a --version "$first"
+  kvctl del "$docs/a" --version "$first"
+  ends_with 2 kvctl del "$docs/a" --version "$first"
   assert_equal 2 "$(version_count)"
 }
 
 @test "the download of a large version is continued, and is never the current value" {
   random_file old 20000000
   random_file new 20000000
-  kvctl put docs/large old
+  kvctl put "$docs/large" old
   local etag
-  etag=$(kvctl stat docs/large --json | json 'd["entityTag"]')
-  kvctl put docs/large new
+  etag=$(kvctl stat "$docs/large" --json | json 'd["entityTag"]')
+  kvctl put "$docs/large" new
   head -c 1000000 old >copy.part
   setfattr -n user.kvctl.etag -v "$etag" copy.part
-  kvctl get docs/large --version "$(id_of docs/large 2)" -o copy
+  kvctl get "$docs/large" --version "$(id_of "$docs/large" 2)" -o copy
   cmp old copy
 }
 
 @test "undelete brings back the last value, and replaces none" {
-  write docs/a one
-  write docs/a two
-  write docs/d/b bee
-  write docs/d/c sea
-  write docs/dd other
-  ends_with 5 kvctl undelete docs/a
-  ends_with 2 kvctl undelete docs/none
-  kvctl del docs/a docs/d/b docs/dd
-  kvctl undelete docs/a
-  ends_with 0 kvctl undelete -r docs/d --dry-run
+  write "$docs/a" one
+  write "$docs/a" two
+  write "$docs/d/b" bee
+  write "$docs/d/c" sea
+  write "$docs/dd" other
+  ends_with 5 kvctl undelete "$docs/a"
+  ends_with 2 kvctl undelete "$docs/none"
+  kvctl del "$docs/a" "$docs/d/b" "$docs/dd"
+  kvctl undelete "$docs/a"
+  ends_with 0 kvctl undelete -r "$docs/d" --dry-run
   assert_equal 'a=two d/c=sea ' "$(contents)"
-  kvctl undelete -r docs/d
+  kvctl undelete -r "$docs/d"
   assert_equal 'a=two d/b=bee d/c=sea ' "$(contents)"
   # Without its marker the key has no current version at all.
-  kvctl del docs/dd --version "$(id_of docs/dd 1)"
-  kvctl undelete docs/dd
-  assert_equal other "$(kvctl get docs/dd)"
+  kvctl del "$docs/dd" --version "$(id_of "$docs/dd" 1)"
+  kvctl undelete "$docs/dd"
+  assert_equal other "$(kvctl get "$docs/dd")"
 }
 
 @test "undo puts keys back, does nothing the second time, and can be undone" {
   local key before after count
-  for key in changed deleted retyped same gone; do write "docs/$key" "$key"; done
-  kvctl del docs/gone
+  for key in changed deleted retyped same gone; do write "$docs/$key" "$key"; done
+  kvctl del "$docs/gone"
   before=$(latest)
-  write docs/changed 1
-  write docs/changed 2
-  kvctl del docs/deleted
-  write docs/new new
-  write docs/gone back
-  answers 204 2 root docs/retyped -X PUT --data-binary retyped -H 'Content-Type:' -H 'Content-Encoding: gzip'
+  write "$docs/changed" 1
+  write "$docs/changed" 2
+  kvctl del "$docs/deleted"
+  write "$docs/new" new
+  write "$docs/gone" back
+  answers 204 2 root "$docs/retyped" -X PUT --data-binary retyped -H 'Content-Type:' -H 'Content-Encoding: gzip'
   after=$(latest)
-  ends_with 64 kvctl undo docs --since "$before"
-  ends_with 0 kvctl undo docs --since "$before" --dry-run
+  ends_with 64 kvctl undo "$docs" --since "$before"
+  ends_with 0 kvctl undo "$docs" --since "$before" --dry-run
   assert_matches 'without --dry-run: 3 values restored, 2 values deleted$' "$output"
   assert_equal "$after" "$(latest)"
-  new_key app --bucket docs
-  as app kvctl undo docs --since "$before" --yes
+  new_key "$app" --bucket "$docs"
+  as "$app" kvctl undo "$docs" --since "$before" --yes
   assert_equal 'changed=changed deleted=deleted retyped=retyped same=same ' "$(contents)"
   count=$(version_count)
-  ends_with 0 kvctl undo docs --since "$before" --yes
+  ends_with 0 kvctl undo "$docs" --since "$before" --yes
   assert_equal "5 values unchanged $count" "$output $(version_count)"
-  kvctl undo docs/ --since "$after" --yes
+  kvctl undo "$docs/" --since "$after" --yes
   assert_equal 'changed=2 gone=back new=new retyped=retyped same=same ' "$(contents)"
-  kvctl undo docs/changed --since "$before" --yes
+  kvctl undo "$docs/changed" --since "$before" --yes
   assert_equal 'changed=changed gone=back new=new retyped=retyped same=same ' "$(contents)"
 }
 
 @test "undo refuses what it cannot understand or do" {
-  write docs/a one
+  write "$docs/a" one
   write other/a one
-  ends_with 64 kvctl undo docs --since 2026-01-31T12:00:00 --yes
-  ends_with 64 kvctl undo docs --since 2999-01-31T12:00:00Z --yes
+  ends_with 64 kvctl undo "$docs" --since 2026-01-31T12:00:00 --yes
+  ends_with 64 kvctl undo "$docs" --since 2999-01-31T12:00:00Z --yes
   ends_with 64 kvctl rule set other/ --keep 7
   assert_matches 'with its unit' "$stderr"
   ends_with 64 kvctl undo '' --since 1h --yes
-  ends_with 64 kvctl undo docs --token '' --since 1h --yes
-  ends_with 2 kvctl undo docs/misspelt --since 1h --yes
+  ends_with 64 kvctl undo "$docs" --token '' --since 1h --yes
+  ends_with 2 kvctl undo "$docs/misspelt" --since 1h --yes
   ends_with 1 kvctl undo other --since 1h --yes
   assert_matches 'no rule keeps old versions of other' "$stderr"
-  assert_equal oneone "$(kvctl cat docs/a other/a)"
+  assert_equal oneone "$(kvctl cat "$docs/a" other/a)"
 }
 
 @test "undo leaves a key whose version of that time is gone, and fails" {
   local before
   write late/a 'never kept'
-  write docs/a older
-  write docs/a right
-  write docs/b right
+  write "$docs/a" older
+  write "$docs/a" right
+  write "$docs/b" right
   before=$(latest)
-  write docs/a wrong
-  write docs/b wrong
-  kvctl del docs/a --version "$(id_of docs/a 2)"
-  ends_with 1 kvctl undo docs --since "$before" --yes
-  assert_matches 'docs/a: left as it is: what it had at .* was removed' "$stderr"
+  write "$docs/a" wrong
+  write "$docs/b" wrong
+  kvctl del "$docs/a" --version "$(id_of "$docs/a" 2)"
+  ends_with 1 kvctl undo "$docs" --since "$before" --yes
+  assert_matches "$docs/a: left as it is: what it had at .* was removed" "$stderr"
   assert_equal 'a=wrong b=right ' "$(contents)"
   # Whether this key is new, or has replaced another value, was not recorded.
   kvctl rule set late/ --keep 1d
@@ -206,29 +148,29 @@ reply() {
 }
 
 @test "undo goes by the cluster's clock" {
-  write docs/a one
+  write "$docs/a" one
   build_clock
   echo 86400 >clock
-  LD_PRELOAD=$PWD/clock.so CLOCK_FILE=$PWD/clock kvctl undo docs --since 1h --yes
+  LD_PRELOAD=$PWD/clock.so CLOCK_FILE=$PWD/clock kvctl undo "$docs" --since 1h --yes
   assert_equal '' "$(contents)"
 }
 
 @test "undo --token puts back what a revoked key changed, and keeps what others wrote since" {
   local key before
-  new_key app --bucket docs
-  for key in a b c d; do write "docs/$key" "$key"; done
-  as app write docs/e early
+  new_key "$app" --bucket "$docs"
+  for key in a b c d; do write "$docs/$key" "$key"; done
+  as "$app" write "$docs/e" early
   before=$(latest)
-  write docs/d newer
-  for key in a a c d e new; do as app write "docs/$key" stolen; done
-  as app kvctl del docs/b
-  write docs/c mended
-  kvctl token revoke app
-  ends_with 0 kvctl undo --token app --since "$before" --yes
+  write "$docs/d" newer
+  for key in a a c d e new; do as "$app" write "$docs/$key" stolen; done
+  as "$app" kvctl del "$docs/b"
+  write "$docs/c" mended
+  kvctl token revoke "$app"
+  ends_with 0 kvctl undo --token "$app" --since "$before" --yes
   assert_matches '4 values restored, 1 value deleted, 1 left out$' "$output"
-  assert_matches 'docs/c: another client has written it since' "$stderr"
+  assert_matches "$docs/c: another client has written it since" "$stderr"
   assert_equal 'a=a b=b c=mended d=newer e=early ' "$(contents)"
-  ends_with 0 kvctl undo --token app --since "$before" --yes
+  ends_with 0 kvctl undo --token "$app" --since "$before" --yes
   assert_equal '5 values unchanged, 1 left out' "$output"
   ends_with 0 kvctl undo --token misspelt --since "$before" --yes
   assert_matches 'check the name' "$stderr"
@@ -243,14 +185,14 @@ begin_long_undo() {
     echo "good $number" >"good/$number"
     echo bad >"bad/$number"
   done
-  folder=docs/$(printf '%0950d' 0)
+  folder=$docs/$(printf '%0950d' 0)
   kvctl put -r good "$folder"
   before=$(latest)
   kvctl put -r bad "$folder"
   mkfifo pipe
   exec {held}<>pipe
   /usr/bin/python3 -c 'import fcntl; fcntl.fcntl(0, fcntl.F_SETPIPE_SZ, 4096)' <&"$held"
-  "$KVCTL" undo docs --since "$before" --yes --jobs 2 --config "$CLUSTER/node1.conf" >pipe 2>errors 3>&- &
+  "$KVCTL" undo "$docs" --since "$before" --yes --jobs 2 --config "$CLUSTER/node1.conf" >pipe 2>errors 3>&- &
   undoer=$!
   exec {printed}<pipe
   read -r -t 600 -u "$printed"
@@ -262,7 +204,7 @@ begin_long_undo() {
   kill -KILL "$undoer"
   wait "$undoer" || true
   undoer=
-  ends_with 0 kvctl undo docs --since "$before" --yes
+  ends_with 0 kvctl undo "$docs" --since "$before" --yes
   assert_matches '[0-9]+ values restored, [0-9]+ values? unchanged$' "$output"
   kvctl get -r "$folder" copy
   diff -r good copy
@@ -282,130 +224,64 @@ begin_long_undo() {
 
 @test "a write between the plan and the restore stays" {
   local before
-  write docs/a good
-  write docs/b good
+  write "$docs/a" good
+  write "$docs/b" good
   before=$(latest)
-  write docs/a bad
-  write docs/b bad
-  ask_on_terminal undo docs --since "$before"
+  write "$docs/a" bad
+  write "$docs/b" bad
+  ask_on_terminal undo "$docs" --since "$before"
   reply n
   assert_equal '1 a=bad b=bad ' "$status $(contents)"
-  ask_on_terminal undo docs --since "$before"
+  ask_on_terminal undo "$docs" --since "$before"
   grep -F 'restore 2 values and delete 0 values?' shown
-  write docs/a meanwhile
-  write docs/c meanwhile
+  write "$docs/a" meanwhile
+  write "$docs/c" meanwhile
   reply y
   assert_equal '5 a=meanwhile b=good c=meanwhile ' "$status $(contents)"
-  grep -F 'docs/a: it was written meanwhile' shown
+  grep -F "$docs/a: it was written meanwhile" shown
 }
 
-@test "a write after the plan stays also if another key's version is dated later" {
-  local before
-  write docs/a good
-  before=$(latest)
-  write docs/a bad
-  kill_cluster
-  build_clock
-  echo 3600 >clock
-  start_cluster env "LD_PRELOAD=$PWD/clock.so" "CLOCK_FILE=$PWD/clock"
-  write docs/b ahead
-  kill_cluster
-  start_cluster
-  ask_on_terminal undo docs --since "$before"
-  write docs/a meanwhile
-  reply y
-  assert_equal '1 a=meanwhile b=ahead ' "$status $(contents)"
-  grep -F 'docs/a: it was written meanwhile, and stays' shown
-  grep -F 'docs/b: left as it is: a wrong clock' shown
-}
-
-# set_versioning STATUS: of the bucket named bucket.
+# set_versioning STATUS: of the test's bucket.
 set_versioning() {
-  answers 200 1 root 'bucket?versioning' -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+  answers 200 1 root "$bucket?versioning" -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
     --data-binary "<VersioningConfiguration><Status>$1</Status></VersioningConfiguration>"
 }
 
 @test "undo works with S3's versioning, and replaces no value while that is suspended" {
   local before
-  answers 200 1 root bucket -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
-  write bucket/a 'from before'
+  answers 200 1 root "$bucket" -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
+  write "$bucket/a" 'from before'
   set_versioning Enabled
-  write bucket/b good
-  before=$(kvctl versions bucket/b | awk '{ print $2 }')
-  write bucket/a bad
-  kvctl del bucket/b
-  kvctl undo bucket --since "$before" --yes
-  assert_equal 'from beforegood' "$(kvctl cat bucket/a bucket/b)"
+  write "$bucket/b" good
+  before=$(kvctl versions "$bucket/b" | awk '{ print $2 }')
+  write "$bucket/a" bad
+  kvctl del "$bucket/b"
+  kvctl undo "$bucket" --since "$before" --yes
+  assert_equal 'from beforegood' "$(kvctl cat "$bucket/a" "$bucket/b")"
   set_versioning Suspended
-  write bucket/b unkept
-  ends_with 1 kvctl undo bucket/b --since "$before" --yes
+  write "$bucket/b" unkept
+  ends_with 1 kvctl undo "$bucket/b" --since "$before" --yes
   assert_matches 'no rule would keep its current value' "$stderr"
-  assert_equal unkept "$(kvctl get bucket/b)"
+  assert_equal unkept "$(kvctl get "$bucket/b")"
 }
 
 @test "undo does not take a key for new if a lifecycle may have removed its earlier versions" {
   local rule='<Status>Enabled</Status><Filter/><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>'
-  answers 200 1 root bucket -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
+  answers 200 1 root "$bucket" -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
   set_versioning Enabled
-  answers 200 1 root 'bucket?lifecycle' -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+  answers 200 1 root "$bucket?lifecycle" -X PUT -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
     --data-binary "<LifecycleConfiguration><Rule>$rule</Rule></LifecycleConfiguration>"
-  write bucket/a one
-  ends_with 1 kvctl undo bucket --since 2d --yes
+  write "$bucket/a" one
+  ends_with 1 kvctl undo "$bucket" --since 2d --yes
   assert_matches 'old versions are kept for 1d only' "$stderr"
-  assert_equal one "$(kvctl get bucket/a)"
-}
-
-has_no_old_versions() { [[ $(version_count) == 1 ]]; }
-
-@test "status and du show the room of old versions, and a keep rule is not ended unasked" {
-  write docs/a 12345
-  write docs/a 1
-  ends_with 0 kvctl du -s docs/
-  assert_matches '^ +1  1 value  docs/$' "$output"
-  assert_equal 'besides: 1 old version (5 B)' "$stderr"
-  assert_equal 5 "$(kvctl du --json | json 'd["old_version_bytes"]')"
-  kvctl status --wait
-  kvctl status | grep -F "old versions: $((5 * COPIES)) B of"
-  assert_equal $((5 * COPIES)) "$(show_key && for node in "${HOSTS[@]}"; do metric "$node" kvnode_store_old_version_bytes; done |
-    awk '{ sum += $1 } END { print sum }')"
-  kvctl rule set docs/ --keep 8d --public
-  ends_with 64 kvctl rule set docs/ --keep 1d
-  assert_matches '0 old versions' "$stderr"
-  ends_with 64 kvctl rule remove docs/
-  assert_matches '1 old version \(5 B\) below docs/ would be destroyed at once' "$stderr"
-  ends_with 64 kvctl rule remove docs/ --keep
-  kvctl rule remove docs/ --public
-  kvctl rule list | grep -F 'keeps replaced and deleted values for 8d'
-  ask_on_terminal rule remove docs/ --keep
-  reply y
-  assert_equal 0 "$status"
-  eventually 60 has_no_old_versions
+  assert_equal one "$(kvctl get "$bucket/a")"
 }
 
 @test "an expired value can be undeleted while a rule keeps it" {
-  write docs/a one
-  kvctl rule set docs/ --expire 1s --yes
-  eventually 30 is_gone docs/a
-  kvctl rule remove docs/ --expire
-  kvctl undelete docs/a
-  assert_equal one "$(kvctl get docs/a)"
-}
-
-# bats test_tags=slow,only:clusters
-@test "a value in parts is fetched by its id, and put back once" {
-  local node before
-  configure all parts '[Cluster]' SplitAbove=64M
-  for node in "${NODES[@]}"; do reload_and_wait "$node"; done
-  random_file large $((65 << 20))
-  XDG_CACHE_HOME=$PWD/cache kvctl put docs/large large
-  answers 200 1 root 'docs/large?parts'
-  (($(wc -l <body) == 3))
-  before=$(latest)
-  write docs/large small
-  kvctl get docs/large --version "$(id_of docs/large 2)" -o copy
-  cmp large copy
-  kvctl undo docs --since "$before" --yes
-  kvctl get docs/large | cmp - large
-  ends_with 0 kvctl undo docs --since "$before" --yes
-  assert_equal '1 value unchanged' "$output"
+  write "$docs/a" one
+  kvctl rule set "$docs/" --expire 1s --yes
+  eventually 30 is_gone "$docs/a"
+  kvctl rule remove "$docs/" --expire
+  kvctl undelete "$docs/a"
+  assert_equal one "$(kvctl get "$docs/a")"
 }
