@@ -1,9 +1,10 @@
 # What breaks: owners, relays and clients that die, hang, refuse or disagree. Nothing partial is ever stored, and
-# the client learns of the failure by an error or a reset.
+# the client learns of the failure by an error or a reset. failing-clients.bats has the PUTs in which only the client fails.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/failures
 load ../helpers/lib/setups
 
 setup() {
@@ -41,23 +42,12 @@ both_time_out_with() {
   done
 }
 
-# start_putting N: begins a PUT of the key through node N, and returns once the owner has a part of the value.
-start_putting() {
-  start_client putter "127.0.0.$1" text="PUT $key\\n" bytes=4000000 await="$PWD/go-on" "${@:2}"
-  eventually 10 has_staged 2 1000000
-}
-
 # start_getting N: begins a GET of a large value through node N, and returns once its first bytes have come.
 start_getting() {
   truncate -s 256M value
   put 2 "$key" value
   start_client getter "127.0.0.$1" text="GET $key\\n" read=1000 touch="$PWD/begun" await="$PWD/go-on" read
   eventually 10 test -e begun
-}
-
-absent() {
-  local node
-  for node in 1 2; do assert_equal "ERROR: GET $key: no such key" "$(get "$node" "$key")"; done
 }
 
 # accepts_nothing N: node N's port is not listened on.
@@ -270,90 +260,6 @@ none_sends() { ! sending_node; }
   touch go-on
   finish_client getter
   assert_equal 104 "$client_status"
-}
-
-@test "a client that resets its connection in the midst of a PUT stores nothing" {
-  start_with_key
-  for node in 1 2; do
-    start_putting $node reset
-    touch go-on
-    finish_client putter
-    eventually 10 staging_is_empty 2
-    absent
-    rm go-on
-  done
-}
-
-@test "a client that resets after its last byte, before its end of stream, stores nothing" {
-  start_with_key
-  for node in 1 2; do
-    start_client putter 127.0.0.$node text="PUT $key\\n" bytes=4000000 await="$PWD/go-on" reset
-    eventually 10 has_staged 2 4000000
-    touch go-on
-    finish_client putter
-    eventually 10 log_has $node 'connection reset'
-    eventually 10 staging_is_empty 2
-    absent
-    rm go-on
-  done
-}
-
-@test "a PUT of stated length is answered without an end of stream, unless more bytes have come" {
-  local node
-  start_with_key
-  for node in 1 2; do
-    start_client putter 127.0.0.$node text="PUT $key 4000000\\n" bytes=4000000 read
-    finish_client putter
-    assert_equal 0 "$client_status"
-    assert_equal "$key" "$(cat putter.out)"
-    del 3 "$key"
-    # Of nothing, too; and all at once, so that the byte too many is there when the value ends.
-    start_client putter 127.0.0.$node text="PUT $key 0\\n" read
-    finish_client putter
-    assert_equal "$key" "$(cat putter.out)"
-    del 3 "$key"
-    start_client putter 127.0.0.$node text="PUT $key 5\\n123456" read
-    finish_client putter
-    assert_equal "ERROR: PUT $key: more than the stated 5 bytes arrived" "$(cat putter.out)"
-    absent
-  done
-}
-
-# As a file that grows while it is sent.
-@test "a PUT to which more comes after the stated bytes stores nothing, and no value cut short" {
-  local node
-  start_with_key
-  for node in 1 2; do
-    # The rest comes a moment later. It may be too late only if this machine is too busy to run the client.
-    for _ in {1..20}; do
-      (printf 'PUT %s 5\n12345' "$key" && sleep 0.02 && printf 6789) | nc -N "127.0.0.$node" 7776 >answer
-      if [[ $(cat answer) == ERROR:* ]]; then break; fi
-      del 3 "$key"
-    done
-    assert_equal "ERROR: PUT $key: more than the stated 5 bytes arrived" "$(cat answer)"
-    absent
-  done
-}
-
-@test "netcat-traditional, which cannot half-close, stores a value of stated length" {
-  local netcat
-  netcat=$(command -v nc.traditional) || skip 'no nc.traditional'
-  start_with_key
-  head -c 3000000 /dev/urandom >value
-  assert_equal "$key" "$( (echo "PUT $key 3000000"; cat value) | timeout 120 "$netcat" 127.0.0.1 7776)"
-  get 2 "$key" | cmp - value
-}
-
-@test "a client that is killed in the midst of a PUT with a stated length stores nothing" {
-  start_with_key
-  for node in 1 2; do
-    start_client putter 127.0.0.$node text="PUT $key 8000000\\n" bytes=4000000 await="$PWD/never"
-    eventually 10 has_staged 2 1000000
-    kill -KILL "$(cat putter.pid)"
-    finish_client putter
-    eventually 10 staging_is_empty 2
-    absent
-  done
 }
 
 # bats test_tags=slow
