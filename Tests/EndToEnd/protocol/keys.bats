@@ -1,6 +1,7 @@
-# Keys are bytes: any of them goes round, and none leaves its directory.
+# Keys are bytes: any of them goes round, and none leaves its directory. The tests of listings that can share a cluster are here too.
 
 load ../helpers/lib/support
+load ../helpers/lib/listing
 load ../helpers/lib/setups
 
 setup_file() {
@@ -150,4 +151,30 @@ key_goes_round() {
     assert_equal "aside format growth id index layout layout.new node node.new quarantine staging values" "$(find . -mindepth 1 -maxdepth 1 -printf '%f\n' | sort | xargs)"
     assert_equal "$(printf '%02x\n' {0..255})" "$(find values -mindepth 1 -maxdepth 1 -printf '%f\n' | sort)"
   done
+}
+
+@test "a listing tells size, tag, time and type, in JSON and in lines" {
+  local etag modified
+  printf 12345 >value
+  curl -sf -T value -H 'Content-Type: text/plain' http://127.0.0.1:7776/told%20of
+  curl -sfI http://127.0.0.2:7776/told%20of >head.txt
+  etag=$(tr -d '\r' <head.txt | sed -n 's/^ETag: "\(.*\)"$/\1/p')
+  modified=$(date -u -d "$(tr -d '\r' <head.txt | sed -n 's/^Last-Modified: //p')" +%Y-%m-%dT%H:%M:%SZ)
+  for node in "${NODES[@]}"; do
+    list "$node" 'told?list' >status
+    assert_equal "told%20of 5 $etag $modified text/plain" \
+      "$(jq -r '.values[0] | "\(.key) \(.size) \(.etag) \(.time) \(.type)"' body)"
+    list "$node" 'told?list&format=lines' >status
+    assert_equal "value told%20of 5 $modified $etag text/plain end" "$(tr '\t\n' '  ' <body | sed 's/ $//')"
+  done
+}
+
+@test "limits and starts that are none are refused" {
+  for limit in 0 -1 100001 x '' 1e3 99999999999999999999 '+5'; do
+    assert_equal "$limit 400" "$limit $(list 1 "?list&limit=$limit")"
+    assert_equal 'limit= is not a number from 1 to 100000' "$(cat body)"
+  done
+  assert_equal 400 "$(list 1 '?list&start=%4')"
+  assert_equal 400 "$(list 1 '%zz?list')"
+  assert_equal 200 "$(list 1 '?list&limit=100000')"
 }

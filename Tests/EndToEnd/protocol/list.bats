@@ -3,6 +3,7 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/listing
 load ../helpers/lib/setups
 
 setup() {
@@ -16,9 +17,6 @@ teardown() {
   remove_cluster
   if [[ -n $in_memory ]]; then rm -rf "$in_memory"; fi
 }
-
-# list NODE TARGET: the status is printed, the answer left in `body`.
-list() { curl --silent --max-time 60 --output body --write-out '%{http_code}' "http://127.0.0.$1:7776/$2"; }
 
 listing() { timeout 250 /usr/bin/python3 -B "$HELPERS/load/listing.py" "$@"; }
 
@@ -152,23 +150,6 @@ is_counted() { [[ $(curl --silent "$(url "$1" '?status')" | jq .counting) == nul
   assert_list 2 'B a a/1 a/10 a/2 b c []' '?list'
 }
 
-@test "a listing tells size, tag, time and type, in JSON and in lines" {
-  local etag modified
-  start_cluster
-  printf 12345 >value
-  curl -sf -T value -H 'Content-Type: text/plain' http://127.0.0.1:7776/told%20of
-  curl -sfI http://127.0.0.2:7776/told%20of >head.txt
-  etag=$(tr -d '\r' <head.txt | sed -n 's/^ETag: "\(.*\)"$/\1/p')
-  modified=$(date -u -d "$(tr -d '\r' <head.txt | sed -n 's/^Last-Modified: //p')" +%Y-%m-%dT%H:%M:%SZ)
-  for node in "${NODES[@]}"; do
-    list "$node" 'told?list' >status
-    assert_equal "told%20of 5 $etag $modified text/plain" \
-      "$(jq -r '.values[0] | "\(.key) \(.size) \(.etag) \(.time) \(.type)"' body)"
-    list "$node" 'told?list&format=lines' >status
-    assert_equal "value told%20of 5 $modified $etag text/plain end" "$(tr '\t\n' '  ' <body | sed 's/ $//')"
-  done
-}
-
 @test "a listing is whole after a kill and after an orderly restart, and finds what came by hand meanwhile" {
   local node store
   start_cluster
@@ -187,17 +168,6 @@ is_counted() { [[ $(curl --silent "$(url "$1" '?status')" | jq .counting) == nul
   start_cluster
   list 2 '?list' >status
   assert_equal 30 "$(jq '.values | length' body)"
-}
-
-@test "limits and starts that are none are refused" {
-  start_cluster
-  for limit in 0 -1 100001 x '' 1e3 99999999999999999999 '+5'; do
-    assert_equal "$limit 400" "$limit $(list 1 "?list&limit=$limit")"
-    assert_equal 'limit= is not a number from 1 to 100000' "$(cat body)"
-  done
-  assert_equal 400 "$(list 1 '?list&start=%4')"
-  assert_equal 400 "$(list 1 '%zz?list')"
-  assert_equal 200 "$(list 1 '?list&limit=100000')"
 }
 
 # bats test_tags=slow
