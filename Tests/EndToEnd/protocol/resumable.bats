@@ -3,6 +3,7 @@
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
+load ../helpers/lib/cutter
 load ../helpers/lib/parts
 load ../helpers/lib/resumable
 load ../helpers/lib/setups
@@ -23,13 +24,6 @@ setup() {
 teardown() {
   if [[ ${cutter-} ]]; then kill "$cutter"; fi
   remove_cluster
-}
-
-# start_cutter BYTES [once]: a link to node 1 at 127.0.0.5.
-start_cutter() {
-  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/fakes/cutter.py" 127.0.0.5 127.0.0.1 "$1" cuts "${@:2}" 3>&- </dev/null &
-  cutter=$!
-  eventually 10 test -e cuts
 }
 
 @test "an upload goes on through any node and across their restart, and ends as one plain file with its fields" {
@@ -55,24 +49,6 @@ start_cutter() {
   assert_equal "200 $(tag_of value)" "$(append 1 3000000 0 1) $(field ETag)"
   assert_equal "200 $(tag_of value)" "$(append 2 1000000 2000000 1) $(field ETag)"
   gives 2 key newer
-}
-
-@test "a client that speaks the draft is told where to go on before it sends, and what it has sent is kept" {
-  start_cluster
-  {
-    printf 'PUT /key HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n' "$MAIN_SECRET"
-    printf 'Upload-Draft-Interop-Version: 6\r\nUpload-Complete: ?1\r\nContent-Length: 3000000\r\n\r\n'
-    head -c 1234567 value
-    eventually 30 grep -q '^Location' fields
-  } | talk 1 -N >fields || true
-  assert_equal 'HTTP/1.1 104 Upload Resumption Supported 6' "$(head -n 1 fields | tr -d '\r') $(field Upload-Draft-Interop-Version)"
-  upload=key$(field Location)
-  eventually 30 has_state 2 '204 ?0 1234567'
-  assert_equal 201 "$(append 2 1234567 1765433 1)"
-  gives 3 key value
-  # Others expect no interim answer.
-  assert_equal '204 ?1' "$(http -T value -H 'Expect:' -H 'Upload-Complete: ?1' "$(url 1 key)") $(field Upload-Complete)"
-  run ! grep 104 <(grep ^HTTP fields)
 }
 
 @test "conditions and digests hold when the upload ends, and one that is refused or cancelled leaves nothing" {
@@ -165,23 +141,6 @@ start_cutter() {
   on_all_copies has_no_records
 }
 
-@test "kvctl stores a file anew that an earlier run has stored unseen, if the value has been deleted since" {
-  start_cluster
-  ln -f "$LARGE" value
-  start_cutter 1000
-  "$KVCTL" put key value --node 127.0.0.5 3>&- &
-  eventually 60 test -s cuts
-  kill -KILL $!
-  wait $! || true
-  upload="key?upload=$(cat "$XDG_CACHE_HOME"/kvctl/upload-*)"
-  eventually 60 completes
-  del 1 key
-  "$KVCTL" put key value --node 127.0.0.2
-  gives 3 key value
-}
-
-completes() { state 1 >/dev/null && [[ $(append 1 "$(field Upload-Offset)" "$LARGE_BYTES" 1) == 201 ]]; }
-
 has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
 
 # bats test_tags=slow,needs:chromium,only:by-hand
@@ -192,11 +151,4 @@ has_bytes() { [[ $(state 1) =~ ^204\ ..\ [1-9] ]]; }
   timeout 600 /usr/bin/python3 "$HELPERS/clients/page_files.py" resuming http://127.0.0.5:7776 "$LARGE" 3>&-
   (($(wc -l <cuts) >= 2))
   gives 2 large "$LARGE"
-}
-
-@test "the guide's upload with curl goes on" {
-  start_cluster
-  cp value myfile
-  example docs/large-values.md 'With `curl`'
-  gives 2 mykey myfile
 }
