@@ -1,24 +1,16 @@
 # Three copies of each value on four nodes: what works, and what is told, while some of them are away.
+# Each test has its own cluster. Tests that leave all nodes running belong in copies-healthy.bats.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables.
 
 load ../helpers/lib/support
+load ../helpers/lib/copies
 
 setup() {
   cd "$BATS_TEST_TMPDIR" || return
   prepare_test_cluster
-  # These nodes are new.
-  rm -rf "$CLUSTER"/node?
-  configure all copies '[Cluster]' Replicas=3
-  be_patient
-  start_cluster
-  eventually 30 has_layout_everywhere
-  key=$(key_owned_by 1 key)
-  # By ranges the further owners are the next ones in the list.
-  owners=(1 2 3)
-  stranger=4
-  random_file old 300000
-  random_file new 300000
+  start_with_three_copies
+  choose_key key
 }
 
 teardown() {
@@ -27,49 +19,13 @@ teardown() {
   if [[ -e image1 ]]; then umount --lazy "$CLUSTER"/node? 2>/dev/null || true; fi
 }
 
-has_layout_everywhere() {
-  local node
-  for node in "${NODES[@]}"; do
-    [[ $(curl --silent "http://$(node_address "$node"):$PORT/?status" | jq -r '.layout, .progress') == $'1\nnull' ]] || return 1
-  done
-}
-
-url() { echo "http://$(node_address "$1"):$PORT/${2-$key}"; }
-
-# store N FILE [KEY] [ARGUMENT...]: the status of a PUT through node N.
-store() {
-  curl --silent --output answer --dump-header head --write-out '%{http_code}' --upload-file "$2" "${@:4}" "$(url "$1" "${3-$key}")"
-}
-
-# fetch N FILE [KEY]: node N gives the bytes of that file.
-fetch() {
-  local fetched=$BATS_TEST_TMPDIR/fetched$BASHPID
-  if curl --silent --fail-with-body --output "$fetched" "$(url "$1" "${3-$key}")" && cmp "$fetched" "$2"; then return; fi
-  echo "node$1 gave: $(head -c 200 "$fetched" | tr -cd '[:print:]')" >&2
-  return 1
-}
-
-# status N METHOD [ARGUMENT...]: the status of a request without a body.
-status() { curl --silent --output answer --dump-header head --write-out '%{http_code}' --request "$2" "${@:3}" "$(url "$1")"; }
-
 etag() { curl --silent --head "$(url "$1")" | tr -d '\r' | awk 'tolower($1) == "etag:" { print $2 }'; }
-
-value_on() { echo "$CLUSTER/node$1/values/$(printf '%s\n' "$key" | md5sum | cut -c 1-2)/$key"; }
-
-# holds N FILE [M]: node N's copy has the bytes of that file, and the attribute that node M's has, the first owner's.
-holds() {
-  cmp --silent "$(value_on "$1")" "$2" && [[ $(attribute_on "$1") == "$(attribute_on "${3-1}")" ]]
-}
 
 # await_copies FILE: a PUT is answered once most owners have the value; this waits for the last one.
 await_copies() {
   local owner
   for owner in "${owners[@]}"; do eventually 30 holds "$owner" "$1"; done
 }
-
-attribute_on() { getfattr --absolute-names --encoding=hex --name user.kvnode "$(value_on "$1")" | grep '='; }
-
-has_field() { tr -d '\r' <./head | grep -qix "$1"; }
 
 freeze() { kill -STOP "$(node_pid "$1")"; }
 
@@ -82,34 +38,6 @@ thaw() {
 
 # trusts N M: node N sends requests to node M.
 trusts() { ! grep -F "node$2 (" "$CLUSTER/node$1.log" | grep ' react' | tail -n 1 | grep -q 'does not react'; }
-
-@test "a value lies on its three owners, alike, and every node gives, replaces and deletes it" {
-  local node
-  for node in "${NODES[@]}"; do
-    assert_equal 201 "$(store "$node" old)"
-    for owner in "${owners[@]}"; do eventually 10 holds "$owner" old; done
-    [[ ! -e $(value_on "$stranger") ]]
-    assert_equal 204 "$(store "$node" new)"
-    for owner in "${NODES[@]}"; do fetch "$owner" new; done
-    assert_equal 204 "$(status "$node" DELETE)"
-    for owner in "${NODES[@]}"; do assert_equal 404 "$(status "$owner" GET)"; done
-    assert_equal 404 "$(status "$node" DELETE)"
-  done
-}
-
-@test "classic clients store, fetch and delete what has copies, and small values and empty ones too" {
-  local node
-  printf '' >empty
-  echo small >small
-  for node in "${NODES[@]}"; do
-    for file in old small empty; do
-      assert_equal "$key" "$(put "$node" "$key" "$file")"
-      for owner in "${NODES[@]}"; do get "$owner" "$key" | cmp - "$file"; done
-    done
-    assert_equal "" "$(del "$node" "$key")"
-    assert_equal "ERROR: GET $key: no such key" "$(get "$stranger" "$key")"
-  done
-}
 
 @test "what is kept beside a value is kept beside each copy" {
   local node
@@ -439,59 +367,6 @@ has_received() { [[ -e $1 ]] && (($(stat --format %s "$1") >= $2)); }
 
 # An owner that is slow to take the bytes is left out, but not both are.
 another_has_staged() { has_staged 2 "$1" || has_staged 3 "$1"; }
-
-@test "counters of many clients on all nodes are exact" {
-  printf 0 >zero
-  store 1 zero >/dev/null
-  local node clients=()
-  for node in "${NODES[@]}"; do
-    count_up "$node" 15 &
-    clients+=($!)
-  done
-  for client in "${clients[@]}"; do wait "$client"; done
-  assert_equal 60 "$(curl --silent "$(url 4)")"
-}
-
-# count_up N COUNT: adds one so often, by compare-and-swap through node N.
-count_up() {
-  local left=$2 present tag directory
-  directory=$(mktemp -d "$BATS_TEST_TMPDIR/count.XXXX")
-  cd "$directory" || return
-  while ((left > 0)); do
-    present=$(curl --silent --dump-header head "$(url "$1")") || continue
-    tag=$(tr -d '\r' <./head | awk 'tolower($1) == "etag:" { print $2 }')
-    printf %s $((present + 1)) >next
-    case $(store "$1" next "$key" --header "If-Match: $tag") in
-      20?) left=$((left - 1)) ;;
-      412 | 503) ;;
-      *) return 1 ;;
-    esac
-    # A client that does not know whether its increment was stored must not retry it.
-    if has_field 'kvnode-outcome: unknown'; then return 1; fi
-  done
-}
-
-@test "an upload that nobody wants any more is thrown away everywhere" {
-  random_file large 5000000
-  store 1 old >/dev/null
-  # Found out only at the end: the digest is another value's. At once, so that owners are still busy with some when they hear
-  # that the upload is cancelled.
-  for number in {1..16}; do
-    store $((number % 4 + 1)) large "$key" --header 'Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==' >"status$number" &
-    clients[number]=$!
-  done
-  for client in "${clients[@]}"; do wait "$client"; done
-  assert_equal 400 "$(cat status* | sed 's/400/400\n/g' | sort -u | xargs)"
-  for node in "${NODES[@]}"; do eventually 20 staging_is_empty "$node"; done
-  fetch 3 old
-}
-
-@test "more copies than nodes are refused in one line" {
-  configure 1 copies '[Cluster]' Replicas=5
-  run "$KVNODE" --config "$CLUSTER/node1.conf" --check-config
-  assert_equal 78 "$status"
-  assert_matches 'copies.conf:2: Replicas=5: expected at most 4, for there are 4 nodes' "$output"
-}
 
 has_upload() { [[ $(find "$CLUSTER/node$1/staging" -name 'upload-*' -size +1) ]]; }
 
