@@ -5,7 +5,8 @@ import SimulationSupport
 extension NodeWorld {
   private static let syncSecondsMax = 2.0
   private static let noticeSeconds = 10.0
-  private static let endSeconds = 75.0
+  /// Writes are slowed once a backlog has grown for five minutes, or for a tenth of that in the small geometry.
+  private static var endSeconds: Double { 45 + Geometry.period(seconds: 300).inSeconds }
 
   /// A client stores one new key after another.
   func liveWithSickHost() async throws {

@@ -244,6 +244,8 @@ extension VersionedKey {
 extension Reply {
   /// What it says of a change, which is refused with that status.
   fileprivate func result(refusal: Int) -> VersionOperation.Result {
+    // A host that has yet to join the cluster lacks its access keys. S3 reports that with the same status as a lock.
+    if text.contains("the token is not known here") { return .nothing }
     if status == refusal { return .refused }
     if status == 404 { return .absent }
     return outcome == .done ? .done : outcome == .nothing ? .nothing : .unknown
