@@ -6,9 +6,12 @@ readonly SELECTION=Tests/EndToEnd/helpers/lib/selection.py
 # sooner, as the processors are busy already.
 readonly SUITES_AT_ONCE=$((EUID == 0 ? 2 * $(nproc) : 1))
 # These suites set short timeouts, so they get a higher priority.
-readonly PROMPT_SUITES=(protocol/errors faults/failures kvctl/hung faults/network faults/leaks)
+readonly PROMPT_SUITES=(protocol/errors faults/failures faults/failing-clients kvctl/hung faults/network faults/leaks)
 # These suites run a second time with encrypted connections, where bytes or errors take another path.
-readonly ENCRYPTED_SUITES=(protocol/errors protocol/both-dialects ${KVNODE_LONG:+protocol/values protocol/keys protocol/concurrency faults/failures cluster/copies})
+readonly ENCRYPTED_SUITES=(
+  protocol/errors protocol/both-dialects
+  ${KVNODE_LONG:+protocol/values protocol/keys protocol/concurrency faults/failures faults/failing-clients cluster/copies cluster/copies-healthy}
+)
 
 # The chosen suites, the longest first, and the programs in their tags `needs:`.
 suites=() needs=()
