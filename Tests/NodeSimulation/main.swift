@@ -1,11 +1,13 @@
 import KVCore
 import KVLinux
 import SimulatedSystem
+import SimulationSupport
 
 /// The command line. See scripts/simulate, which builds and runs this.
 struct Arguments {
   private let seeds: Range<UInt64>
-  private(set) var features: Set<Feature>?
+  private var features: Set<Feature>?
+  private var plan: CoveringPlan?
   private var stories: [Story?] = [nil]
   let tellsStory: Bool
 
@@ -20,6 +22,10 @@ struct Arguments {
     (seeds, tellsStory) = (first..<first + UInt64(count), words.last == "history")
     let rest = Array(words.dropFirst(2).dropLast(tellsStory ? 1 : 0))
     if rest.isEmpty { return }
+    if rest == ["covering"] {
+      plan = CoveringPlan()
+      return
+    }
     if rest.count == 2, rest[0] == "story" {
       stories = Story.all.filter { [$0.name, "all"].contains(rest[1]) }
       if !stories.isEmpty { return }
@@ -29,6 +35,12 @@ struct Arguments {
     guard !named.contains(nil) else { return nil }
     features = Set(named.compactMap(\.self))
   }
+
+  /// The setting of a schedule that is no story. Its features are drawn unless the command line chooses them.
+  func setting(seed: UInt64, _ random: inout Randomness) -> Setting {
+    if let plan { return Setting(plan[seed: seed], causesEveryFault: true, &random) }
+    return Setting(features ?? Feature.draw(seed: seed, &random), &random)
+  }
 }
 
 /// Runs one schedule and reports it. False if it went wrong.
@@ -36,8 +48,7 @@ func runSchedule(_ seed: UInt64, _ story: Story?, _ arguments: Arguments) -> Boo
   simulated_system_seed(seed)
   SystemCalls.intercept()
   let driver = Driver(seed: seed, tellsStory: arguments.tellsStory)
-  let setting =
-    story.map(Setting.init) ?? driver.draw { Setting(arguments.features ?? Feature.draw(seed: seed, &$0), &$0) }
+  let setting = story.map(Setting.init) ?? driver.draw { arguments.setting(seed: seed, &$0) }
   if setting.isLikeReadme { driver.note("schedules with the README's set-up", "with the README's set-up") }
   if setting.has(.fullSize) { driver.note("schedules at full size", "at full size") } else { Geometry.shrink() }
   driver.tell("\(setting)")
@@ -45,7 +56,7 @@ func runSchedule(_ seed: UInt64, _ story: Story?, _ arguments: Arguments) -> Boo
   do { try NodeWorld(driver, setting).run() } catch { violations = ["seed \(seed): \(error) (\(setting))"] }
   let counts =
     driver.counts.map { "  \($0.key): \($0.value)" }.sorted() + ["  simulated seconds: \(Int(driver.seconds))"]
-  let pairs = "met" + FeaturePair.all.filter { $0.meets(in: setting) }.map { " \($0)" }.joined()
+  let pairs = "met" + FeaturePair.pairs(among: setting.features).map { " \($0)" }.joined()
   Process.writeOutput(
     (violations + ["1 schedules, \(violations.count) violations"] + counts + [pairs, ""]).joined(separator: "\n"))
   return violations.isEmpty
@@ -55,9 +66,13 @@ if CommandLine.arguments.dropFirst() == ["pairs"] {
   Process.writeOutput(FeaturePair.all.map { "\($0.canMeet ? "can" : "cannot") \($0)\n" }.joined())
   Process.exit(0)
 }
+if CommandLine.arguments.dropFirst() == ["plan"] {
+  Process.writeOutput(CoveringPlan().schedules.map { "\(Feature.list($0))\n" }.joined())
+  Process.exit(0)
+}
 guard let arguments = Arguments(Array(CommandLine.arguments.dropFirst())) else {
   let names = Feature.allCases.map(\.rawValue).joined(separator: " ")
-  Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,… | story NAME] [history]\n")
+  Process.writeError("usage: simulate-nodes FIRST COUNT [with FEATURE,… | story NAME | covering] [history]\n")
   Process.writeError(
     "the features are: \(names)\nthe stories are: all \(Story.all.map(\.name).joined(separator: " "))\n")
   Process.exit(64)

@@ -1,11 +1,12 @@
 # The registers of keys and of the layout in simulated clusters: see scripts/simulate. The seeds are fixed, so that each run
-# is the same. KVNODE_SCHEDULES says how many schedules are run (15000), and KVNODE_NODE_SCHEDULES how many of whole nodes (150).
+# is the same, except in the tests with the tag `search`. KVNODE_SCHEDULES says how many schedules of the rules are run (15000), and
+# KVNODE_NODE_SCHEDULES how many of whole nodes are searched (150).
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
 load ../helpers/lib/support
 
-# The schedules of whole nodes take nearly an hour beside all other suites.
+# The search in whole nodes takes nearly an hour beside all other suites.
 setup_file() { export BATS_TEST_TIMEOUT=7200; }
 
 simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
@@ -38,13 +39,14 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
 }
 
 @test "whole nodes lose nothing and report nothing false, whatever happens to their hosts and disks" {
-  run simulate --nodes --first 1 --count "${KVNODE_NODE_SCHEDULES:-150}"
+  local count readme_count
+  run simulate --nodes --covering --first 1
   echo "$output"
   assert_equal 0 "$status"
-  assert_matches "${KVNODE_NODE_SCHEDULES:-150} schedules, 0 violations" "$output"
-  local count
-  count=$(sed -n "s/^  schedules with the README's set-up: //p" <<<"$output")
-  ((2 * count >= ${KVNODE_NODE_SCHEDULES:-150}))
+  assert_equal 'did not meet:' "$(grep '^did not meet:' <<<"$output")"
+  count=$(sed -n 's/ schedules, 0 violations.*//p' <<<"$output")
+  readme_count=$(sed -n "s/^  schedules with the README's set-up: //p" <<<"$output")
+  ((count > 0 && 2 * readme_count >= count))
   for event in kills 'power cuts' partitions stalls 'calls failed' 'disks full' 'disks slowed' 'bits flipped' 'disks lost' \
     'disks restored' 'clusters restored' 'changes of the list' 'uploads completed' 'completions repeated' 'uploads aborted' \
     'objects copied' 'tags changed' listings 'values packed or unpacked' 'findings of checks' 'disks pulled' \
@@ -55,6 +57,22 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
     'only copies lost' 'imports ended' 'second sites ended' 'passes complete' 'uses compared'; do
     assert_matches "$event: [1-9]" "$output"
   done
+}
+
+# bats test_tags=search
+@test "random schedules of whole nodes pass with new seeds" {
+  run simulate --nodes --count "${KVNODE_NODE_SCHEDULES:-150}"
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches "${KVNODE_NODE_SCHEDULES:-150} schedules, 0 violations" "$output"
+}
+
+# bats test_tags=search
+@test "the scripted stories pass with new seeds" {
+  run simulate --nodes --story all --count 2
+  echo "$output"
+  assert_equal 0 "$status"
+  assert_matches ' 0 violations.*cases reached: [1-9]' "$output"
 }
 
 @test "each feature can meet each fault" {

@@ -2,34 +2,59 @@ import SimulationSupport
 
 /// What happens to hosts. Each fault is over before the next begins, but the cluster may not have recovered.
 extension NodeWorld {
+  /// A second disk may go only when the first has been made up for.
+  private static let unrepeatableFaults: [Feature] = [.emptyDisk, .restore, .missesChanges]
+
   /// Causes faults until that second.
   func causeFaults(until endSeconds: Double) async throws {
     var faults = [
       .kills, .powerCuts, .blackouts, .partitions, .stalls, .failsInTurn, .missesChanges, .errors, .fullDisk,
       .emptyDisk, .restore, .pulledDisks, .diskChanges,
     ].filter(setting.has)
+    if setting.causesEveryFault {
+      try await causeEach(of: faults)
+      faults.removeAll(where: Self.unrepeatableFaults.contains)
+    }
     while driver.seconds < endSeconds, !faults.isEmpty {
       await pause(driver.draw { $0.ticks(0...2.5) })
       let (fault, host) = driver.draw { ($0.pick(faults), $0.pick(installed)) }
-      let seconds = driver.draw { $0.ticks($0.pick([0...0.2, 0...3, 0...3, 0...12])) }
-      switch fault {
-      case .kills, .powerCuts, .blackouts: try await crash(host, by: fault, for: seconds)
-      case .partitions: await isolate(host, for: seconds)
-      case .stalls: await host.stall(for: seconds)
-      case .pulledDisks: try await upsetDisk(of: host, for: seconds)
-      case .diskChanges: try await changeDisks(of: host)
-      case .missesChanges: try await replaceWhileDown()
-      case .errors: try await impair(host, .init(errorShare: driver.draw { $0.pick([0.01, 0.05, 0.3]) }), for: seconds)
-      case .fullDisk:
-        try await impair(
-          host, driver.draw { $0.pick([.init(isFull: true), .init(isFull: true), .init(lacksInodes: true)]) },
-          for: seconds)
-      case .emptyDisk: try await loseDisk(of: host, for: seconds)
-      case .restore: try await restore(host, after: seconds)
-      default: try await killInTurn()
+      try await cause(fault, on: host, for: driver.draw { $0.ticks($0.pick([0...0.2, 0...3, 0...3, 0...12])) })
+      if Self.unrepeatableFaults.contains(fault) { faults.removeAll { $0 == fault } }
+    }
+  }
+
+  /// Causes each fault once and briefly. Those that may outlast the clients come last.
+  private func causeEach(of faults: [Feature]) async throws {
+    let long: [Feature] = [.pulledDisks, .missesChanges, .failsInTurn]
+    for fault in driver.draw({ $0.shuffled(faults.filter { !long.contains($0) }) }) + long.filter(faults.contains) {
+      await pause(driver.draw { $0.ticks(0...1) })
+      let withDisks = installed.filter { !$0.bay.disks.isEmpty }
+      let (host, seconds) = driver.draw { ($0.pick(withDisks.isEmpty ? installed : withDisks), $0.ticks(0.5...3)) }
+      guard fault == .pulledDisks, !withDisks.isEmpty else {
+        try await cause(fault, on: host, for: seconds)
+        continue
       }
-      // A second disk may go only when the first has been made up for.
-      if [.emptyDisk, .restore, .missesChanges].contains(fault) { faults.removeAll { $0 == fault } }
+      try await pullDisk(of: host, for: seconds)
+      await hangDisk(of: host, for: seconds)
+    }
+  }
+
+  private func cause(_ fault: Feature, on host: SimulatedHost, for seconds: Double) async throws {
+    switch fault {
+    case .kills, .powerCuts, .blackouts: try await crash(host, by: fault, for: seconds)
+    case .partitions: await isolate(host, for: seconds)
+    case .stalls: await host.stall(for: seconds)
+    case .pulledDisks: try await upsetDisk(of: host, for: seconds)
+    case .diskChanges: try await changeDisks(of: host)
+    case .missesChanges: try await replaceWhileDown()
+    case .errors: try await impair(host, .init(errorShare: driver.draw { $0.pick([0.01, 0.05, 0.3]) }), for: seconds)
+    case .fullDisk:
+      try await impair(
+        host, driver.draw { $0.pick([.init(isFull: true), .init(isFull: true), .init(lacksInodes: true)]) },
+        for: seconds)
+    case .emptyDisk: try await loseDisk(of: host, for: seconds)
+    case .restore: try await restore(host, after: seconds)
+    default: try await killInTurn()
     }
   }
 

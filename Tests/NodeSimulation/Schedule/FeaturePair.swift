@@ -1,16 +1,6 @@
 /// A feature of a cluster or of its clients, and a fault. Faults hide between features, so each pair should meet in some schedule.
-struct FeaturePair: CustomStringConvertible {
-  private static let faults: [Feature] = [
-    .kills, .powerCuts, .blackouts, .partitions, .stalls, .failsInTurn, .missesChanges, .errors, .fullDisk, .slowDisk,
-    .rot, .emptyDisk,
-    .restore, .disaster, .pulledDisks, .fullOwner, .sickHost, .lostDisks, .interruptions, .badSectors, .badInodes,
-    .deadDisks,
-    .readOnlySystem, .longPartition,
-  ]
-
-  static let all = Feature.allCases.filter { !faults.contains($0) && $0 != .maintenance }.flatMap { feature in
-    faults.map { FeaturePair(feature: feature, fault: $0) }
-  }
+struct FeaturePair: Hashable, CustomStringConvertible {
+  static let all = pairs(among: Set(Feature.allCases).subtracting([.maintenance]))
 
   let feature: Feature
   let fault: Feature
@@ -18,11 +8,22 @@ struct FeaturePair: CustomStringConvertible {
   var description: String { "\(feature.rawValue)+\(fault.rawValue)" }
 
   /// Whether a schedule can have both, with what they depend on.
-  var canMeet: Bool {
-    [[], [.disks], [.rot], [.disks, .rot]].contains {
-      Setting.compatible(Set($0 + [feature, fault])).isSuperset(of: [feature, fault])
-    }
-  }
+  var canMeet: Bool { Setting.adding([feature, fault], to: []) != nil }
 
-  func meets(in setting: Setting) -> Bool { setting.hasDrawn(feature) && setting.hasDrawn(fault) }
+  /// The pairs that meet in a schedule with these features, in the order of their declaration.
+  static func pairs(among features: Set<Feature>) -> [FeaturePair] {
+    let ordered = Feature.allCases.filter(features.contains)
+    let faults = ordered.filter(\.isFault)
+    return ordered.filter { !$0.isFault }.flatMap { feature in faults.map { FeaturePair(feature: feature, fault: $0) } }
+  }
+}
+
+extension Feature {
+  private static let faults: Set<Feature> = [
+    .kills, .powerCuts, .blackouts, .partitions, .stalls, .failsInTurn, .missesChanges, .errors, .fullDisk, .slowDisk,
+    .rot, .emptyDisk, .restore, .disaster, .pulledDisks, .fullOwner, .sickHost, .lostDisks, .interruptions, .badSectors,
+    .badInodes, .deadDisks, .readOnlySystem, .longPartition,
+  ]
+
+  var isFault: Bool { Self.faults.contains(self) }
 }

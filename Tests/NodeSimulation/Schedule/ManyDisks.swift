@@ -6,19 +6,27 @@ import SimulationSupport
 extension NodeWorld {
   private static let longHangSeconds = 45.0
 
-  /// Pulls a disk and puts it back, or has one hang: also for so long that its host takes it out of service.
+  /// Pulls a disk or has one hang, if the host has any.
   func upsetDisk(of host: SimulatedHost, for seconds: Double) async throws {
     guard !host.bay.disks.isEmpty else { return }
-    guard driver.draw({ $0.chance(0.6) }) else {
-      let (lane, seconds) = driver.draw {
-        ($0.below(host.bay.disks.count), $0.pick([seconds, seconds, Self.longHangSeconds]))
-      }
-      driver.note("disks hanging", "a disk of \(host.name) hangs for \(seconds) s")
-      host.bay[hangingUntilSecondsOf: lane] = driver.seconds + seconds
-      // Any of them may have that lane.
-      if seconds == Self.longHangSeconds { host.bay.disks.forEach(host.bay.noteReturn) }
-      return _ = await pause(seconds)
+    guard driver.draw({ $0.chance(0.6) }) else { return await hangDisk(of: host, for: seconds) }
+    try await pullDisk(of: host, for: seconds)
+  }
+
+  /// Has a disk hang, sometimes for so long that its host takes it out of service.
+  func hangDisk(of host: SimulatedHost, for seconds: Double) async {
+    let (lane, seconds) = driver.draw {
+      ($0.below(host.bay.disks.count), $0.pick([seconds, seconds, Self.longHangSeconds]))
     }
+    driver.note("disks hanging", "a disk of \(host.name) hangs for \(seconds) s")
+    host.bay[hangingUntilSecondsOf: lane] = driver.seconds + seconds
+    // Any of the host's disks may have that lane.
+    if seconds == Self.longHangSeconds { host.bay.disks.forEach(host.bay.noteReturn) }
+    await pause(seconds)
+  }
+
+  /// Pulls a disk and puts it back.
+  func pullDisk(of host: SimulatedHost, for seconds: Double) async throws {
     let disk = driver.draw { $0.pick(host.bay.disks) }
     driver.note("disks pulled", "\(disk.path) is pulled")
     let image = host.bay.pull(disk)

@@ -38,6 +38,11 @@ enum Feature: String, CaseIterable, Sendable {
     return Set(drawn + (seed % 2 == 1 ? [.readme] : []))
   }
 
+  /// The names of these features, as `--with` takes them.
+  static func list(_ features: Set<Feature>) -> String {
+    allCases.filter(features.contains).map(\.rawValue).joined(separator: ",")
+  }
+
   private var probability: Double {
     switch self {
     case .maintenance, .readme: 0
@@ -79,13 +84,15 @@ struct Setting: Sendable, CustomStringConvertible {
   let diskCounts: [Int]
   /// It takes the place of the random clients and faults.
   private(set) var story: Story?
-  private let features: Set<Feature>
+  let features: Set<Feature>
+  /// Whether each of its faults is certain to strike. Otherwise they are drawn until the clients stop, and some may not come up.
+  private(set) var causesEveryFault = false
   private let placement: PlacementRule
 
   /// A setting with those of the features that go together.
-  init(_ wanted: Set<Feature>, _ random: inout Randomness) {
+  init(_ wanted: Set<Feature>, causesEveryFault: Bool = false, _ random: inout Randomness) {
     let features = Self.compatible(wanted)
-    self.features = features
+    (self.features, self.causesEveryFault) = (features, causesEveryFault)
     let (hasDisks, isOfReadme) = (features.contains(.disks), features.contains(.readme))
     let mayBeFew =
       hasDisks
@@ -131,6 +138,13 @@ struct Setting: Sendable, CustomStringConvertible {
     return features
   }
 
+  /// The features with the added ones and what those depend on, or nil if any of them excludes another.
+  static func adding(_ added: Set<Feature>, to features: Set<Feature>) -> Set<Feature>? {
+    let wanted = features.union(added)
+    let dependencies: [Set<Feature>] = [[], [.disks], [.rot], [.disks, .rot]]
+    return dependencies.lazy.map { compatible(wanted.union($0)) }.first { $0.isSuperset(of: wanted) }
+  }
+
   func hasDrawn(_ feature: Feature) -> Bool { features.contains(feature) }
 
   /// With one copy, the `losses` are left to `NodeWorld.loseOnlyCopies`.
@@ -152,7 +166,7 @@ struct Setting: Sendable, CustomStringConvertible {
   var description: String {
     if let story { return "the story \(story.name)" }
     if has(.maintenance) { return "one store" }
-    return "\(memberCount) hosts with " + Feature.allCases.filter(hasDrawn).map(\.rawValue).joined(separator: ",")
+    return "\(memberCount) hosts with \(Feature.list(features))"
   }
 
   /// What the file of a host says at first.
