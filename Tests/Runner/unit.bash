@@ -8,7 +8,7 @@ readonly UNIT_COPY=${KVNODE_SCRATCH_PATH:+$KVNODE_SCRATCH_PATH/unit}
 # Builds the unit tests, and kvnode and kvctl from the same objects.
 build_debug() {
   if [[ $UNIT_COPY ]]; then scripts/mirror-sources . "$UNIT_COPY" || return; fi
-  scripts/swift-build --package-path "${UNIT_COPY:-.}" --build-tests -debug-info-format none
+  swift build --package-path "${UNIT_COPY:-.}" --build-tests -debug-info-format none
 }
 
 debug_programs() { realpath "${UNIT_COPY:-.}/.build/debug"; }
