@@ -22,10 +22,6 @@ http() {
 }
 
 reload() {
-  local node count
-  for node in "$@"; do
-    count=$(grep -c 'configuration reloaded' "$CLUSTER/node$node.log" || true)
-    kill -HUP "$(node_pid "$node")"
-    eventually 10 reloaded_more_than "$node" "$count"
-  done
+  local node
+  for node; do reload_and_wait "$node"; done
 }

@@ -7,8 +7,6 @@ write() { printf %s "$2" | kvctl put "$1" - "${@:3}" >/dev/null; }
 # as NAME COMMAND...: with that access key.
 as() { KVNODE_TOKEN_FILE=$PWD/$1.token "${@:2}"; }
 
-new_key() { (umask 077 && kvctl token new "$@" >"$1.token" 2>/dev/null); }
-
 # The time of the newest version below $docs/.
 latest() { kvctl versions -r "$docs/" | awk '{ print $2 }' | sort | tail -n 1; }
 
