@@ -63,7 +63,7 @@ run_suites() {
 
 start_suites_and_wait() {
   local suite
-  start_machines
+  run_machine_suites &
   for suite in "${suites[@]}"; do
     if [[ $suite == machines/* ]]; then continue; fi
     start_runs "$suite"
@@ -74,17 +74,20 @@ start_suites_and_wait() {
   wait
 }
 
-# The suites on booted machines run one after the other. They have no tag needs:, so the options of one fit all.
-start_machines() {
-  local suite options own_mounts=() files=()
+# The suites on booted machines run one after the other, because they use the same machines. Suites with the same options for bats
+# share a run, since each run repacks the packages.
+run_machine_suites() {
+  local suite options group=0 own_mounts=() files
+  local -A groups=()
   if ((EUID == 0)); then own_mounts=(unshare --mount); fi
-  for suite in Tests/EndToEnd/machines/*.bats; do
-    suite=${suite#Tests/EndToEnd/} && suite=${suite%.bats}
-    if [[ -v filters[$suite] ]]; then files+=("Tests/EndToEnd/$suite.bats") options=${filters[$suite]}; fi
+  for suite in "${suites[@]}"; do
+    if [[ $suite == machines/* ]]; then groups[${filters[$suite]}]+=" Tests/EndToEnd/$suite.bats"; fi
   done
-  if ((${#files[@]} == 0)); then return; fi
-  start_suite machines in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=$options" \
-    Tests/EndToEnd/machines/run "${files[@]}"
+  for options in "${!groups[@]}"; do
+    read -ra files <<<"${groups[$options]}"
+    run_suite "machines-$((++group))" in_session "${own_mounts[@]}" env BATS_FORMATTER=cat "BATS_OPTIONS=$options" \
+      Tests/EndToEnd/machines/run "${files[@]}"
+  done
 }
 
 # start_runs SUITE: runs it once, or in each of its set-ups.

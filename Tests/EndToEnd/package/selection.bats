@@ -104,6 +104,31 @@ run_in_setups() {
   KVNODE_SETUP=other run -1 selection setups standard made
 }
 
+# run_on_machines SELECTION: runs the suites in `made` as test.sh runs those on booted machines, and prints the tests that passed.
+run_on_machines() {
+  local tests=tree/Tests/EndToEnd
+  rm -rf tree
+  mkdir -p "$tests/helpers/lib" tree/results
+  cp -r made/topic "$tests/machines"
+  cp -r made/helpers/data "$tests/helpers"
+  cp "$HELPERS"/lib/{selection,brief,reaper}.py "$tests/helpers/lib"
+  install <(printf '#!/bin/sh\nexec "$BATS_ROOT/bin/bats" $BATS_OPTIONS --formatter cat "$@"\n') "$tests/machines/run"
+  KVNODE_SETUP='' env --chdir tree bash -euo pipefail -c 'source "$0/../EndToEnd/helpers/lib/needs.bash"
+    source "$0/costs.bash"; source "$0/suites.bash"
+    results=results; select_suites "$1"; start_suites_and_wait' "$REPOSITORY/Tests/Runner" "$1" >&2
+  awk '$1 == "ok" { print $3 } $1 == "not" { print "failed" }' tree/results/*.suite | sort | xargs
+}
+
+@test "each suite on booted machines runs its own chosen tests, whichever others run with it" {
+  write_suite a slow first=
+  write_suite b '' plain= second=slow
+  write_suite c slow third=
+  assert_equal 'first plain' "$(run_on_machines standard+1)"
+  assert_equal 'plain second' "$(run_on_machines standard+2)"
+  assert_equal 'plain third' "$(run_on_machines standard+3)"
+  assert_equal 'first plain second third' "$(run_on_machines all)"
+}
+
 # installed_for PROGRAM...: the packages that test.sh would ask for.
 installed_for() {
   bash -euc 'source "$0"; require_packages() { echo "$@"; }; require_packages_unstarted() { echo "$@"; }

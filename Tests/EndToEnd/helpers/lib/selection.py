@@ -59,8 +59,6 @@ def read_suites(directory: Path) -> dict[str, list[Tags]]:
     for name, tests in suites.items():
         if not tests:
             sys.exit(f"{name} has no test")
-        if name.startswith("machines/") and needs(tests):
-            sys.exit(f"{name} has a tag needs:, but the suites on booted machines all run with the same options")
         for tags in tests:
             if tags & {"smoke", "search"} and len(tags & {"smoke", "search", "slow"}) + len(needs([tags])) > 1:
                 sys.exit(f"{name} has a test whose tags contradict each other: {','.join(sorted(tags))}")
