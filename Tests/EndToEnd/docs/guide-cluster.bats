@@ -69,13 +69,6 @@ has_disks() { (($(kvctl disk list | grep -cE '^node[1-5]/[1-9] +ok ') == $1)); }
 # values_on DISK: of node 1.
 values_on() { find "$CLUSTER/mnt/node1/$1/kvnode/values" -name 'many%2F*' -size +0; }
 
-# plug_in DISK: an empty one, at node 1.
-plug_in() {
-  rm -f "$CLUSTER/mnt/node1/$1.img"
-  format_disk "$CLUSTER/mnt/node1/$1"
-  mount -o loop,noinit_itable "$CLUSTER/mnt/node1/$1"{.img,}
-}
-
 @test "the set-up has three copies on eight disks, keys in the cluster, and serves no stranger" {
   assert_equal 8 "$(kvctl disk list | grep -cE '^node[1-4]/[12] +ok ')"
   assert_equal 'admin main' "$(kvctl token list | awk '$2 == "cluster" { print $1 }' | sort | xargs)"
@@ -204,7 +197,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
 # bats test_tags=slow
 @test "disks.md: a disk is added, one is removed and one is replaced" {
   store_many
-  plug_in disk4
+  plug_in "$CLUSTER/mnt/node1/disk4"
   typed node1 docs/disks.md 'Run these commands on'
   assert_all_copies
   [[ $(values_on disk4) ]]
@@ -213,7 +206,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
   assert_all_copies
   "$HELPERS/fakes/cut_disk.py" "$CLUSTER/mnt/node1/disk2"
   eventually 60 umount --quiet "$CLUSTER/mnt/node1/disk2"
-  plug_in disk2
+  plug_in "$CLUSTER/mnt/node1/disk2"
   typed node1 docs/disks.md 'The host stays healthy'
   assert_all_copies
   [[ $(values_on disk2) ]]
@@ -222,7 +215,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
 # bats test_tags=slow
 @test "by-hand.md: a disk is taken at a reload, and a pattern that is named twice adds none twice" {
   store_many
-  plug_in disk3
+  plug_in "$CLUSTER/mnt/node1/disk3"
   typed node1 docs/by-hand.md 'Then name the mount points'
   eventually 60 has_disks 9
   assert_all_copies
@@ -248,7 +241,7 @@ has_scraped() { [[ $(scraped "$1") == 'node1:7777 node2:7777' ]]; }
   # While the first is mounted alone, the second could be given up.
   configure 1 grace '[Node]' DiskGrace=
   reload_and_wait 1
-  for disk in "$CLUSTER"/mnt/node1/disk?; do mount -o loop,noinit_itable "$disk.img" "$disk"; done
+  for disk in "$CLUSTER"/mnt/node1/disk?; do mount_image "$disk"; done
   eventually 60 has_disks 8
   assert_all_copies
 }
@@ -262,7 +255,7 @@ has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2))
   source "$HELPERS/lib/hosts.bash"
   install_host 5
   format_disks 5
-  for disk in "$CLUSTER"/mnt/node5/disk?; do mount -o loop,noinit_itable "$disk.img" "$disk"; done
+  for disk in "$CLUSTER"/mnt/node5/disk?; do mount_image "$disk"; done
   start_node 5
   echo other >other
   for key in photos/cat.jpg first; do kvctl put "$key" value; done

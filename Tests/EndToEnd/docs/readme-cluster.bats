@@ -97,9 +97,7 @@ disk_count() { at 2 disk list | grep -cE "^node$1/[1-9][0-9]* +ok "; }
   install_host 1
   for disk in "$CLUSTER"/mnt/node1/disk{1,2}; do
     umount --lazy "$disk"
-    rm "$disk.img"
-    format_disk "$disk"
-    mount -o loop,noinit_itable "$disk"{.img,}
+    plug_in "$disk"
   done
   typed 2 README.md 'If a host is lost'
   assert_equal '2 3 3' "$(disk_count 1) $(copy_count before-loss) $(copy_count during-loss)"

@@ -85,7 +85,7 @@ mount_again() {
   eventually 60 umount "$disk"
   eventually 20 is_detached
   fsck.ext4 -p "$disk.img" || (($? == 1))
-  mount -o loop,noinit_itable "$disk.img" "$disk"
+  mount_image "$disk"
   # Otherwise it is tried again only each minute.
   reload_and_wait 2
 }
@@ -195,9 +195,7 @@ fail_and_replace_disk() {
   await_more_versions
 
   eventually 60 umount "$disk"
-  rm "$disk.img"
-  format_disk "$disk"
-  mount -o loop,noinit_itable "$disk.img" "$disk"
+  plug_in "$disk"
   env -u KVNODE_TOKEN "$KVCTL" disk replace "$disk" --config "$CLUSTER/node2.conf"
   eventually 60 disk_is "$name" filling
 }

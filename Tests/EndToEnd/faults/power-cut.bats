@@ -33,8 +33,7 @@ cut_power() {
   # The data directory loses its power too.
   for node in "${HOSTS[@]}"; do
     system=$CLUSTER/mnt/node$node/system
-    format_disk "$system"
-    mount -o loop,noinit_itable "$system.img" "$system"
+    plug_in "$system"
     if [[ $SETUP == readme ]]; then mv "$CLUSTER/data$node" "$system/data"; fi
     if [[ $SETUP == by-hand ]]; then mv "$CLUSTER/node$node" "$system/data"; fi
     configure "$node" system '[Node]' "DataDirectory=$system/data" "Durability=$2" AccessLog=no

@@ -175,9 +175,7 @@ has_missed() {
   kill_node 3
   if [[ $SETUP == readme ]]; then
     umount "$disk"
-    rm "$disk.img"
-    format_disk "$disk"
-    mount -o loop,noinit_itable "$disk.img" "$disk"
+    plug_in "$disk"
   else
     rm -rf "$CLUSTER/node3"
   fi

@@ -66,9 +66,19 @@ format_disk() {
   mkfs.ext4 -q -m 0 -I 512 -N 200000 -J size=16 -O ^resize_inode -E lazy_journal_init "$1.img" "$DISK_SIZE" >/dev/null
 }
 
+# plug_in MOUNT-POINT: mounts a new, empty disk there. A disk that was there before must have been unmounted.
+plug_in() {
+  rm -f "$1.img"
+  format_disk "$1"
+  mount_image "$1"
+}
+
+# mount_image MOUNT-POINT
+mount_image() { mount -t ext4 -o loop,noinit_itable "$1.img" "$1"; }
+
 mount_disks() {
   local image
-  for image in "$CLUSTER"/mnt/node?/*.img; do mount -t ext4 -o loop,noinit_itable "$image" "${image%.img}"; done
+  for image in "$CLUSTER"/mnt/node?/*.img; do mount_image "${image%.img}"; done
 }
 
 unmount_disks() {
