@@ -143,3 +143,20 @@ key_owned_by() {
   until [[ $(owner_of "$2$number") == "$1" ]]; do number=$((number + 1)); done
   echo "$2$number"
 }
+
+# eventually SECONDS COMMAND...: repeats the command until it succeeds. A machine at rest needs less than the seconds; one that
+# is busy with other work gets several times as long, since only what never comes is a failure.
+eventually() {
+  local - && set +T
+  local deadline=$((SECONDS + 4 * $1)) pauses=(0.05 0.05 0.1 0.1 0.2)
+  shift
+  until "$@"; do
+    if ((SECONDS >= deadline)); then
+      echo "this has not come true in time: $*" >&2
+      return 1
+    fi
+    # What takes long is asked about less often, which leaves the processors to what is waited for.
+    sleep "${pauses[0]:-0.4}"
+    pauses=("${pauses[@]:1}")
+  done
+}

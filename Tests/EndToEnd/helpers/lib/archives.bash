@@ -9,8 +9,7 @@ unpack() { tar --extract --xattrs --xattrs-include='user.*' --file "$HELPERS/dat
 # start_with_states N...: starts these nodes with the state directories $CLUSTER/stateN.
 start_with_states() {
   local node
-  # shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
-  for node; do launch_node "$node" sh -c 'exec "$@" --state "$0"' "$CLUSTER/state$node"; done
+  for node; do launch_with_state "$node" "$CLUSTER/state$node"; done
   for node; do await_node "$node"; done
 }
 

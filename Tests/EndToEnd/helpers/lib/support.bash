@@ -182,23 +182,6 @@ has_nothing_to_repair() {
   for node; do has_metric "$node" kvnode_keys_behind 0 || return; done
 }
 
-# eventually SECONDS COMMAND...: repeats the command until it succeeds. A machine at rest needs less than the seconds; one that
-# is busy with other work gets several times as long, since only what never comes is a failure.
-eventually() {
-  local - && set +T
-  local deadline=$((SECONDS + 4 * $1)) pauses=(0.05 0.05 0.1 0.1 0.2)
-  shift
-  until "$@"; do
-    if ((SECONDS >= deadline)); then
-      echo "this has not come true in time: $*" >&2
-      return 1
-    fi
-    # What takes long is asked about less often, which leaves the processors to what is waited for.
-    sleep "${pauses[0]:-0.4}"
-    pauses=("${pauses[@]:1}")
-  done
-}
-
 # start_client NAME HOST STEP...: runs helpers/clients/client.py in the background; its output goes to NAME.out.
 start_client() {
   local name=$1
@@ -301,6 +284,12 @@ end_injection() {
 # fingerprint N: of the peer list in node N's configuration.
 fingerprint() { "$KVNODE" --config "$CLUSTER/node$1.conf" --check-config | awk '$1 == "fingerprint" { print $2 }'; }
 
-# start_with_state DIRECTORY: starts node 1 with a state directory, as its unit does.
+# launch_with_state N DIRECTORY: launches that node with a state directory, as its unit does.
 # shellcheck disable=SC2016 # Expanded by the shell that becomes the node.
-start_with_state() { start_node 1 sh -c 'exec "$@" --state "$0"' "$1"; }
+launch_with_state() { launch_node "$1" sh -c 'exec "$@" --state "$0"' "$2"; }
+
+# start_with_state DIRECTORY: the same for node 1, and waits until it serves.
+start_with_state() {
+  launch_with_state 1 "$1"
+  await_node 1
+}
