@@ -107,6 +107,25 @@ teardown() { remove_disks; }
 }
 
 # bats test_tags=slow
+@test "a node that is stopped while a disk hangs ends without waiting for that disk, and loses nothing" {
+  give_disks 1 3
+  found_alone 3
+  store 20
+  fsfreeze --freeze 1/d1
+  store 20
+  kill "$(node_pid 1)"
+  eventually 30 grep -q 'a disk holds up the stop, so the node ends at once' "$CLUSTER/node1.log"
+  # The main thread has ended, but the kernel keeps the process until its other threads return from the frozen file system.
+  eventually 10 grep -q '^State:.Z' "/proc/$(node_pid 1)/status"
+  fsfreeze --unfreeze 1/d1
+  wait "$(node_pid 1)"
+  start_node 1
+  serves_all
+  settle
+  eventually 60 has_copies 3 1
+}
+
+# bats test_tags=slow
 @test "a failed disk is given up after DiskGrace=, but not two with copies of the same values" {
   give_disks 1 5
   configure 1 grace '[Node]' DiskGrace=1s
