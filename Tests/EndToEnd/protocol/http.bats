@@ -457,8 +457,9 @@ is_allowed() {
 @test "413 past MaxValueSize=, of a stated length at once and in chunks as soon as it is passed" {
   local key
   head -c $((64 << 20)) /dev/zero >limit
+  for key in "$own" "$other"; do store "$key" limit; done
+  await_earlier_uploads 1 4
   for key in "$own" "$other"; do
-    store "$key" limit
     echo >>limit
     assert_equal 413 "$(http -T limit -H 'Expect: 100-continue' "$(url 1 "$key")")"
     assert_equal 413 "$(http -T - "$(url 1 "$key")" <limit || true)"
@@ -577,8 +578,9 @@ abort_upload() {
 @test "an aborted upload commits nothing" {
   local key name
   random_file old 1000
+  for key in "$own" "$other"; do store "$key-replaced" old; done
+  await_earlier_uploads 1 4
   for key in "$own" "$other"; do
-    store "$key-replaced" old
     for name in "$key" "$key-replaced"; do
       abort_upload "$name" --header 'Transfer-Encoding:' --header 'Content-Length: 6000000'
       abort_upload "$name" --header 'Transfer-Encoding: chunked'

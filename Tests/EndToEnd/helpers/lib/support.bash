@@ -236,6 +236,13 @@ has_staged() {
 # staging_is_empty N: node N has no value in the making. Its own probe is none.
 staging_is_empty() { [[ -z $(find_in "$1" staging -mindepth 1 ! -name probe) ]]; }
 
+# await_earlier_uploads N...: for a test that checks the staging of a shared cluster. An earlier write that was overtaken may have left its
+# bytes there until their lease ends, which takes up to 80 seconds (UploadSweeper).
+await_earlier_uploads() {
+  local node
+  for node; do eventually 80 staging_is_empty "$node"; done
+}
+
 log_has() { grep -qF -- "$2" "$CLUSTER/node$1.log"; }
 
 # reload_and_wait N: returns once node N goes by its files as they are now.
