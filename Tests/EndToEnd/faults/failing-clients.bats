@@ -21,7 +21,7 @@ setup() {
   # Node 2 owns the key, and node 1 relays requests for it.
   key=$(key_owned_by 2 "$BATS_TEST_NUMBER-key")
   # The bytes of an earlier test must not count as staged by this one.
-  await_earlier_uploads 2
+  eventually 10 staging_is_empty 2
 }
 
 @test "a client that resets its connection in the midst of a PUT stores nothing" {
