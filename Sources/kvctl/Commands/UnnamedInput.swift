@@ -37,16 +37,3 @@ struct UnnamedInput {
     return "did you mean: kvctl put \(ShellWord(PutArguments.name(argument))) \(ShellWord(argument))"
   }
 }
-
-/// A word as it is typed in a shell.
-struct ShellWord: CustomStringConvertible {
-  private static let plainCharacters = Set("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%_+=:,./-")
-
-  let description: String
-
-  init(_ text: String) {
-    let isPlain = !text.isEmpty && text.allSatisfy(Self.plainCharacters.contains)
-    let parts = text.split(separator: "'", omittingEmptySubsequences: false)
-    description = isPlain ? text : "'\(parts.joined(separator: "'\\''"))'"
-  }
-}
