@@ -19,8 +19,32 @@ package enum Terminal {
     return number >= 0 && close(number) == 0
   }
 
-  /// Asks at the terminal for a line that is not shown (getpass(3)).
-  package static func password(prompt: String) -> String? { getpass(prompt).map { String(cString: $0) } }
+  /// Asks at the terminal for a line that is not shown; nil if there is no terminal. Ctrl-C ends the process, after the terminal's
+  /// settings are restored. getpass(3) would ignore it.
+  package static func password(prompt: String) -> String? {
+    let number = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)
+    guard number >= 0 else { return nil }
+    let terminal = FileDescriptor(owning: number)
+    var usual = termios()
+    guard tcgetattr(terminal.number, &usual) == 0 else { return nil }
+    var hidden = usual
+    hidden.c_lflag &= ~tcflag_t(ECHO | ISIG)
+    // The interrupt character (VINTR) ends the line (VEOL) instead of raising a signal.
+    let interrupt = withUnsafeMutableBytes(of: &hidden.c_cc) { characters in
+      characters[Int(VEOL)] = characters[Int(VINTR)]
+      return characters[Int(VINTR)]
+    }
+    guard tcsetattr(terminal.number, TCSAFLUSH, &hidden) == 0 else { return nil }
+    _ = write(terminal.number, prompt, prompt.utf8.count)
+    // The kernel limits a line to this length.
+    var buffer = [UInt8](repeating: 0, count: 4096)
+    let count = (try? systemCall("read") { read(terminal.number, &buffer, 4096) }) ?? 0
+    tcsetattr(terminal.number, TCSAFLUSH, &usual)
+    _ = write(terminal.number, "\n", 1)
+    let line = buffer.prefix(count)
+    if line.last == interrupt { Process.endByInterrupt() }
+    return String(decoding: line.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+  }
 
   /// How many characters fit in a line of standard error's terminal; 80 if it does not say.
   package static var columns: Int { size(\.ws_col) ?? 80 }
