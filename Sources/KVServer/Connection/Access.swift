@@ -25,6 +25,8 @@ indirect enum Caller: Sendable {
 
 /// Decides who may ask what: by address, and where it depends on who asks, by token.
 final class AccessControl: Sendable {
+  private static let unknownToken = "the token is not known here"
+
   private let failedCallers = Mutex(FailedCallers())
   /// Signs passes if the hosts share no secret: then no other node knows them, nor this one after a restart.
   private let ownKey = [UInt8].random(count: 32)
@@ -90,7 +92,7 @@ final class AccessControl: Sendable {
     case .pass: return .unknown(reason: "a pass is for the port for clients")
     case .token(let text, let name):
       guard let token = access.tokens.token(digest: SHA256.digest(Array(text.utf8))) else {
-        return .unknown(reason: "the token is not known here")
+        return .unknown(reason: unknownToken)
       }
       if let name, name != token.name { return .unknown(reason: "the token has another name") }
       return holder(of: token)
@@ -158,6 +160,7 @@ final class AccessControl: Sendable {
     if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
     if case .unknown(let reason) = caller {
       await holdBack(client.ipAddress)
+      if reason == Self.unknownToken, let failure = cluster.lackOfKeys(subject()) { throw .refused(failure) }
       throw .refused(Failure(.unauthorized, "\(subject()): \(reason)"))
     }
     let access = cluster.access
@@ -274,5 +277,15 @@ final class AccessControl: Sendable {
   nonisolated(nonsending) func holdBack(_ address: IPAddress?) async {
     let pause = failedCallers.withLock { $0.failed(address, at: .now) }
     if pause > .zero { _ = await IOExecutor.current.wait(until: .after(pause), interruptible: true) }
+  }
+}
+
+extension Cluster {
+  /// The answer to an unknown access key on a host that has yet to join its cluster, and so cannot know whether the key is valid.
+  func lackOfKeys(_ subject: String) -> Failure? {
+    guard access.usesClusterTokens, configuration.peers.count > 1, topology.layout == nil, settings.tokens.count == 0
+    else { return nil }
+    let reason = "\(topology.hostName) has not joined its cluster yet, and does not have the access keys"
+    return Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none)
   }
 }

@@ -233,7 +233,8 @@ final class S3Gateway: Sendable {
   static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
     guard let token = cluster.access.tokens.token(named: accessKey), let secret = token.signingSecret
     else {
-      throw S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
+      throw cluster.lackOfKeys("S3").map { S3Error($0) }
+        ?? S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
     }
     return (token, secret)
   }
