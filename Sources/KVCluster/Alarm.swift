@@ -8,7 +8,7 @@ package struct Alarm: Sendable {
   private var lines: [(text: String, hosts: [String])] = []
   /// What clients notice of all hosts that are away or accept no uploads, if this is about such a host.
   package let effect: String?
-  package let remedy: String
+  package private(set) var remedy: Remedy
 
   /// What follows the names of the hosts.
   package var text: String { hosts.count > 1 ? problem.wording.many : problem.wording.one }
@@ -26,18 +26,22 @@ package struct Alarm: Sendable {
     let isNew = problems.contains(where: \.isFounding) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
     // Missing hosts cause much of the rest, so they come first. In a new cluster they are the reason why it does not serve.
     let absences = isNew ? [] : problems.filter(\.isAbsence)
+    // If no host answers, the remedies are those for the usual kind of cluster.
+    let isManaged = statuses.isEmpty || statuses.contains(where: \.isManaged)
+    let isRestoring = problems.contains { $0.code == .commandUnfinished && $0.figures["restore"] == 1 }
     var alarms: [Alarm] = []
     for var problem in absences + problems.filter({ !$0.isAbsence }) {
-      let remedy = problem.wording.remedy
+      let remedy = isRestoring && problem.isAbsence ? .awaitingRestore : problem.remedy(isManaged: isManaged)
       if isNew, problem.isFounding { problem = Problem(.notServing, problem.reason) }
       if problem.isAbsence || problem.code == .diskDown, availability?.unwritable == 0 { problem.severity = .warning }
-      let key = (problem.name, problem.severity, remedy)
-      let index = alarms.firstIndex { ($0.problem.name, $0.problem.severity, $0.remedy) == key } ?? alarms.count
+      let key = (problem.name, problem.severity, remedy.advice)
+      let index = alarms.firstIndex { ($0.problem.name, $0.problem.severity, $0.remedy.advice) == key } ?? alarms.count
       if index == alarms.count {
         let hasEffect = problem.isAbsence || [.diskFull, .diskFailed, .diskDown, .unhealthy].contains(problem.code)
         alarms.append(Alarm(problem: problem, effect: hasEffect ? availability?.effect : nil, remedy: remedy))
       }
       alarms[index].add(problem)
+      alarms[index].remedy.merge(remedy)
     }
     return Problem.Severity.allCases.flatMap { severity in alarms.filter { $0.problem.severity == severity } }
   }
@@ -59,7 +63,7 @@ package struct Alarm: Sendable {
     object.add("text", text)
     if let effect { object.add("effect", effect) }
     object.add("details", details)
-    object.add("remedy", remedy)
+    object.add("remedy", remedy.text)
     object.add("guide", problem.wording.guide.rawValue)
     return object
   }

@@ -54,6 +54,10 @@ package struct NodeStatus: Equatable, Sendable {
   package var roomBytes: Int?
   /// How long ago the last complete `kvctl backup` of this host began; nil if there was none.
   package var backupAgeSeconds: Int?
+  /// The target of that backup.
+  package var backupTarget: String?
+  /// Whether kvctl maintains the host's list of hosts, as after `kvctl init`.
+  package var isManaged = false
   /// The prefixes of which the cluster is a second site, in words; and up to when all of them are complete, since 1970.
   package var follows: String?
   package var completeMilliseconds: Int64?
@@ -132,6 +136,8 @@ package struct NodeStatus: Equatable, Sendable {
     fullInDays = object.integer("full_in_days")
     roomBytes = object.integer("room")
     backupAgeSeconds = object.integer("backup_age")
+    backupTarget = object.string("backup_target").map { PrintableText.sanitize($0.utf8) }
+    isManaged = object.integer("managed") == 1
     follows = object.string("follows").map { PrintableText.sanitize($0.utf8) }
     completeMilliseconds =
       object.string("complete_up_to").flatMap { HTTPDate(timestamp: Array($0.utf8)) }?.millisecondsSince1970
@@ -219,6 +225,8 @@ package struct NodeStatus: Equatable, Sendable {
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let roomBytes { object.add("room", roomBytes) }
     if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
+    if let backupTarget { object.add("backup_target", backupTarget) }
+    if isManaged { object.add("managed", 1) }
     if let follows { object.add("follows", follows) }
     if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
     if let access { object.add("access", access.rawValue) }

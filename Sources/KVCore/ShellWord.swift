@@ -10,3 +10,8 @@ package struct ShellWord: CustomStringConvertible {
     description = isPlain ? text : "'\(parts.joined(separator: "'\\''"))'"
   }
 }
+
+extension [String] {
+  /// The words as a command line that a shell splits into the same words.
+  package var commandLine: String { map { "\(ShellWord($0))" }.joined(separator: " ") }
+}

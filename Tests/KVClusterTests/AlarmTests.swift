@@ -38,13 +38,30 @@ import Testing
     let alarms = Alarm.all(problems, [status()], nil)
     #expect(alarms.map(\.sentence) == ["The cluster does not serve yet."])
     #expect(alarms.map(\.details) == [["no answer from b"]])
-    #expect(alarms.map(\.remedy) == [waiting.wording.remedy])
+    #expect(alarms.map(\.remedy) == [waiting.remedy(isManaged: false)])
     #expect(Alarm.all(problems, [status(values: 1)], nil).map(\.problem.code) == [.hostDown, .waitingForHost])
   }
 
   @Test func aReasonDoesNotChooseTheRemedy() {
     let alarms = Alarm.all([Problem(.configurationRefused, "certificate in quarantine: no space")], [], nil)
-    #expect(alarms.map(\.remedy) == [Wording.of(.configurationRefused).remedy])
+    #expect(alarms.map(\.remedy) == [Problem(.configurationRefused).remedy(isManaged: true)])
+  }
+
+  @Test func equalProblemsKeepTheirOwnCommands() {
+    let dead = { (host: String, path: String) in Problem(.diskDown, host: host, targets: [path]).about(disk: 1) }
+    let changed = ["a", "b"].map { Problem(.configurationChanged, host: $0) }
+    let commands = Alarm.all([dead("a", "/mnt/x"), dead("b", "/mnt/y")] + changed, [], nil).flatMap(\.remedy.commands)
+    #expect(
+      commands.map { "\($0.introduction) \($0.words.commandLine)" } == [
+        "On a, run as root: kvctl disk replace a/1 /mnt/x", "On b, run as root: kvctl disk replace b/1 /mnt/y",
+        "On a and b, run as root: systemctl reload kvnode",
+      ])
+  }
+
+  @Test func noHostIsToBeStartedAmidARestore() {
+    let restore = Problem(.commandUnfinished, figures: ["restore": 1], host: "a", targets: ["restore", "vault"])
+    let alarms = Alarm.all([restore, Problem(.hostDown, host: "b")], [], nil)
+    #expect(alarms.flatMap(\.remedy.commands).map(\.words) == [["kvctl", "restore", "vault"]])
   }
 
   @Test func differentVersionsAreNamed() {

@@ -14,11 +14,29 @@ import Testing
   @Test(arguments: Problem.Code.allCases.filter { $0 != .other })
   func everyCodeHasItsOwnWordsAndSurvivesTheStatus(code: Problem.Code) throws {
     #expect(Problem.Code.allCases.filter { Wording.of($0).one == Wording.of(code).one } == [code])
-    #expect(!Wording.of(code).remedy.isEmpty)
+    #expect(!Problem(code).remedy(isManaged: true).advice.isEmpty)
     let problem = Problem(code, "why", figures: ["count": 2, "free": 3], host: "a")
     var status = try status()
     status.report([problem])
     #expect(try NodeStatus(parsing: status.json.bytes).problems == [problem])
+  }
+
+  @Test(arguments: [
+    (["/mnt/disk1"], true), (["a.example", "*.b.example"], true), (["a b/"], false), (["a\u{1B}[J"], false),
+    (["ä/"], false),
+    ([String(repeating: "a", count: 301)], false),
+  ])
+  func aTargetArrivesUnchangedOrNotAtAll(targets: [String], arrives: Bool) throws {
+    var status = try status()
+    status.report([Problem(.following, targets: targets)])
+    #expect(try NodeStatus(parsing: status.json.bytes).problems.map(\.targets) == [arrives ? targets : []])
+  }
+
+  @Test func aHostCannotHaveKvctlAdviseAnyCommand() throws {
+    var status = try status()
+    status.report([Problem(.commandUnfinished, targets: ["reset"]), Problem(.following, targets: ["--all"])])
+    let remedies = try NodeStatus(parsing: status.json.bytes).problems.map { $0.remedy(isManaged: true).text }
+    #expect(!remedies.contains { $0.contains("reset") || $0.contains("--all") })
   }
 
   @Test func manyKeepTheirOrderAndFigures() throws {

@@ -65,7 +65,7 @@ import Testing
     status.report([try #require(progress.problem)])
     let alarms = try report([.up(status)]).alarms
     #expect(alarms.count == 1)
-    #expect(alarms[0].remedy.hasPrefix(advice))
+    #expect(alarms[0].remedy.advice.hasPrefix(advice))
   }
 
   @Test(arguments: [1, 20, 40, 79, 80, 300])
@@ -74,7 +74,8 @@ import Testing
     let report = try report([.up(try status("node1", attention: text)), .down(reason: "gone")])
     let lines = StatusScreen(report, columns: columns).text.split(separator: "\n")
     let longestWord = text.split(separator: " ").map(\.count).max() ?? 0
-    #expect(lines.allSatisfy { $0.count <= max(min(columns, 80), longestWord + 2) })
+    // A command is never wrapped, so that it can be copied.
+    #expect(lines.allSatisfy { $0.hasPrefix("    ") || $0.count <= max(min(columns, 80), longestWord + 2) })
   }
 
   @Test(

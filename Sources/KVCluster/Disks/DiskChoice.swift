@@ -52,8 +52,8 @@ struct DiskChoice {
     let names = staying.filter { readOnly.contains($0.member) }.map(\.name)
     let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
     guard !names.isEmpty, !idle.areMinority(of: wish.copies, on: chosen) else { return }
-    throw .init(
-      text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: run kvctl disk remove")
+    let remedy = "on \(MemberName.host(of: names[0])), run kvctl disk remove \(names[0])"
+    throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: \(remedy)")
   }
 
   /// Other changes of the hosts bring room, and may begin on full disks.

@@ -13,6 +13,11 @@ package struct LayoutProgress: Equatable, Sendable {
     (self.text, problem) = (text, cause.map { Problem($0, text) })
   }
 
+  /// The change waits for disks whose hosts answer.
+  init(waitingForDisks text: String) {
+    (self.text, problem) = (text, Problem(.waitingForHost, text, figures: ["disks": 1]))
+  }
+
   /// The hosts cannot agree on their first layout.
   package init(founding reason: String, cause: Problem.Code = .changeBlocked) {
     let problem = Problem(cause, reason, figures: ["founding": 1])
@@ -55,7 +60,7 @@ extension LayoutPlan {
     if isImpassable(known), let lost = next.members.first(where: { isGivenUp($0, known) }) {
       let advice =
         lost.diskNumber > 0
-        ? "mount a new disk, and run kvctl disk replace"
+        ? "mount a new disk on \(lost.host), and run there kvctl disk replace \(lost.name) with its mount point"
         : (known.hasCopies ? "" : "start it with an empty data directory, or ") + "go back (kvctl layout cancel)"
       return LayoutProgress(
         text: "\(lost.name) was given up while values moved to it: \(advice)", cause: .changeBlocked)
@@ -69,6 +74,10 @@ extension LayoutPlan {
       change(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.listing(awaited.sorted()))")
       + (left.isEmpty ? "" : ", without \(Self.listing(left.sorted())) for now")
     let full = blocked.stoppingNames
+    let answering = Set(all.map(\.name))
+    if full.isEmpty, !awaited.isEmpty, awaited.allSatisfy({ answering.contains(MemberName.host(of: $0)) }) {
+      return LayoutProgress(waitingForDisks: text)
+    }
     guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
       text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "

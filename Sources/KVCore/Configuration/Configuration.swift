@@ -49,6 +49,8 @@ package struct Configuration: Sendable, Equatable {
   package var moveRate = MoveRate.automatic
   /// Where kvctl leaves what it offers to other hosts. It follows from the name of the main file.
   package var offerFile: String?
+  /// Whether kvctl maintains the list of hosts, as after `kvctl init`.
+  package var isManaged = false
   /// The lines of the files that have no effect.
   package var ignoredLines: [IgnoredLine] = []
 

@@ -53,9 +53,11 @@ extension [SecondSite] {
   package func problems(atMilliseconds now: Int64) -> [Problem] {
     let (troubles, holding) = (compactMap { $0.trouble(atMilliseconds: now) }, filter(\.report.isHolding))
     let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""
+    let behind = filter { $0.trouble(atMilliseconds: now) != nil }
+    let firstPrefix = { (sites: [SecondSite]) in sites.prefix(1).map { String(decoding: $0.prefix, as: UTF8.self) } }
     return [
-      troubles.first.map { Problem(.followerBehind, $0 + others) },
-      holding.summary.map { Problem(.followerHolding, $0) },
+      troubles.first.map { Problem(.followerBehind, $0 + others, targets: firstPrefix(behind)) },
+      holding.summary.map { Problem(.followerHolding, $0, targets: firstPrefix(holding)) },
     ].compactMap(\.self)
   }
 }

@@ -1,6 +1,7 @@
 import KVHTTP
 
-/// Something that is wrong with a host or a cluster. A new kind needs a `Code` and a row in `Wording.table`.
+/// Something that is wrong with a host or a cluster. A new kind needs a `Code` and a row in `Wording.table`, and its
+/// commands belong in `remedy(isManaged:)`.
 package struct Problem: Equatable, Sendable {
   /// The kinds of problems. Programs rely on the raw values.
   package enum Code: String, CaseIterable, Sendable {
@@ -27,6 +28,7 @@ package struct Problem: Equatable, Sendable {
     case copiesInOnePlace = "copies_in_one_place"
     case notAdopted = "not_adopted"
     case configurationRefused = "configuration_refused"
+    case configurationChanged = "configuration_changed"
     case lineIgnored = "line_ignored"
     case refusedByHosts = "refused_by_hosts"
     case waitingForHost = "waiting_for_host"
@@ -54,6 +56,8 @@ package struct Problem: Equatable, Sendable {
     case versionsDiffer = "versions_differ"
     case publicValues = "public_values"
     case prefixNearlyFull = "prefix_nearly_full"
+    // kvctl finds this on its own host.
+    case commandUnfinished = "command_unfinished"
     /// A sentence of an earlier release, or a code of a later one.
     case other
   }
@@ -69,11 +73,18 @@ package struct Problem: Equatable, Sendable {
   /// What no figure can say, such as an error of the system. It is shown, never interpreted.
   package let reason: String
   package private(set) var figures: [String: Int]
+  /// The arguments that the remedy's command needs, such as a mount point or the names of a certificate.
+  package private(set) var targets: [String] = []
+
+  /// A status has limited room.
+  private static let targetBytesMax = 300
 
   /// Without a severity, the problem has the usual one of its code.
   package init(
-    _ code: Code, _ reason: String = "", figures: [String: Int] = [:], severity: Severity? = nil, host: String? = nil
+    _ code: Code, _ reason: String = "", figures: [String: Int] = [:], severity: Severity? = nil, host: String? = nil,
+    targets: [String] = []
   ) {
+    self.targets = targets
     (name, self.reason, self.figures, self.host) = (code.rawValue, reason, figures, host)
     self.severity = severity ?? Wording.of(code).severity
   }
@@ -121,6 +132,7 @@ extension [Problem] {
       object.add(prefix + "code", problem.name)
       object.add(prefix + "severity", problem.severity.rawValue)
       if !problem.reason.isEmpty { object.add(prefix + "reason", problem.reason) }
+      if let target = problem.encodedTargets { object.add(prefix + "target", target) }
       for (name, figure) in problem.figures.sorted(by: <) { object.add(prefix + name, figure) }
     }
   }
@@ -144,5 +156,14 @@ extension Problem {
     let severity = text("severity").flatMap(Severity.init) ?? .warning
     self.init(.other, text("reason") ?? "", figures: figures, severity: severity, host: host)
     name = code
+    // Only a command line of kvctl's own may be advised with options.
+    if self.code != .commandUnfinished { targets = (text("target") ?? "").split(separator: " ").map(String.init) }
+  }
+
+  /// The targets with spaces between them. Nil if one would not arrive unchanged: a remedy must never name something else.
+  fileprivate var encodedTargets: String? {
+    let text = targets.joined(separator: " ")
+    let isPlain = targets.allSatisfy { !$0.isEmpty && $0.utf8.allSatisfy { (0x21...0x7E).contains($0) } }
+    return isPlain && (1...Self.targetBytesMax).contains(text.utf8.count) ? text : nil
   }
 }

@@ -8,195 +8,205 @@ package struct Wording: Equatable, Sendable {
   /// What follows the name of one host, and the names of several; a whole sentence if there is no host.
   package let one: String
   package let many: String
-  package let remedy: String
+  /// What to do, in words. `Problem.remedy(isManaged:)` adds the commands.
+  let advice: String
   /// The host's state in a table.
   package let state: String
 
   private init(
-    _ severity: Problem.Severity, _ guide: Guide, _ one: String, _ many: String? = nil, remedy: String,
+    _ severity: Problem.Severity, _ guide: Guide, _ one: String, _ many: String? = nil, advice: String,
     state: String = "needs attention"
   ) {
     (self.severity, self.guide, self.one, self.many) = (severity, guide, one, many ?? one)
-    (self.remedy, self.state) = (remedy, state)
+    (self.advice, self.state) = (advice, state)
   }
 
   package static func of(_ code: Problem.Code) -> Wording {
-    table[code] ?? Wording(.warning, .list, "needs attention", "need attention", remedy: readLog)
+    table[code] ?? Wording(.warning, .list, "needs attention", "need attention", advice: readLog)
   }
 
-  private static let readLog = "Look at the log of that host: journalctl -u kvnode -p warning"
+  /// For `waitingForHost` if the hosts answer, and only disks of theirs are missing.
+  fileprivate static let waitingForDisk = Wording(
+    .warning, .disk, "waits for a disk that is out of service", "wait for a disk that is out of service",
+    advice: "Bring back, replace or remove that disk.")
+
+  private static let readLog = "Look at the log of that host."
   private static let makeSpace = "Delete values, grow the file system, or add a host."
-  private static let reload = "then reload: systemctl reload kvnode"
-  private static let alignLists = "Make [Peers] the same on every host (kvctl layout shows whose differs), \(reload)"
+  private static let alignLists = "Make [Peers] the same on every host, and reload."
 
   private static let table: [Problem.Code: Wording] = [
-    .starting: Wording(.warning, .disk, "is starting", "are starting", remedy: "Wait a moment.", state: "starting"),
-    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", remedy: readLog, state: "not healthy"),
+    .starting: Wording(.warning, .disk, "is starting", "are starting", advice: "Wait a moment.", state: "starting"),
+    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", advice: readLog, state: "not healthy"),
     .diskFull: Wording(
       .critical, .space, "has a full disk and accepts no uploads", "have full disks and accept no uploads",
-      remedy: makeSpace, state: "disk full"),
+      advice: makeSpace, state: "disk full"),
     .diskFailed: Wording(
       .critical, .disk, "has a disk error and accepts no uploads", "have disk errors and accept no uploads",
-      remedy: "Check the disk (dmesg), then restart the service.", state: "disk error"),
+      advice: "Check the disk (dmesg), then have the node open it again.", state: "disk error"),
     .diskNearlyFull: Wording(
       .warning, .space, "has less than 10 % of its disk free", "have less than 10 % of their disks free",
-      remedy: makeSpace, state: "disk nearly full"),
+      advice: makeSpace, state: "disk nearly full"),
     .diskDown: Wording(
       .critical, .disk, "is out of service", "are out of service",
-      remedy: "Check the disk (dmesg), mount it and reload; or mount a new one and run kvctl disk replace.",
+      advice: "Bring the disk back, or replace it.",
       state: "disk down"),
     .diskGivenUp: Wording(
       .note, .disk, "has failed, and was given up", "have failed, and were given up",
-      remedy: "Mount a new disk and run kvctl disk replace; or kvctl disk remove, to do without it."),
+      advice: "Replace or remove the disk."),
     .diskUnused: Wording(
       .note, .disk, "does not use all that Disks= names", "do not use all that Disks= names",
-      remedy: "Mount an empty file system there and run kvctl disk add, or correct Disks=."),
+      advice: "Add the disk, or correct Disks=."),
     .snapshotLeft: Wording(
       .warning, .space, "has snapshots that were left behind", "have snapshots that were left behind",
-      remedy: "Remove them unless they are being copied. Back up with kvctl backup, which copies all disks."),
+      advice: "Remove them unless they are being copied. A backup must have the snapshots of all disks."),
     .fileSystemUnfit: Wording(
       .warning, .disk, "has a file system that is unfit for values", "have file systems that are unfit for values",
-      remedy: "Move the values to ext4, XFS or btrfs, with a drive of its own for each disk."),
+      advice: "Move the values to ext4, XFS or btrfs, with a drive of its own for each disk."),
     .slowMount: Wording(
       .warning, .disk, "has a mount option that slows writes", "have mount options that slow writes",
-      remedy: "Mount the file system without it, then restart the service."),
+      advice: "Mount the file system without it, then restart the service."),
     .slowDisk: Wording(
       .warning, .disk, "has a slow disk, and is asked last", "have slow disks, and are asked last",
-      remedy: "Check the disk (iostat -x, smartctl -a, dmesg), and what else uses it.", state: "slow disk"),
+      advice: "Check the disk (iostat -x, smartctl -a, dmesg), and what else uses it.", state: "slow disk"),
     .slowLink: Wording(
       .warning, .down, "has a slow network link, and is asked last", "have slow network links, and are asked last",
-      remedy: "Check the link's speed, errors and load (ethtool, ip -s link).", state: "slow link"),
+      advice: "Check the link's speed, errors and load (ethtool, ip -s link).", state: "slow link"),
     .slowHost: Wording(
       .warning, .down, "stalls, and is asked last", "stall, and are asked last",
-      remedy: "Check for swapping, a processor quota, and other programs that use the processors.", state: "stalls"),
+      advice: "Check for swapping, a processor quota, and other programs that use the processors.", state: "stalls"),
     .writesSlowed: Wording(
       .warning, .copies, "slows writes, so that values get all their copies",
       "slow writes, so that values get all their copies",
-      remedy: "Repair or replace the slow host. Stopping it ends the wait, and values then have one copy less.",
+      advice: "Repair or replace the slow host. Stopping it ends the wait, and values then have one copy less.",
       state: "slows writes"),
     .unreadableFiles: Wording(
       .warning, .disk, "cannot read some files",
-      remedy:
+      advice:
         "Check their owner and permissions, and the disk (dmesg, fsck). Store values again that have no other copy."),
     .indexFailed: Wording(
       .warning, .disk, "has no index, which listings and expiry need", "have no index, which listings and expiry need",
-      remedy: "Check the owner of index/ in the store, and the disk's room and errors. If it stays, restart."),
+      advice: "Check the owner of index/ in the store, and the disk's room and errors. If it stays, restart."),
     .quarantined: Wording(
       .note, .damage, "has damaged values", "have damaged values",
-      remedy: "Upload the value again, from its source or a backup, and check the disk."),
+      advice: "Check the disk. A value without another copy must be uploaded again; the check names it."),
     .valuesVanished: Wording(
       .warning, .damage, "has lost values that have no other copy", "have lost values that have no other copy",
-      remedy: "Upload them again, from their source or a backup: kvctl sync sends just these."),
+      advice: "Upload them again, from their source or a backup."),
     .partsMissing: Wording(
       .critical, .damage, "has incomplete values", "have incomplete values",
-      remedy: "Upload the values again, from their source or a backup: kvctl sync sends just these."),
+      advice: "Upload the values again, from their source or a backup. The check names them."),
     .stranded: Wording(
       .warning, .damage, "has values that requests do not find", "have values that requests do not find",
-      remedy: "Find them with kvctl where --find KEY, and store them again."),
+      advice:
+        "Store them again. The check counts them, and the manual's page on failures shows how to find their files."),
     .copiesMissing: Wording(
       .warning, .copies, "found values with too few copies",
-      remedy: "They are copied automatically once all hosts answer and have space.", state: "repairing"),
+      advice: "They are copied automatically once all hosts answer and have space.", state: "repairing"),
     .copiesInOnePlace: Wording(
       .warning, .copies, "keeps new values on one host or in one zone", "keep new values on one host or in one zone",
-      remedy: "Start the other hosts, or make room on them. They then get their copies."),
+      advice: "Start the other hosts, or make room on them. They then get their copies."),
     .joining: Wording(
       .warning, .list, "is importing its earlier values", "are importing their earlier values",
-      remedy: "This ends automatically if all hosts answer and have space."),
+      advice: "This ends automatically if all hosts answer and have space."),
     .notAdopted: Wording(
       .warning, .list, "has values that are not in the cluster", "have values that are not in the cluster",
-      remedy: "kvctl adopt, on that host, lists them and says why."),
+      advice: "List them, and see why the cluster has not taken them."),
     .configurationRefused: Wording(
       .warning, .list, "refused a new configuration and kept the one before",
-      remedy: "Run kvnode --check-config there, correct the file and reload."),
+      advice: "Correct the file, and reload."),
+    .configurationChanged: Wording(
+      .note, .list, "has not loaded its changed configuration", "have not loaded their changed configurations",
+      advice: "Reload the service."),
+    .commandUnfinished: Wording(
+      .note, .list, "has a command of kvctl that has not finished",
+      advice: "Unless it is still running, the same command completes the work."),
     .lineIgnored: Wording(
       .note, .list, "ignores lines of its configuration", "ignore lines of their configurations",
-      remedy: "Correct the file there, \(reload)"),
+      advice: "Correct the file there, and reload."),
     .certificate: Wording(
       .warning, .list, "has a problem with its certificate", "have problems with their certificates",
-      remedy:
-        "Check the clock, and renew the certificate (kvctl cert renew, or cert add); the node loads it automatically."),
+      advice: "Check the clock, and replace the certificate's files. The node loads them automatically."),
     .authority: Wording(
       .warning, .list, "needs a new certificate authority", "need a new certificate authority",
-      remedy: "Run kvctl cert renew --ssh --new-authority, and give the clients the new authority.pem."),
+      advice: "Create a new authority and new certificates, and give the clients the new authority."),
     .refusedByHosts: Wording(
       .critical, .list, "is refused by other hosts", "are refused by other hosts",
-      remedy: "Make [Peers], Secret=, AllowedPeers= and [TLS] fit on all hosts, \(reload)"),
+      advice: "Make [Peers], Secret=, AllowedPeers= and [TLS] fit on all hosts, and reload."),
     .waitingForHost: Wording(
       .warning, .list, "waits for another host", "wait for another host",
-      remedy: "Start kvnode on every host in [Peers] and open its port to the others, or correct [Peers]."),
+      advice: "Start kvnode on every host in [Peers] and open its port to the others, or correct [Peers]."),
     .waitingForLists: Wording(
       .warning, .list, "waits for the lists of hosts to agree", "wait for the lists of hosts to agree",
-      remedy: alignLists),
-    .changeBlocked: Wording(.warning, .list, "cannot complete a change of the cluster", remedy: readLog),
+      advice: alignLists),
+    .changeBlocked: Wording(.warning, .list, "cannot complete a change of the cluster", advice: readLog),
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
-      remedy: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
+      advice: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
     .stalled: Wording(
       .warning, .copies, "has made no progress for five minutes", "have made no progress for five minutes",
-      remedy: "Bring back or replace what it waits for. journalctl -u kvnode -p warning names the keys."),
+      advice: "Bring back or replace what it waits for. The log names the keys."),
     .expiryPaused: Wording(
       .warning, .space, "lets nothing expire", "let nothing expire",
-      remedy: "Check that the rules are still wanted (kvctl rule list), then run kvctl rule resume."),
+      advice: "Check that the rules are still wanted, then resume expiry."),
     .expiryFailing: Wording(
       .warning, .space, "cannot find or delete what has expired",
-      remedy: "Bring back the hosts and disks that are down. If a key cannot be kept as a version, change its rules."),
+      advice: "Bring back the hosts and disks that are down. If a key cannot be kept as a version, change its rules."),
     .rulesUnknown: Wording(
       .critical, .down, "cannot read the keys and rules, and changes no value",
       "cannot read the keys and rules, and change no value",
-      remedy: "Start the missing hosts and disks, or give them up. If kvctl check finds damage, set the rules again."),
+      advice: "Start the missing hosts and disks, or give them up. If a check finds damage, set the rules again."),
     .versionsWithoutRule: Wording(
       .warning, .space, "has old versions without a rule", "have old versions without a rule",
-      remedy: "Set the rule again (kvctl rule set PREFIX --keep TIME, or S3's versioning). Removing it then frees them."
+      advice: "Set the rule that keeps them again, or S3's versioning. Removing it then frees them."
     ),
     .following: Wording(
       .note, .access, "lets only an import write below a prefix", "let only an import write below a prefix",
-      remedy: "If kvctl follow has broken off, run it again. To give it up, run kvctl unfollow."),
+      advice: "If the import has broken off, start it again with the same command."),
     .followerBehind: Wording(
       .warning, .copies, "is behind the first site", "are behind the first site",
-      remedy:
-        "If the first site is lost, run kvctl unfollow. If the follower's host is, run kvctl follow again."),
+      advice: "If the follower's host is lost, start the follower again on another host."),
     .followerHolding: Wording(
       .warning, .space, "keeps all old versions, as the first site has deleted many keys",
       "keep all old versions, as the first site has deleted many keys",
-      remedy:
-        "If that was meant, run kvctl follow again with --accept-deletions. If not, kvctl unfollow and kvctl undo."),
+      advice: "If the deletions were meant, start the follower again with --accept-deletions."),
     .sizeUncounted: Wording(
       .warning, .space, "cannot count all of a prefix, so writes may exceed its size",
-      remedy: "Bring back the hosts and disks that are down. After a start or a new size, wait for the count."),
+      advice: "Bring back the hosts and disks that are down. After a start or a new size, wait for the count."),
     .prefixNearlyFull: Wording(
       .warning, .space, "A prefix has used 90 % of its size or more",
-      remedy: "Delete values, old versions or uploads there, or raise the size: kvctl rule set PREFIX --size SIZE"),
+      advice: "Delete values, old versions or uploads there, or raise the size in its rule."),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
-      remedy: "Check that the machine runs, then its service: systemctl status kvnode", state: "down"),
+      advice: "Check that the machine runs and has its listed address, then start its service.", state: "down"),
     .hostSilent: Wording(
       .critical, .down, "is not responding", "are not responding",
-      remedy: "Check for overload, a hanging disk or a broken network.", state: "not responding"),
+      advice: "Check for overload, a hanging disk or a broken network.", state: "not responding"),
     .hostsApart: Wording(
       .critical, .down, "Hosts that run cannot reach each other",
-      remedy: "Check the firewalls, the addresses in [Peers] and the certificates of these hosts."),
+      advice: "Check the firewalls, the addresses in [Peers] and the certificates of these hosts."),
     .statusDenied: Wording(
       .warning, .list, "does not say how it is", "do not say how they are",
-      remedy: "Use a token that allows status: --token-file FILE", state: "?"),
-    .notServing: Wording(.critical, .start, "The cluster does not serve yet", remedy: readLog),
+      advice: "Use a token that allows status: --token-file FILE", state: "?"),
+    .notServing: Wording(.critical, .start, "The cluster does not serve yet", advice: readLog),
     .wrongName: Wording(
-      .warning, .list, "A host has the wrong name", remedy: "Correct Name= or [Peers], so that each host has one name."),
-    .listsDiffer: Wording(.warning, .list, "The hosts have different lists of hosts", remedy: alignLists),
+      .warning, .list, "A host has the wrong name", advice: "Correct Name= or [Peers], so that each host has one name."),
+    .listsDiffer: Wording(.warning, .list, "The hosts have different lists of hosts", advice: alignLists),
     .accessDiffers: Wording(
       .critical, .list, "The hosts' access settings differ",
-      remedy: "Copy the settings of [Access] and the file of Tokens= to every host, \(reload)"),
+      advice: "Copy the settings of [Access] and the file of Tokens= to every host, and reload."),
     .settingsDiffer: Wording(
       .warning, .list, "Settings differ between the hosts",
-      remedy: "Make them the same on every host, for Tokens= the lines of its file, \(reload)"),
+      advice: "Make them the same on every host, for Tokens= the lines of its file, and reload."),
     .versionsDiffer: Wording(
-      .note, .list, "The hosts run different versions", remedy: "Upgrade the others too, one at a time."),
+      .note, .list, "The hosts run different versions", advice: "Upgrade the others too, one at a time."),
     .publicValues: Wording(
-      .note, .access, "Some values are public", remedy: "If that is not wanted, run kvctl rule remove PREFIX --public."),
+      .note, .access, "Some values are public", advice: "If that is not wanted, remove the rules that make them public."
+    ),
   ]
 }
 
 extension Problem {
-  package var wording: Wording { .of(code) }
+  package var wording: Wording { code == .waitingForHost && figures["disks"] == 1 ? .waitingForDisk : .of(code) }
 
   package static func lackingCopies(_ count: Int) -> String {
     "\(Counted(count, "value lacks its copy", "values lack their copies")) on this host"
@@ -255,12 +265,17 @@ extension Problem {
     case .versionsDiffer: "the versions differ: \(detail)"
     case .publicValues: "public without a key: \(detail)"
     case .diskDown where figures["readable"] == nil:
-      "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run kvctl disk replace)"
+      "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run \(replacingCommand))"
     case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
     case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.one : detail)"
     case _ where isFounding: "no layout yet: \(detail)"
     default: detail.isEmpty ? wording.one : detail
     }
+  }
+
+  /// The command for a disk that is out of service. It names the disk by its number, since `host` may not be set yet.
+  private var replacingCommand: String {
+    (["kvctl", "disk", targets.isEmpty ? "remove" : "replace", "\(disk ?? 0)"] + targets).commandLine
   }
 }
 

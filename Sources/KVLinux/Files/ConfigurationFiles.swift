@@ -5,6 +5,8 @@ package struct ConfigurationFiles: Sendable {
   /// The main file where no argument names another.
   package static let standardPath = "/etc/kvnode.conf"
   package static let offerName = "offer.sealed"
+  /// The drop-in in which kvctl keeps the list of hosts, and the comment that numbers its versions.
+  package static let (listName, revisionOpening) = ("cluster.conf", "# Revision ")
   private static let bytesMax = 1 << 20
 
   /// The main file; its drop-ins are `*.conf` in the directory of that name with `.d` added.
@@ -26,8 +28,12 @@ package struct ConfigurationFiles: Sendable {
     isNode: Bool = true, caseSensitive: Set<String> = [],
     isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
+    let files = try read()
     var (configuration, warnings) = try Configuration.parse(
-      files: try read(), hostName: Process.hostName, isNode: isNode, caseSensitive: caseSensitive, isMember: isMember)
+      files: files, hostName: Process.hostName, isNode: isNode, caseSensitive: caseSensitive, isMember: isMember)
+    configuration.isManaged = files.contains {
+      $0.name == "\(path).d/\(Self.listName)" && $0.contents.contains(Self.revisionOpening.utf8)
+    }
     for name in try dropInDirectory() where Self.isMisnamed(name) {
       let problem = ConfigurationProblem(
         file: name, line: nil, message: "ignored, because its name does not end in .conf")
@@ -47,6 +53,16 @@ package struct ConfigurationFiles: Sendable {
       if let dropIn = try contents(of: name, isRequired: true) { files.append((name, dropIn)) }
     }
     return files
+  }
+
+  /// The status of each file that a reload would read, by its path. It changes whenever one of them does.
+  package func statuses(for configuration: Configuration) -> [String: File.Status] {
+    let named = [configuration.access.tokensFile, configuration.cluster.secretFile].compactMap(\.self)
+    var statuses: [String: File.Status] = [:]
+    for name in [path] + ((try? dropInDirectory()) ?? []) + named.filter({ $0.hasPrefix("/") }) {
+      statuses[name] = try? File.status(ofPath: name)
+    }
+    return statuses
   }
 
   /// Whether a file is probably meant as a drop-in, unlike a backup or one that was renamed to switch it off.

@@ -58,6 +58,7 @@ struct OwnStatus: Sendable {
       status.roomBytes = share.valueBytes(filling: store.reserve.room(in: space), cluster.topology)
     }
     status.backupAgeSeconds = backups.ageSeconds
+    status.isManaged = cluster.configuration.isManaged
     let sites = notices.rules?.secondSites ?? []
     (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)
     status.nearlyFull = notices.rules?.sizeUses.filter(\.isNearlyFull).summary

@@ -69,10 +69,12 @@ final class RuleNotices: Sendable {
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
     }
-    let followed = layouts.current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }.map {
-      "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")"
+    let imports = layouts.current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }
+    if let first = imports.first {
+      let sources = imports.map { "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")" }
+      let prefix = String(decoding: first.prefix, as: UTF8.self)
+      problems.append(Problem(.following, Self.shortened(sources.listed), targets: [prefix]))
     }
-    if !followed.isEmpty { problems.append(Problem(.following, Self.shortened(followed.listed))) }
     let tried = reports.withLock { Set($0.keys) }
     return problems
       + secondSites.filter { tried.contains($0.prefix) }.problems(atMilliseconds: Instant.wallMilliseconds)

@@ -6,10 +6,21 @@ import KVLinux
 enum RootToken {
   /// Nil if there is none that this user may read.
   static func load(_ configuration: Configuration) throws(CommandError) -> String? {
+    guard let path = path(configuration) else { return nil }
+    do throws(SystemError) { _ = try File(path: path) } catch { return nil }
+    return try TokenOption.token(in: path)
+  }
+
+  /// Whether this user lacks only the permission to read it.
+  static func isUnreadable(_ configuration: Configuration) -> Bool {
+    guard !Process.isRoot, configuration.isManaged, let path = path(configuration) else { return false }
+    do throws(SystemError) { _ = try File(path: path) } catch { return !error.isAbsent }
+    return false
+  }
+
+  private static func path(_ configuration: Configuration) -> String? {
     guard let tokens = configuration.access.tokensFile, let slash = tokens.lastIndex(of: "/") else { return nil }
-    let path = tokens[...slash] + HostFile.rootToken.rawValue
-    do throws(SystemError) { _ = try File(path: String(path)) } catch { return nil }
-    return try TokenOption.token(in: String(path))
+    return tokens[...slash] + HostFile.rootToken.rawValue
   }
 
   /// Whether the hosts can prove who they are. `kvctl init` writes the token only if they can.

@@ -11,7 +11,9 @@ extension ParsableCommand {
       try work()
     } catch {
       // A configuration may have several errors, a line each.
-      for line in error.message.split(separator: "\n") { Process.writeError("kvctl: \(line)\n") }
+      for line in ForgottenSudo.explaining(error.message).split(separator: "\n") {
+        Process.writeError("kvctl: \(line)\n")
+      }
       throw ExitCode(error.status.rawValue)
     }
   }

@@ -15,12 +15,15 @@ struct SnapshotCommand: ParsableCommand {
       With Disks=, each disk has a snapshot too: copy all that finish names. kvctl backup does all of this.
       """)
 
-  /// The two steps.
+  /// The two steps, and the removal of what they have left.
   enum Step: String, CaseIterable, ExpressibleByArgument {
-    case begin, finish
+    case begin, finish, discard
   }
 
-  @Argument(help: "begin links all values; finish adds the parts of large values that were stored since.")
+  @Argument(
+    help:
+      "begin links all values; finish adds the parts of large values that were stored since; discard removes all snapshots."
+  )
   var step: Step
 
   @OptionGroup var dataDirectoryOption: DataDirectoryOption
@@ -38,10 +41,16 @@ struct SnapshotCommand: ParsableCommand {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
       let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
+      // A backup that is running needs its snapshots. Only root can run one.
+      var lock: File?
+      if step == .discard, let directory = try? HostDirectory(configurationOption) {
+        lock = try directory.lockForBackup()
+      }
       try stores.forEach { path throws(CommandError) in
-        let label = step == .begin && stores.paths.count > 1 ? "\(path): " : ""
+        let label = step != .finish && stores.paths.count > 1 ? "\(path): " : ""
         try StandardOutput().write("\(label)\(try takeStep(in: path, configuration))\n")
       }
+      _ = consume lock
     }
   }
 
@@ -57,6 +66,10 @@ struct SnapshotCommand: ParsableCommand {
       case .finish:
         let count = try snapshot.finish(partRetention: configuration.cluster.partRetention)
         return "added \(Counted(count, "part")); copy \(path)/\(Snapshot.name)/, then remove it"
+      case .discard:
+        try snapshot.discard()
+        try snapshot.discardBackups()
+        return "no snapshot is left"
       }
     } catch {
       throw CommandError(.failure, "SNAPSHOT: \(error)")

@@ -34,7 +34,7 @@ struct StatusScreen {
       let effect = jointEffect == nil ? alarm.effect.map { " \($0)" } : nil
       var details = Array(alarm.details.prefix(Self.detailsMax))
       if details.count < alarm.details.count { details.append("and \(alarm.details.count - details.count) more") }
-      let below = (details + [alarm.remedy]).flatMap { Self.wrapped($0, width - 2) }
+      let below = details.flatMap { Self.wrapped($0, width - 2) } + lines(of: alarm.remedy)
       return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
@@ -45,6 +45,15 @@ struct StatusScreen {
     }
     return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
       + table
+  }
+
+  /// Each command stands on a line of its own and is never wrapped, so that it can be copied.
+  private func lines(of remedy: Remedy) -> [String] {
+    func lines(_ sentences: String, _ command: Remedy.Command) -> [String] {
+      Self.wrapped(sentences, width - 2) + ["  \(command.words.commandLine)"]
+    }
+    return Self.wrapped(remedy.advice, width - 2) + remedy.commands.flatMap { lines($0.introduction, $0) }
+      + remedy.alternatives.flatMap { lines("\($0.condition) \($0.command.introduction)", $0.command) }
   }
 
   /// The one line if nothing is wrong. It promises all copies only if `--wait` would end now.

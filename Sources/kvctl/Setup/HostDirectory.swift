@@ -23,7 +23,8 @@ struct HostDirectory: Sendable {
     }
     for path in [keys, dropIns] {
       do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
-        let advice = error.isAbsent ? "install the package kvnode on this host" : "run this as root"
+        let advice =
+          error.isAbsent ? "install the package kvnode on this host" : "run this as root: \(ForgottenSudo.command)"
         throw CommandError(.failure, "\(path): \(error.reason); \(advice)")
       }
     }
@@ -72,6 +73,16 @@ struct HostDirectory: Sendable {
     let file = try CommandError.naming(keys) { () throws(SystemError) in try File(path: keys) }
     guard try CommandError.naming(keys, { () throws(SystemError) in try file.lock() }) else {
       throw CommandError(.failure, "another kvctl is changing \(keys); try again when it has ended")
+    }
+    return file
+  }
+
+  /// Keeps other backups and restores from running while the result lives. It is not the lock of `kvctl host`: a copy that takes
+  /// hours must not keep a lost host from being replaced.
+  func lockForBackup() throws(CommandError) -> File {
+    let file = try CommandError.naming(dropIns) { () throws(SystemError) in try File(path: dropIns) }
+    guard try CommandError.naming(dropIns, { () throws(SystemError) in try file.lock() }) else {
+      throw CommandError(.failure, "another backup or restore is running; try again when it has ended")
     }
     return file
   }

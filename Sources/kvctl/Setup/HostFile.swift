@@ -1,4 +1,5 @@
 import KVCore
+import KVLinux
 
 /// A file that `kvctl init` gives a host. They are written in this order, so that a host is closed before it has a list of hosts,
 /// and a file is there before a setting names it.
@@ -48,7 +49,7 @@ extension [UInt8] {
       .filter { !$0.isEmpty && !$0.hasPrefix("#") }
   }
 
-  private static let revisionOpening = "# Revision "
+  private static let revisionOpening = ConfigurationFiles.revisionOpening
 
   /// Of two versions of a text file, the one with the higher number in this comment is the later one.
   var revision: Int {

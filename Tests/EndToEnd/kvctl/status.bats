@@ -39,7 +39,7 @@ begins_with() { on_terminal "$KVCTL" status --node 127.0.0.2 && assert_equal "$1
   kill_node 3
   begins_with "node3 is down. All values can still be read and written."
   assert_equal 4 "$status"
-  assert_matches "systemctl status kvnode" "$output"
+  assert_matches $'On node3, run as root:\n    systemctl enable --now kvnode\n' "$output"
   # Hosts in trouble come before the others.
   assert_matches $'\nHOST[^\n]*\nnode3 +down' "$output"
   is_narrow

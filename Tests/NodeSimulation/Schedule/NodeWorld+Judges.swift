@@ -71,9 +71,11 @@ extension NodeWorld {
 
   func follow(_ problem: Problem) async throws {
     guard let host = hosts.first(where: { $0.name == problem.host }) else { return }
-    let advice = "\(problem.detail) \(problem.wording.remedy)"
-    if problem.detail.contains("kvctl disk remove"), problem.disk != nil, let name = problem.subject {
-      await host.order(.remove(disk: name))
+    let remedy = problem.remedy(isManaged: true)
+    let advice = "\(problem.detail) \(remedy.text)"
+    let isToBeRemoved = remedy.commands.first?.words.starts(with: ["kvctl", "disk", "remove"]) == true
+    if isToBeRemoved || problem.detail.contains("kvctl disk remove"), problem.disk != nil, let name = problem.subject {
+      await typeForceCommand(in: await host.refusal(of: .disk(.remove(disk: name))) ?? "", at: host)
     } else if advice.contains("kvctl disk replace"), problem.disk != nil, let name = problem.subject {
       let refusal = await host.refusal(of: .disk(.replace(disk: name, path: try host.bay.emptyDisk().path)))
       await typeForceCommand(in: refusal ?? "", at: host)

@@ -1,0 +1,114 @@
+/// Chooses a problem's remedy from its code, its figures and its target. The reason is never interpreted.
+extension Problem {
+  /// `isManaged` is true in a cluster that `kvctl init` has made. Only such a cluster has `kvctl host` and `kvctl cert renew`.
+  package func remedy(isManaged: Bool) -> Remedy {
+    switch code {
+    case .diskDown, .diskGivenUp, .diskUnused: remedyForDisk
+    case .certificate, .authority: remedyForCertificate(isManaged: isManaged)
+    case .hostDown: remedyForAbsentHost(isManaged: isManaged)
+    case .listsDiffer where isManaged, .waitingForLists where isManaged:
+      Remedy(
+        "A host has missed a change of the list, and can fetch it from the others.",
+        Remedy.Command(["kvctl", "host", "catch-up"], on: .everyHost))
+    case .configurationChanged where isSet("invalid"), .configurationRefused:
+      Remedy("Correct the error that the first command shows.", onHost("kvnode --check-config"), onHost(Self.reload))
+    case .configurationChanged:
+      Remedy("The node goes on with its earlier configuration.", onHost(isSet("restart") ? Self.restart : Self.reload))
+    case .diskFailed: Remedy(wording.advice, onHost(disk == nil ? Self.restart : Self.reload))
+    case .statusDenied where isSet("needs_root"):
+      Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatus)
+    case .commandUnfinished: Remedy(wording.advice, onHost("kvctl", arguments: targets))
+    case .following: Remedy(wording.advice).or("Or give the import up.", unfollowing)
+    case .followerBehind: Remedy(wording.advice).or("If the first site is lost, stop following it.", unfollowing)
+    case .followerHolding: Remedy(wording.advice).or("If not, stop following, and undo them.", unfollowing)
+    default: Remedy(wording.advice, usualCommand)
+    }
+  }
+
+  private static let (reload, restart) = ("systemctl reload kvnode", "systemctl restart kvnode")
+  private static let sudoStatus = Remedy.Command(["sudo", "kvctl", "status"], on: .here)
+
+  /// The command for a kind of problem whose remedy does not depend on the state.
+  private var usualCommand: Remedy.Command? {
+    switch code {
+    case .unhealthy, .changeBlocked, .notServing, .stalled, .other: onHost("journalctl -u kvnode -p warning")
+    case .slowMount, .indexFailed: onHost(Self.restart)
+    case .lineIgnored: onHost(Self.reload)
+    case .snapshotLeft: onHost("kvctl snapshot discard")
+    case .notAdopted: onHost("kvctl adopt")
+    case .partsMissing, .quarantined, .stranded: onHost("kvctl check")
+    case .expiryPaused: command("kvctl rule resume", on: .anyHost)
+    case .versionsWithoutRule, .prefixNearlyFull, .publicValues: command("kvctl rule list", on: .anyHost)
+    case .listsDiffer, .waitingForLists, .refusedByHosts, .accessDiffers, .settingsDiffer:
+      command(Self.reload, on: .everyHost)
+    default: nil
+    }
+  }
+
+  private var remedyForDisk: Remedy {
+    guard let name = subject, disk != nil else {
+      guard !targets.isEmpty else {
+        return Remedy("Mount an empty file system there, or correct Disks=.", onHost(Self.reload))
+      }
+      return Remedy("Add the disk if it is to store values.", onHost("kvctl disk add", arguments: targets))
+    }
+    let removal = onHost("kvctl disk remove", arguments: [name])
+    if isSet("readable") { return Remedy("It can still be read, so its values can move to other disks.", removal) }
+    guard !targets.isEmpty else {
+      return Remedy("Mount it again, or remove it so that its copies are made again on other disks.", removal)
+    }
+    let mounting = code == .diskDown ? "Check the disk (dmesg). Mount it again, or" : "To fill its place,"
+    let advice =
+      isSet("spare")
+      ? "An empty disk is mounted that can take its place."
+      : "\(mounting) mount an empty disk at its mount point and replace it."
+    return Remedy(advice, onHost("kvctl disk replace", arguments: [name] + targets))
+      .or("Or do without the disk.", removal)
+  }
+
+  private func remedyForCertificate(isManaged: Bool) -> Remedy {
+    guard isManaged else { return Remedy(wording.advice) }
+    if code == .authority {
+      return Remedy(
+        "Replace the authority, and then give the clients the new authority.pem.",
+        command("kvctl cert renew --ssh --new-authority", on: .anyHost))
+    }
+    guard isSet("site") else {
+      return Remedy("Check the host's clock, and renew its certificate.", onHost("kvctl cert renew"))
+    }
+    let removal = targets.isEmpty ? nil : command("kvctl cert remove --ssh", arguments: targets, on: .anyHost)
+    return Remedy("Renew this public certificate, and add it in the same way as the first time.")
+      .or("If no client needs it any more, remove it.", removal)
+  }
+
+  private func remedyForAbsentHost(isManaged: Bool) -> Remedy {
+    let start = onHost("systemctl enable --now kvnode")
+    guard targets.isEmpty else {
+      return Remedy(
+        "This machine does not have its listed address. If other hosts have new addresses too, name them as well.",
+        onHost("kvctl host move --ssh", arguments: targets)
+      ).or("If that address is forwarded to the machine, start its service.", start)
+    }
+    let replacement = host.flatMap { command("kvctl host replace --ssh", arguments: [$0], on: .anyHost) }
+    return Remedy(wording.advice, start)
+      .or("If the machine is lost, give a new one its address and the packages.", isManaged ? replacement : nil)
+  }
+
+  private var unfollowing: Remedy.Command? {
+    targets.isEmpty ? nil : command("kvctl unfollow", arguments: targets, on: .anyHost)
+  }
+
+  private func isSet(_ figure: String) -> Bool { figures[figure] == 1 }
+
+  private func onHost(_ fixedWords: String, arguments: [String] = []) -> Remedy.Command? {
+    command(fixedWords, arguments: arguments, on: host.map { .hosts([$0]) } ?? .anyHost)
+  }
+
+  /// Returns nil if a name could be taken for an option. The arguments of an unfinished command include options.
+  private func command(_ fixedWords: String, arguments: [String] = [], on place: Remedy.Command.Place)
+    -> Remedy.Command?
+  {
+    guard code == .commandUnfinished || !arguments.contains(where: { $0.hasPrefix("-") }) else { return nil }
+    return Remedy.Command(fixedWords.split(separator: " ").map(String.init) + arguments, on: place)
+  }
+}
