@@ -18,6 +18,14 @@ package enum DiskContent: Equatable, Sendable {
   case store(DiskLabel)
   case otherFiles
 
+  /// Whether it can become a new disk.
+  package var isEmpty: Bool {
+    switch self {
+    case .empty, .labelled: true
+    case .store, .otherFiles: false
+    }
+  }
+
   package var label: DiskLabel? {
     switch self {
     case .labelled(let label), .store(let label): label
@@ -49,6 +57,8 @@ package struct DiskTable: Equatable, Sendable {
   /// What the administrator wants of a file system.
   package enum Intent: Equatable, Sendable {
     case none
+    /// Only to be opened again, if it is one of the host's disks.
+    case retry
     case takeIfEmpty
     /// Also if it was removed.
     case add
@@ -91,7 +101,7 @@ package struct DiskTable: Equatable, Sendable {
         isMember
         ? "; kvctl disk add takes it back" : hasOnlyCopies ? "; kvctl disk add offers its values to kvctl adopt" : ""
       return .unused(reason: "was \(label.name), and has been replaced\(hint)")
-    case (_, .none): return .unused(reason: "is empty, and has not been added")
+    case (_, .none), (_, .retry): return .unused(reason: "is empty, and has not been added")
     case (_, .replace(let number)): return .new(number)
     case (_, .add), (_, .takeIfEmpty): return newDisk
     }
@@ -127,6 +137,11 @@ package struct DiskTable: Equatable, Sendable {
       }
       entries[number] = entry
     }
+  }
+
+  /// The disks that were last seen at a path, apart from those that an administrator has removed.
+  package func numbers(at path: String) -> [Int] {
+    entries.filter { $1.path == path && ($1.role != .removed || $1.isGivenUp) && !path.isEmpty }.keys.sorted()
   }
 
   /// The number of the disk that an administrator means: by its name, its number or its path.

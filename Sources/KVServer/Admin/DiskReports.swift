@@ -12,6 +12,16 @@ struct DiskReports: Sendable {
     var reason = ""
     /// Nil unless its store is open.
     var store: (status: OwnStatus, cluster: CurrentCluster)?
+    /// Where a disk that replaces it is mounted, or could be. Nil if another disk has its path.
+    var replacementPath: String?
+    /// Whether an empty file system is mounted at that path.
+    var hasSpare = false
+
+    /// A problem whose remedy is to replace this disk.
+    fileprivate func needingReplacement(_ code: Problem.Code, _ reason: String) -> Problem {
+      if store?.status.store.isOpenedReadOnly == true { return Problem(code, reason, figures: ["readable": 1]) }
+      return Problem(code, reason, figures: hasSpare ? ["spare": 1] : [:], targets: replacementPath.map { [$0] } ?? [])
+    }
   }
 
   /// Earlier releases read only so many members of a status.
@@ -19,8 +29,8 @@ struct DiskReports: Sendable {
 
   /// In the order of their numbers. The data directory is among them if it stores values.
   var disks: [Disk] = []
-  /// Each file system of `Disks=` that is none of them, and why, in a sentence.
-  var unused: [String] = []
+  /// Each file system of `Disks=` that is none of them, and why.
+  var unused: [Problem] = []
   /// The ZFS pools on which several of them lie.
   var sharedPools: [String] = []
 
@@ -44,17 +54,16 @@ struct DiskReports: Sendable {
       }
       let reason = [status.whereabouts, disk.reason].filter { !$0.isEmpty }.joined(separator: ": ")
       if [.missing, .failed, .hanging].contains(status.state), status.number > 0 {
-        let figures = disk.store?.status.store.isOpenedReadOnly == true ? ["readable": 1] : [:]
-        found = [Problem(.diskDown, reason, figures: figures)] + found.filter { $0.code == .stalled }
+        found = [disk.needingReplacement(.diskDown, reason)] + found.filter { $0.code == .stalled }
       }
-      if status.state == .givenUp { found = [Problem(.diskGivenUp, status.whereabouts)] }
+      if status.state == .givenUp { found = [disk.needingReplacement(.diskGivenUp, status.whereabouts)] }
       problems += found.map { $0.about(disk: status.number) }
       host.disks.append(status)
     }
     problems += sharedPools.map {
       Problem(.fileSystemUnfit, "several disks are datasets of the pool \($0), and fail together")
     }
-    problems += unused.map { Problem(.diskUnused, $0) }
+    problems += unused
     return Array(
       Problem.Severity.allCases.flatMap { severity in problems.filter { $0.severity == severity } }.prefix(
         Self.problemsMax))

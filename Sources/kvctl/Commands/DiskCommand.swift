@@ -38,7 +38,9 @@ struct DiskCommand: ParsableCommand {
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Use an empty file system of this host, or one that was removed.",
-      discussion: "Run it on the disk's host, as root. Disks= must name the mount point. Values then move to the disk.")
+      discussion:
+        "Run it on the disk's host, as root. Disks= must name the mount point. Values then move to the disk. At the mount point of a failed disk, it replaces that disk."
+    )
 
     @Argument(help: "The mount point.", completion: .directory) var path: String
     @OptionGroup var options: OrderOptions

@@ -26,6 +26,7 @@ extension DiskKeeper {
 
   private var reports: DiskReports {
     let (all, layout) = (matching, members.newest)
+    let spares = spares(among: all)
     var reports = DiskReports()
     for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) {
       let state = state(of: number, entry, layout)
@@ -40,19 +41,38 @@ extension DiskKeeper {
         serialNumber: Self.shown(entry.serialNumber))
       status.errorCount = outageCounts[number] ?? 0
       let store = runs[number]?.node.map { ($0.status, $0.parts.current) }
-      reports.disks.append(DiskReports.Disk(status: status, reason: outages[number]?.reason ?? "", store: store))
+      var disk = DiskReports.Disk(status: status, reason: outages[number]?.reason ?? "", store: store)
+      let isPathFree = table.numbers(at: entry.path) == [number]
+      (disk.replacementPath, disk.hasSpare) = (spares[number] ?? (isPathFree ? entry.path : nil), spares[number] != nil)
+      reports.disks.append(disk)
     }
     let own = table.entries[0]?.role == .storing ? mounts.mount(holding: configuration.dataDirectory) : nil
-    reports.unused = all.filter { $0 != own }.compactMap { complaint(about: $0, among: all) }
+    reports.unused = all.filter { $0 != own && !spares.values.contains($0.path) }.compactMap { mount in
+      let targets = idle[mount.device]?.canBeAdded == true && conflict(of: mount, among: all) == nil ? [mount.path] : []
+      return complaint(about: mount, among: all).map { Problem(.diskUnused, $0, targets: targets) }
+    }
     let pools = all.filter { mount in runs.values.contains { $0.device == mount.device } }.compactMap(mounts.pool)
     reports.sharedPools = Set(pools.filter { pool in pools.count { $0 == pool } > 1 }).sorted().map(Self.shown)
     for pattern in configuration.diskPatterns {
       let paths = all.map(\.path) + reports.disks.map(\.status.path)
       if !paths.contains(where: { MountTable.matches($0, [pattern]) }) {
-        reports.unused.append(Self.nothingMounted(at: pattern))
+        reports.unused.append(Problem(.diskUnused, Self.nothingMounted(at: pattern)))
       }
     }
     return reports
+  }
+
+  /// The mount points of empty file systems that can replace failed disks, by the disks' numbers. Each goes to the disk that was
+  /// at its path, or else to one that is out of service: adding it beside that disk would start a change that cannot end.
+  private func spares(among all: [Mount]) -> [Int: String] {
+    let empty = all.filter { idle[$0.device]?.isEmpty == true && conflict(of: $0, among: all) == nil }.map(\.path)
+    var spares: [Int: String] = [:]
+    for path in empty {
+      if let number = table.numbers(at: path).first { spares[number] = path }
+    }
+    let waiting = outages.keys.filter { spares[$0] == nil && working[$0] == nil }.sorted()
+    for (number, path) in zip(waiting, empty.filter { table.numbers(at: $0).isEmpty }) { spares[number] = path }
+    return spares
   }
 
   static func nothingMounted(at path: String) -> String {

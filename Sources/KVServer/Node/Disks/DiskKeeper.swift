@@ -21,6 +21,9 @@ struct DiskKeeper: Worker {
     var complaint: String?
     /// Nil if it is left alone until the administrator asks, or it is mounted anew.
     var retryAt: Instant?
+    var isEmpty = false
+    /// Whether `kvctl disk add` would take it.
+    var canBeAdded = false
   }
 
   /// The threads of many disks leave much freed memory behind.
@@ -87,7 +90,8 @@ struct DiskKeeper: Worker {
     if isReloaded {
       // No first layout is to give values to the data directory while the disks are opened.
       publish()
-      await rescan { _ in .takeIfEmpty }
+      // An empty disk in the place of a failed one is a replacement, which needs the checks of an administrator's order.
+      await rescan { [table] in table.numbers(at: $0.path).isEmpty ? .takeIfEmpty : .retry }
     } else {
       await reopen(remountedDevices)
     }
@@ -139,7 +143,7 @@ struct DiskKeeper: Worker {
         layout, host: configuration.nodeName, working: working.mapValues(\.parts.store.disk),
         busy: Set(working.filter(\.value.isBusy).keys), overdue: overdue)
       for (number, entry) in table.entries where entry.isGivenUp && before.entries[number]?.isGivenUp != true {
-        host.logger.warning("\(name(number)) is given up: replace it (kvctl disk replace)")
+        host.logger.warning("\(name(number)) is given up: replace or remove it; kvctl status shows the commands")
       }
       do throws(Failure) { try await save() } catch { complain(error.message) }
     }

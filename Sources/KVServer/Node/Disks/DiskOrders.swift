@@ -10,13 +10,21 @@ extension DiskKeeper {
   mutating func carryOut(_ order: DiskOrder) async throws(Failure) -> String {
     switch order {
     case .add(let path):
+      if let number = await failedDisk(replacedAt: path) { return try await replace(number, by: path) }
       return "\(Self.shown(path)) is \(name(try await add(path))), and gets its share of the values; \(Self.followUp)"
     case .remove(let disk): return try await remove(try number(of: disk))
-    case .replace(let disk, let path):
-      let number = try number(of: disk)
-      try await replace(number, by: path)
-      return "\(Self.shown(path)) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
+    case .replace(let disk, let path): return try await replace(try number(of: disk), by: path)
     }
+  }
+
+  /// The disk that was at a path where an empty file system is mounted now. A change that only added the new disk would wait for
+  /// the old one for good.
+  private mutating func failedDisk(replacedAt path: String) async -> Int? {
+    guard path != host.dataPath, !table.numbers(at: path).isEmpty else { return nil }
+    await scan { _ in .none }
+    judge()
+    return matching.contains { $0.path == path && idle[$0.device]?.isEmpty == true }
+      ? table.numbers(at: path).first : nil
   }
 
   private mutating func add(_ path: String) async throws(Failure) -> Int {
@@ -44,7 +52,7 @@ extension DiskKeeper {
     return "\(subject) is removed once other disks have its values; \(Self.followUp)"
   }
 
-  private mutating func replace(_ number: Int, by path: String) async throws(Failure) {
+  private mutating func replace(_ number: Int, by path: String) async throws(Failure) -> String {
     let isSource = await openAsSource(number)
     guard number > 0, outages[number] != nil || table.entries[number]?.role == .removed else {
       throw Self.refusal("\(name(number)) works: add the new disk, then remove this one")
@@ -56,6 +64,7 @@ extension DiskKeeper {
     try checkCopies(of: number)
     let found = try await open(path, .replace(number))
     guard found == number else { throw Self.refusal("\(Self.shown(path)) is \(name(found)) already") }
+    return "\(Self.shown(path)) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
   }
 
   /// Tries a failed disk again if its values are needed. True if it is open for reading only.
@@ -88,6 +97,11 @@ extension DiskKeeper {
   }
 
   private func number(of disk: String) throws(Failure) -> Int {
+    let names = table.numbers(at: disk).map(name)
+    guard names.count <= 1 else {
+      throw Self.refusal(
+        "\(Self.shown(disk)) stands for \(names.listed): give the disk's name instead, as kvctl disk list shows it")
+    }
     guard let number = table.number(of: disk, host: configuration.nodeName) else {
       throw Self.refusal(
         "\(configuration.nodeName) has no disk \(Self.shown(disk)): run this on the disk's host, which kvctl disk list shows"

@@ -120,8 +120,10 @@ extension DiskKeeper {
     let (mount, content) = (sight.mount, sight.content)
     let isMember = members.newest?.members.contains { $0.disk == sight.disk } ?? false
     let hasOnlyCopies = sight.layout.map { $0.cluster == members.newest?.cluster && $0.current.copies == 1 } ?? false
-    switch table.claim(content, intent, host: configuration.nodeName, isMember: isMember, hasOnlyCopies: hasOnlyCopies)
-    {
+    let claim = { [table, host = configuration.nodeName] (intent: DiskTable.Intent) in
+      table.claim(content, intent, host: host, isMember: isMember, hasOnlyCopies: hasOnlyCopies)
+    }
+    switch claim(intent) {
     case .known(let number):
       let isInUse =
         table.entries[number]?.id == content.label?.id && runs[number].map { mounts.has(device: $0.device) } == true
@@ -138,7 +140,9 @@ extension DiskKeeper {
       idle[mount.device] = Idle()
       table.entries[number]?.path = mount.path
       table.entries[number]?.device = mount.source
-    case .unused(let reason): idle[mount.device] = Idle(complaint: reason)
+    case .unused(let reason):
+      let canBeAdded = if case .unused = claim(.add) { false } else { true }
+      idle[mount.device] = Idle(complaint: reason, isEmpty: content.isEmpty, canBeAdded: canBeAdded)
     }
     return nil
   }
