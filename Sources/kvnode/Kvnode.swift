@@ -93,7 +93,8 @@ enum Kvnode {
       logStart(configuration, sockets, logger)
       start.end()
       node.run(
-        sockets, signals: signals, reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) },
+        sockets, signals: signals, watching: files,
+        reload: { reload(files, dataDirectory: configuration.dataDirectory, logger) },
         forceExit: {
           log.flush(within: logFlushTimeout)
           Process.exit(0)

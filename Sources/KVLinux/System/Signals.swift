@@ -25,6 +25,9 @@ package final class Signals: Sendable {
       owning: try systemCall("signalfd") { clinux_signal_descriptor(signals, CInt(signals.count)) })
   }
 
+  /// Sends this process the signal for a reload.
+  package func requestReload() { kill(getpid(), SIGHUP) }
+
   /// The next signal, or nil when the task was cancelled.
   package func next() async -> Signal? {
     while true {

@@ -40,8 +40,25 @@ final class ConfigurationRecord: Sendable {
     let reason: String
   }
 
+  /// How the files differ from the configuration in force.
+  enum Change: Sendable {
+    case needsReload, needsRestart, invalid
+
+    var problem: Problem {
+      let (remedy, figures): (String, [String: Int]) =
+        switch self {
+        case .needsReload: ("run systemctl reload kvnode", [:])
+        case .needsRestart: ("run systemctl restart kvnode", ["restart": 1])
+        case .invalid: ("correct the error that kvnode --check-config shows, then reload", ["invalid": 1])
+        }
+      return Problem(.configurationChanged, "the configuration's files have changed: \(remedy)", figures: figures)
+    }
+  }
+
   private struct State {
     var loadedAtSeconds: Double
+    var generation = 0
+    var change: Change?
     var refusal: Refusal?
     var refusalCount = 0
   }
@@ -63,7 +80,22 @@ final class ConfigurationRecord: Sendable {
   var refusalCount: Int { state.withLock { $0.refusalCount } }
 
   /// A configuration has come into force.
-  func loaded() { state.withLock { ($0.loadedAtSeconds, $0.refusal) = (Self.now, nil) } }
+  func loaded() {
+    state.withLock {
+      ($0.loadedAtSeconds, $0.refusal, $0.change, $0.generation) = (Self.now, nil, nil, $0.generation + 1)
+    }
+  }
+
+  /// How many reloads have succeeded since the start.
+  var generation: Int { state.withLock { $0.generation } }
+
+  /// Nil if the files agree with the configuration in force, or if `refusal` already reports that they do not.
+  var change: Change? { state.withLock { $0.refusal == nil ? $0.change : nil } }
+
+  /// Records the result of a comparison, unless a reload has succeeded since it began.
+  func note(_ change: Change?, since generation: Int) {
+    state.withLock { if $0.generation == generation { $0.change = change } }
+  }
 
   /// A configuration was refused.
   func refused(_ reason: String) {

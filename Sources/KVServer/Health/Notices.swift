@@ -56,6 +56,7 @@ struct Notices: Sendable {
     let lacking = incomplete.count
     let found: [Problem?] = [
       configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
+      configuration.change?.problem,
       refusal,
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,

@@ -81,10 +81,19 @@ package final class Node: Sendable {
 
   /// `serve` for a thread that has nothing else to do.
   package func run(
-    _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload,
-    forceExit: @escaping @Sendable () -> Void
+    _ sockets: [ListeningSocket], signals: Signals, watching files: ConfigurationFiles,
+    reload: @escaping @Sendable () -> Reload, forceExit: @escaping @Sendable () -> Void
   ) {
-    executors.network.runToEnd { await self.serve(sockets, signals: signals, reload: reload, forceExit: forceExit) }
+    let watch = ConfigurationWatch(files, current, parts.configurationRecord, logger) { signals.requestReload() }
+    executors.network.runToEnd {
+      // It is no child task: a file system that hangs must not keep the node from stopping.
+      let watching = Task(executorPreference: self.executors.outside) {
+        var watch = watch
+        await watch.run()
+      }
+      defer { watching.cancel() }
+      await self.serve(sockets, signals: signals, reload: reload, forceExit: forceExit)
+    }
   }
 
   private enum Event: Sendable {
