@@ -187,3 +187,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, prefix: team/}
             exp_annotations: {summary: "team/ uses 90% of its size."}
+  - interval: 1m
+    input_series:
+      - {series: 'kvnode_certificate_expiry_seconds{instance="short-lived"}', values: '432000x10'}
+      - {series: 'kvnode_certificate_expiry_seconds{instance="overdue"}', values: '87000x10'}
+      - {series: 'kvnode_problem{instance="overdue", code="certificate", severity="warning"}', values: '1x10'}
+    alert_rule_test:
+      - alertname: KvnodeCertificateExpires
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: overdue}
+            exp_annotations: {summary: "The certificate of overdue has not been renewed, and expires in 1d 0h 0m 0s."}

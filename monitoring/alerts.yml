@@ -143,7 +143,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} was restarted {{ $value }} times in half an hour."
       - alert: KvnodeCertificateExpires
-        expr: kvnode_certificate_expiry_seconds - time() < 7 * 86400
+        # The node knows each certificate's lifetime, which may be shorter than a week.
+        expr: kvnode_certificate_expiry_seconds - time() < 7 * 86400 and on (job, instance) kvnode_problem{code="certificate"}
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} has not been renewed, and expires in {{ $value | humanizeDuration }}."

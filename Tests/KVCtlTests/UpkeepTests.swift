@@ -24,6 +24,8 @@ import Testing
     return try CertificateChain(pair.certificate + pair.key, named: "site")
   }
 
+  private func names(in sites: SiteList) -> Set<[String]> { Set(sites.certificates.map(\.domainNames)) }
+
   @Test func opensOnlyWithTheSameKeysAndUnchanged() {
     let offer = Offer(of: Self.keys.merging([.list: Array("list".utf8)]) { $1 })
     var sealed = offer.sealed(as: Bundle(purpose: .found, cluster: Bundle.newIdentifier(), host: "node1"), Self.keys)
@@ -55,9 +57,9 @@ import Testing
       if isAdded {
         try hosts[host].add(try chain(name), atSeconds: now)
       } else {
-        hosts[host].remove(name, atSeconds: now)
+        try? hosts[host].remove([name], atSeconds: now)
       }
-      #expect(before.merging(SiteList(hosts[host].bytes)).names.contains(name) == isAdded)
+      #expect(names(in: before.merging(SiteList(hosts[host].bytes))).contains([name]) == isAdded)
       hosts[host] = hosts[host].merging(hosts[Int.random(in: 0..<3, using: &random)])
     }
     #expect(hosts.reduce(SiteList(nil)) { $0.merging($1) } == hosts.reversed().reduce(SiteList(nil)) { $0.merging($1) })
@@ -70,8 +72,23 @@ import Testing
     ] {
       try sites.add(each, atSeconds: 1)
     }
-    #expect(sites.names == ["b.example", "d.example"])
+    #expect(names(in: sites) == [["b.example", "c.example"], ["d.example", "a.example", "b.example"]])
     #expect(throws: CommandError.self) { try sites.add(try chain(), atSeconds: 1) }
+  }
+
+  @Test func certificatesThatShareTheirFirstNameAreKeptApart() throws {
+    // As 0.10.0 has written it.
+    let cluster = try chain("example.org", "s3.example.org")
+    var sites = SiteList(Array("# Site example.org 1\n".utf8) + (try cluster.text))
+    for other in [try chain("example.org", "www.example.org"), try chain("example.org")] {
+      #expect(!sites.isRenewed(by: other))
+      try sites.add(other, atSeconds: 2)
+    }
+    #expect(sites.isRenewed(by: try chain("s3.example.org", "example.org")))
+    try sites.remove(["example.org"], atSeconds: 3)
+    #expect(throws: CommandError.self) { try sites.remove(["example.org"], atSeconds: 3) }
+    try sites.remove(["www.example.org"], atSeconds: 3)
+    #expect(names(in: sites) == [cluster.domainNames])
   }
 
   @Test func theNodeServesTheFileThatKvctlWrites() { #expect(HostFile.offer.rawValue == ConfigurationFiles.offerName) }

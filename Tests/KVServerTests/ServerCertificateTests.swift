@@ -56,8 +56,7 @@ import TestSupport
     try certificates.make("hosts", [("server", [.name("server")])])
     await certificate.step()
     #expect(certificate.context !== before)
-    // Its end is near, for the one of a test is good for a day.
-    #expect(certificate.problems.first?.line.hasPrefix("the certificate expires in ") == true)
+    #expect(certificate.problems.isEmpty)
   }
 
   @Test func oneThatHasExpiredTakesNoPlaceOfOneThatHasNot() async throws {
@@ -85,15 +84,22 @@ import TestSupport
     #expect(certificate.context !== before)
   }
 
-  @Test func theLogTellsOnceThatItsEndIsNear() async throws {
+  @Test func theLogReportsItsEndOnce() async throws {
     let lines = Lines()
     let logger = Logger(label: "test") { _ in lines }
+    try certificates.make("hosts", [("server", [.name("server")])], days: -1)
     let certificate = try ServerCertificate(settings, logger)
     for _ in 0..<3 { await certificate.step() }
-    let texts = lines.texts.withLock { $0 }
-    // It is good for a day, of which a moment may have passed, or pass now.
-    #expect((1...2).contains(texts.count))
-    #expect(Set(texts).isSubset(of: ["the certificate expires in 0 days", "the certificate expires in 1 day"]))
+    #expect(lines.texts.withLock { $0 } == ["the certificate has expired"])
+  }
+
+  @Test(arguments: [
+    (825, 15 * 24, nil), (825, 13 * 24, "expires in 13 days"), (90, 15 * 24, nil), (45, 12 * 24, nil),
+    (45, 11 * 24, "expires in 11 days"), (6, 48, nil), (6, 35, "expires in 35 hours"), (6, -1, "has expired"),
+  ])
+  func theWarningScalesWithTheLifetime(validDays: Int, hoursLeft: Int, warning: String?) {
+    let end = validDays * 86_400
+    #expect(TLSContexts.expiry(end, since: 0, daysMax: 14, now: end - hoursLeft * 3600) == warning)
   }
 
   /// What was logged.
@@ -134,7 +140,7 @@ import TestSupport
     }
     #expect(reason == "[TLS]: \(certificates.path("absent")): No such file or directory")
     #expect(certificate.context === before)
-    #expect(certificate.problems.first?.line.hasPrefix("the certificate expires in ") == true)
+    #expect(certificate.problems.isEmpty)
   }
 
   /// A file that is read again blocks until it is written; meanwhile other settings come in.

@@ -3,7 +3,7 @@ import KVLinux
 
 /// What a node's connections are encrypted with, as the settings say.
 package struct TLSContexts: Sendable {
-  /// How many days before its end a certificate is reported. All clients need a new authority, which takes longer.
+  /// How many days before its end a certificate is reported at most. All clients need a new authority, which takes longer.
   private static let noticeDays = (certificate: 14, authority: 365)
 
   /// For the clients that connect to it; nil if nothing is encrypted.
@@ -14,6 +14,8 @@ package struct TLSContexts: Sendable {
   private(set) var lacksKernel = false
   /// When the authority of `PeerAuthorities=` that vouches for the certificate expires, in seconds since 1970.
   private(set) var authorityEndSeconds: Int?
+  /// When the host's own certificate became valid; nil if that cannot be read.
+  private var startSeconds: Int?
   /// Why the other hosts would refuse the certificate. A reload fails for that; a start goes on, as in earlier releases.
   package private(set) var refusalByPeers: TLSError?
 
@@ -33,7 +35,9 @@ package struct TLSContexts: Sendable {
       )
     }
     // OpenSSL's own form with settings of trust can be used, but not examined.
-    guard let own = try? CertificateChain(file: file), let path = settings.peerAuthoritiesFile,
+    let own = try? CertificateChain(file: file)
+    startSeconds = own?.startSeconds
+    guard let own, let path = settings.peerAuthoritiesFile,
       let authorities = try? CertificateChain(file: path)
     else { return }
     authorityEndSeconds = try? own.verify(by: authorities)
@@ -59,24 +63,36 @@ package struct TLSContexts: Sendable {
   /// What an administrator has to know of the certificates.
   func problems(atSeconds now: Int) -> [Problem] {
     guard let accepting else { return [] }
-    func ending(_ code: Problem.Code, _ subject: String, _ end: Int?, within days: Int) -> Problem? {
-      guard let left = end.map({ $0 - now }), left < days * 86_400 else { return nil }
-      return Problem(code, "\(subject) \(left < 0 ? "has expired" : "expires in \(Counted(left / 86_400, "day"))")")
-    }
-    let days = Self.noticeDays
-    // Of many, the status has room for the first few.
-    let sites = accepting.sites.sorted { $0.endSeconds < $1.endSeconds }.prefix(3).map {
-      ending(
-        .certificate, "the certificate for \($0.hosts.first ?? .name("a site"))", $0.endSeconds,
-        within: days.certificate)
+    let daysMax = Self.noticeDays
+    let ending = accepting.sites.sorted { $0.endSeconds < $1.endSeconds }.compactMap { site in
+      let names = site.hosts.compactMap { if case .name(let name) = $0 { name } else { nil } }
+      return Self.expiry(site.endSeconds, since: site.startSeconds, daysMax: daysMax.certificate, now: now).map {
+        Problem(
+          .certificate, "the certificate for \(names.first ?? "a site") \($0)", figures: ["site": 1], targets: names)
+      }
     }
     // A certificate that has signed itself is its own authority.
     let authorityEnd = authorityEndSeconds == accepting.expiresAtSeconds ? nil : authorityEndSeconds
     let own = [
       refusalByPeers.map { Problem(.certificate, "\($0)") },
-      ending(.certificate, "the certificate", accepting.expiresAtSeconds, within: days.certificate),
-      ending(.authority, "the authority", authorityEnd, within: days.authority),
+      Self.expiry(accepting.expiresAtSeconds, since: startSeconds, daysMax: daysMax.certificate, now: now).map {
+        Problem(.certificate, "the certificate \($0)")
+      },
+      Self.expiry(authorityEnd, since: nil, daysMax: daysMax.authority, now: now).map {
+        Problem(.authority, "the authority \($0)")
+      },
     ]
-    return (own + sites).compactMap(\.self)
+    // Of many, the status has room for the first few.
+    return own.compactMap(\.self) + ending.prefix(3)
+  }
+
+  /// Describes the end of a certificate once it is near: within `daysMax`, and within the last quarter of the certificate's lifetime.
+  /// ACME clients renew when a third of it is left, or earlier.
+  static func expiry(_ end: Int?, since start: Int?, daysMax: Int, now: Int) -> String? {
+    guard let end, case let left = end - now, left < min(daysMax * 86_400, start.map { (end - $0) / 4 } ?? .max) else {
+      return nil
+    }
+    guard left >= 0 else { return "has expired" }
+    return "expires in \(left < 2 * 86_400 ? Counted(left / 3600, "hour") : Counted(left / 86_400, "day"))"
   }
 }

@@ -6,7 +6,7 @@ import KVLinux
 struct CertificateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "cert", abstract: "Add a public certificate, or create and renew those of hosts and clients.",
-    subcommands: [Add.self, Remove.self, Renew.self, Init.self, Client.self])
+    subcommands: [Add.self, Remove.self, List.self, Renew.self, Init.self, Client.self])
 
   /// `kvctl cert init`.
   struct Init: ParsableCommand {

@@ -9,8 +9,9 @@ extension CertificateCommand {
     static let configuration = CommandConfiguration(
       abstract: "Show a certificate of your own, such as certbot's, to the clients that ask for one of its names.",
       discussion: """
-        It is for a cluster that kvctl init has made, and replaces an earlier certificate for the same names. Without \
-        arguments it serves as certbot's deploy hook. The other hosts fetch it within minutes, or get it at once with --ssh.
+        It is for a cluster that kvctl init has made, and replaces the certificates whose names it covers. Without \
+        arguments it serves as certbot's deploy hook, which only renews certificates that were added before. The other \
+        hosts fetch it within minutes, or get it at once with --ssh.
         """)
 
     @Argument(help: "The certificate with its chain, in PEM.", completion: .file())
@@ -24,6 +25,14 @@ extension CertificateCommand {
     func run() throws {
       try ending { () throws(CommandError) in
         let (chain, now) = (try chain(), TLSContext.wallClock())
+        // certbot runs its hooks for every certificate on the machine.
+        if Process.environment("RENEWED_DOMAINS") != nil,
+          !SiteList(try options.ownHost.directory().read()[.sites]).isRenewed(by: chain)
+        {
+          let names = PrintableText.escape(Array(chain.domainNames.listed.utf8))
+          return try StandardOutput().write(
+            "The cluster has no certificate for exactly \(names), so this one is left out.\n")
+        }
         guard chain.startSeconds...max(chain.startSeconds, chain.endSeconds) ~= now else {
           let (start, end) = (
             HTTPDate(secondsSince1970: chain.startSeconds), HTTPDate(secondsSince1970: chain.endSeconds)
@@ -60,27 +69,72 @@ extension CertificateCommand {
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Remove a certificate that kvctl cert add has added.")
 
-    @Argument(help: "The first DNS name in it.")
-    var name: String
+    @Argument(
+      help: ArgumentHelp("A DNS name in it. If several certificates have that name, give more.", valueName: "name"))
+    var names: [String]
 
     @OptionGroup var options: SiteOptions
 
     func run() throws {
       try ending { () throws(CommandError) in
         try options.change { sites throws(CommandError) in
-          guard sites.names.contains(name.lowercased()) else {
-            let others = sites.names.isEmpty ? "none was added" : "there is one for \(sites.names.listed)"
-            throw CommandError(
-              .failure, "there is no certificate for '\(PrintableText.escape(Array(name.utf8)))'; \(others)")
-          }
-          sites.remove(name.lowercased(), atSeconds: TLSContext.wallClock())
+          try sites.remove(names.map { $0.lowercased() }, atSeconds: TLSContext.wallClock())
           return "Its clients get the hosts' own certificates."
         }
       }
     }
   }
 
-  /// The options of both.
+  /// `kvctl cert list`.
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "List the authority, this host's certificate and those that kvctl cert add has added.")
+
+    @OptionGroup var configurationOption: ConfigurationOption
+    @OptionGroup var json: JSONOption
+    @OptionGroup(visibility: .private) var progress: ProgressOption
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let files = try Membership(try HostDirectory(configurationOption)).files
+        var all: [(kind: String, chain: CertificateChain)] = []
+        for (kind, file) in [("authority", HostFile.authority), ("host", .certificate)] {
+          if let contents = files[file] {
+            all.append((kind, try HostCertificate.chain(contents, named: file.rawValue)))
+          }
+        }
+        all += SiteList(files[.sites]).certificates.map { ("public", $0) }
+        try StandardOutput().write(json.isOn ? Self.json(all) : Self.table(all))
+      }
+    }
+
+    private static func table(_ all: [(kind: String, chain: CertificateChain)]) -> String {
+      let rows = all.map { kind, chain in
+        let names = PrintableText.escape(Array(chain.hosts.map { "\($0)" }.joined(separator: " ").utf8))
+        return [kind, time(chain.startSeconds), time(chain.endSeconds), names.isEmpty ? "-" : names]
+      }
+      return TableText.text([["KIND", "FROM", "UNTIL", "NAMES"]] + rows)
+    }
+
+    private static func json(_ all: [(kind: String, chain: CertificateChain)]) -> String {
+      var object = JSONObject()
+      object.add(
+        "certificates",
+        all.map { kind, chain in
+          var entry = JSONObject()
+          entry.add("kind", kind)
+          entry.add("from", time(chain.startSeconds))
+          entry.add("until", time(chain.endSeconds))
+          entry.add("names", chain.hosts.map { "\($0)" })
+          return entry
+        })
+      return "\(object)\n"
+    }
+
+    private static func time(_ seconds: Int) -> String { HTTPDate(secondsSince1970: seconds).timestamp }
+  }
+
+  /// The options of `add` and `remove`.
   struct SiteOptions: ParsableArguments {
     @OptionGroup var sshOptions: SSHOptions
     @OptionGroup var ownHost: OwnHostOptions

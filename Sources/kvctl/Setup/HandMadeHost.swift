@@ -114,7 +114,7 @@ struct HandMadeHost {
       notes.append(
         "clients of \(old.domainNames.listed) keep their certificate; from now on renew it with kvctl cert add")
     }
-    if !sites.names.isEmpty { files[.sites] = sites.bytes }
+    if !sites.certificates.isEmpty { files[.sites] = sites.bytes }
     assign("SiteCertificates", in: "TLS", [], .hostSettings)
     texts[directory.path(of: .nameSettings)] = try SetupSettings.names(of: bundle.host, files, directory)
     guard current.tls.privateKeyFile != path || old?.isIssued(by: bundle.files[.authority]) != true else { return }

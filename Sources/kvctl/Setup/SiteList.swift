@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 
 /// The text of `sites.pem`: certificates for clients, each with its key. Any host may change it. Of two entries for one site the
@@ -8,12 +9,15 @@ struct SiteList: Equatable {
     let changedAtSeconds: Int
     /// Empty once it is removed.
     var lines: [String] = []
+
+    /// Nil once it is removed.
+    var chain: CertificateChain? { try? CertificateChain([UInt8](lines: lines), named: "") }
   }
 
   private static let opening = "# Site "
   private static let bytesMax = 512 << 10
 
-  /// By the first name in the certificate.
+  /// By `key(for:)`. Releases before 0.11.0 used the first name in the certificate.
   private var entries: [String: Entry] = [:]
 
   init(_ contents: [UInt8]?) {
@@ -34,7 +38,12 @@ struct SiteList: Equatable {
     return [UInt8](lines: ["# kvctl cert add and kvctl cert remove write this."] + all)
   }
 
-  var names: [String] { entries.filter { !$1.lines.isEmpty }.keys.sorted() }
+  var certificates: [CertificateChain] { entries.sorted { $0.key < $1.key }.compactMap(\.value.chain) }
+
+  /// Whether it has a certificate for exactly the same names.
+  func isRenewed(by chain: CertificateChain) -> Bool {
+    certificates.contains { Set($0.domainNames) == Set(chain.domainNames) }
+  }
 
   func merging(_ other: SiteList) -> SiteList {
     var list = self
@@ -44,27 +53,51 @@ struct SiteList: Equatable {
     return list
   }
 
-  /// Adds a certificate in the place of those that have no other names.
+  /// Adds a certificate. It replaces only those whose names it covers.
   mutating func add(_ chain: CertificateChain, atSeconds now: Int) throws(CommandError) {
-    guard let name = chain.domainNames.first else {
+    guard !chain.domainNames.isEmpty else {
       throw CommandError(.failure, "the certificate has no DNS name, by which clients would ask for it")
     }
     let lines = try HostCertificate.making { () throws(TLSError) in try chain.text }.settingLines
-    guard entries[name]?.lines != lines else { return }
-    for (other, entry) in entries {
-      let names = (try? CertificateChain([UInt8](lines: entry.lines), named: other))?.domainNames
-      if names?.allSatisfy(chain.domainNames.contains) == true { remove(other, atSeconds: now) }
+    guard !entries.values.contains(where: { $0.lines == lines }) else { return }
+    for (key, entry) in entries where entry.chain?.domainNames.allSatisfy(chain.domainNames.contains) == true {
+      remove(key: key, atSeconds: now)
     }
-    remove(name, atSeconds: now)
-    entries[name]?.lines = lines
+    let key = Self.key(for: chain.domainNames)
+    remove(key: key, atSeconds: now)
+    entries[key]?.lines = lines
     guard bytes.count <= Self.bytesMax else {
       throw CommandError(
         .failure, "the certificates would take over \(Quantity.bytes(Self.bytesMax)); remove some first")
     }
   }
 
+  /// Removes the certificate that has exactly these names, or else the only one that begins with them or has them.
+  mutating func remove(_ names: [String], atSeconds now: Int) throws(CommandError) {
+    let all = entries.compactMapValues { $0.chain?.domainNames }.sorted { $0.key < $1.key }
+    let matches: [([String]) -> Bool] = [
+      { Set($0) == Set(names) }, { $0.starts(with: names) }, { Set($0).isSuperset(of: names) },
+    ]
+    let found = matches.map { isMatch in all.filter { isMatch($0.value) } }.first { !$0.isEmpty } ?? []
+    guard found.count == 1 else {
+      let (shown, choices) = (
+        PrintableText.escape(Array(names.listed.utf8)), (found.isEmpty ? all : found).map(\.value.commandLine)
+      )
+      let others =
+        choices.isEmpty ? "none was added" : "give the names of one of these: \(choices.joined(separator: "; "))"
+      throw CommandError(
+        .failure, "there \(found.isEmpty ? "is no certificate" : "are several certificates") for '\(shown)'; \(others)")
+    }
+    remove(key: found[0].key, atSeconds: now)
+  }
+
+  /// The key depends on all names, so that certificates which only share their first name have entries of their own.
+  private static func key(for names: [String]) -> String {
+    "\(names.min() ?? "")/\(Hexadecimal.digits(SHA256.digest([UInt8](lines: Set(names).sorted()))).prefix(16))"
+  }
+
   /// The time rises even if the clock was set back.
-  mutating func remove(_ name: String, atSeconds now: Int) {
+  private mutating func remove(key name: String, atSeconds now: Int) {
     entries[name] = Entry(changedAtSeconds: max(now, (entries[name]?.changedAtSeconds ?? 0) + 1))
   }
 }

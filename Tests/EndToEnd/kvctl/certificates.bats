@@ -116,8 +116,8 @@ has_other_certificate() { [[ $(shown "$1") != "$2" ]]; }
     by_name "$node" "node$node" --cacert "$CLUSTER/node1/authority.pem"
   done
   echo other | at 1 put key
-  ends_with 1 at 1 status
-  assert_matches 'the certificate for other.example expires in 4 days' "$output"
+  # A certificate that is valid for five days is not near its end yet.
+  eventually 60 at 1 status
   # The node offers the keys only sealed.
   assert_equal 200 "$(answer 1 '?bundle' --user "admin:$(cat "$CLUSTER/node1/admin.token")")"
   run ! grep -aq -e sites.pem -e PRIVATE body
@@ -127,6 +127,38 @@ has_other_certificate() { [[ $(shown "$1") != "$2" ]]; }
   at 1 host catch-up
   run ! by_name 2 other.example --cacert public.pem
   eventually 60 at 1 status
+}
+
+# hook DIRECTORY NAMES: certbot has renewed a certificate.
+hook() {
+  make_public_certificate "$1" "DNS:${2// /,DNS:}"
+  RENEWED_LINEAGE=$PWD/$1 RENEWED_DOMAINS=$2 at 1 cert add
+}
+
+public_names() { at 1 cert list --json | jq -r '[.certificates[] | select(.kind == "public").names | join(" ")] | sort | join("; ")'; }
+
+@test "certbot's hook renews only the certificates that were added, and one that shares a name replaces no other" {
+  local before
+  at 1 init node1=127.0.0.1
+  echo value | at 1 put key
+  make_public_certificate cluster DNS:example.org,DNS:s3.example.org
+  RENEWED_LINEAGE=$PWD/cluster at 1 cert add
+  files >before
+  hook web 'example.org www.example.org'
+  hook mail mail.example.org
+  hook wider 'example.org s3.example.org shop.example.org'
+  files | diff before -
+  before=$(shown 1 s3.example.org)
+  hook cluster 'example.org s3.example.org'
+  [[ $(shown 1 s3.example.org) != "$before" ]]
+  RENEWED_LINEAGE=$PWD/web at 1 cert add
+  by_name 1 s3.example.org --cacert public.pem
+  assert_equal 'example.org s3.example.org; example.org www.example.org' "$(public_names)"
+  assert_matches $'^KIND .*\nauthority .*\nhost .* localhost.*\npublic ' "$(at 1 cert list)"
+  ends_with 1 at 1 cert remove example.org
+  assert_matches 'there are several certificates' "$stderr"
+  at 1 cert remove example.org www.example.org
+  assert_equal 'example.org s3.example.org' "$(public_names)"
 }
 
 @test "a reload refuses a certificate that the other hosts would refuse" {

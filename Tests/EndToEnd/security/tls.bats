@@ -196,7 +196,8 @@ has_layout_everywhere() {
   make_certificate third -days 3
   kill -HUP "$(node_pid 1)"
   eventually 10 has_subject third
-  assert_matches 'the certificate expires in [23] days' "$(curl --silent http://127.0.0.1:7777/healthz?verbose)"
+  # It has all of its short life ahead. kvctl/remedies lets certificates grow old.
+  [[ $(curl --silent http://127.0.0.1:7777/healthz?verbose) != *certificate* ]]
   end=$(date -d "$(openssl x509 -in "$certificate" -noout -enddate | cut -d= -f2)" +%s)
   assert_metric 1 kvnode_certificate_expiry_seconds "$end"
   # The node notices the new certificate without a reload.
