@@ -5,12 +5,12 @@ import KVHTTP
 /// `kvctl host`.
 struct HostCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "host", abstract: "Add, remove or replace a host of a cluster that kvctl init has made.",
+    commandName: "host", abstract: "Add, remove, replace or move a host of a cluster that kvctl init has made.",
     discussion: """
       Run it as root on a host that stays. It shows the plan, asks, changes the files of all hosts, and waits until the \
       values have moved. Without --ssh it writes a bundle for each other host, for kvctl join.
       """,
-    subcommands: [Add.self, Remove.self, Replace.self, CatchUp.self])
+    subcommands: [Add.self, Remove.self, Replace.self, Move.self, CatchUp.self])
 
   /// `kvctl host add`.
   struct Add: ParsableCommand {
@@ -79,6 +79,10 @@ struct HostCommand: ParsableCommand {
       try ending { () throws(CommandError) in
         let named = try successor.map(ClusterList.peer(parsing:))
         var change = try options.change()
+        if let named, named.name == name, name == change.member.configuration.nodeName {
+          let command = HostMove.command([named], among: change.member.configuration.peers)
+          throw CommandError(.usage, "this host is \(name); if it has a new address, run \(command)")
+        }
         let old = try change.member.other(named: name)
         // It takes the old one's share and zone, unless the argument says otherwise.
         let new =
@@ -90,6 +94,41 @@ struct HostCommand: ParsableCommand {
         try change.member.checkFree(new, replacing: old)
         (change.old, change.new, change.disks) = ([old], new, disks.patterns)
         try change.run(options)
+      }
+    }
+  }
+
+  /// `kvctl host move`.
+  struct Move: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Tell the cluster that hosts have new addresses.",
+      discussion: """
+        Give the machines their new addresses first, then run this on any of them. It may name all hosts at once. They keep \
+        their names and their values, and get certificates for the new addresses.
+        """)
+
+    @Argument(
+      help: ArgumentHelp(
+        "A host with its new address, such as node1=192.0.2.21. May be repeated.", valueName: "name=address"))
+    var hosts: [String]
+
+    @Flag(help: "Do not ask for confirmation.")
+    var yes = false
+
+    @OptionGroup var sshOptions: SSHOptions
+    @OptionGroup var ownHost: OwnHostOptions
+
+    func run() throws {
+      try ending { () throws(CommandError) in
+        let (named, directory) = (try hosts.map(ClusterList.peer(parsing:)), try ownHost.directory())
+        guard try directory.read()[.identifier] != nil else {
+          throw CommandError(
+            .configuration,
+            "kvctl init has not made this cluster; edit [Peers] on every host, and run there systemctl reload kvnode")
+        }
+        let member = try Membership(directory)
+        try HostMove(named, among: member.configuration.peers)
+          .run(as: member, shell: sshOptions.shell, isDryRun: ownHost.isDryRun, asks: !yes)
       }
     }
   }
@@ -131,7 +170,11 @@ extension Membership {
     if let other = others.first(where: {
       ($0.name == new.name || $0.address == new.address) && ($0 != new || !isRepeated)
     }) {
-      throw CommandError(.usage, "\(other) is in the cluster already; kvctl host replace puts another in its place")
+      let advice =
+        other.name == new.name && other.address != new.address
+        ? "if it has a new address, run \(HostMove.command([new], among: configuration.peers))"
+        : "to put a new machine in its place, run kvctl host replace \(other.name) --ssh on another host"
+      throw CommandError(.usage, "\(other) is in the cluster already; \(advice)")
     }
     guard let old, old.name != new.name, old.address == new.address else { return }
     throw CommandError(

@@ -33,7 +33,7 @@ struct InitCommand: ParsableCommand {
 
   @Flag(
     name: .customLong("take-over"),
-    help: "Take over this host's cluster, which was set up by hand, while it serves. Its keys and its placement stay.")
+    help: "Take over this host's cluster, which was set up by hand, while it serves. Its keys stay.")
   var takesOver = false
 
   @Option(
@@ -52,8 +52,9 @@ struct InitCommand: ParsableCommand {
     guard authority == nil || takesOver && !isOpen else {
       throw ValidationError("--authority goes with --take-over, and not with --open")
     }
-    guard !takesOver || disks.patterns == nil && copies.count == nil && !requiresTLS && !takesBack else {
-      throw ValidationError("--take-over keeps the disks, the copies and Required=; change them afterwards")
+    guard !takesOver || !requiresTLS && !takesBack else {
+      throw ValidationError(
+        "--take-over keeps Required= and the cluster's values, so it takes neither --require-tls nor --take-back")
     }
     guard !isOpen || !requiresTLS && names.names.isEmpty else {
       throw ValidationError("--open makes no certificates, so it cannot be combined with --require-tls or --name")
@@ -63,22 +64,37 @@ struct InitCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let (wish, directory) = (try wish(), try ownHost.directory())
-      guard !takesOver else { return try takeOver(wish, directory) }
-      let founding = try Founding(wish, in: directory)
-      let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
-      let isJoined = !rollout.usesSSH && Self.haveAllJoined(wish.peers, directory)
-      let deliveries = isJoined ? Array(founding.deliveries.prefix(1)) : founding.deliveries
-      let steps = try rollout.check(deliveries, showsContents: true)
-      let output = try StandardOutput()
-      try output.write(lines: summary(wish, copies: founding.copies))
-      guard !ownHost.isDryRun else { return try output.write(lines: steps) }
-      try rollout.send(deliveries)
-      guard rollout.usesSSH || deliveries.count == 1 else {
-        return try output.write(
-          "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
-      }
-      try FirstUse(member: try Membership(directory)).run()
+      try takesOver ? takeOver(wish, directory) : found(wish, directory)
     }
+  }
+
+  private func found(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
+    try checkIsNotMadeByHand(wish, directory)
+    let founding = try Founding(wish, in: directory)
+    let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
+    if !rollout.usesSSH, !founding.changesList { rollout.joined = try Membership(directory).report().joinedHosts }
+    let steps = try rollout.check(founding.deliveries, showsContents: true)
+    let output = try StandardOutput()
+    try output.write(lines: summary(wish, copies: founding.copies))
+    guard !ownHost.isDryRun else { return try output.write(lines: steps) }
+    try rollout.send(founding.deliveries)
+    guard rollout.usesSSH || rollout.joined.union([founding.own.name]).count == wish.peers.count else {
+      return try output.write(
+        "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
+    }
+    try FirstUse(member: try Membership(directory), movesValues: founding.raisesCopies).run()
+  }
+
+  /// Names the command for a host that has these peers already, from a list that its administrator has written.
+  private func checkIsNotMadeByHand(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
+    guard try directory.read()[.identifier] == nil, try directory.configuration().peers == wish.peers, !requiresTLS,
+      !takesBack
+    else { return }
+    let ssh = sshOptions.isOn ? [] : ["--ssh"]
+    let command = ["kvctl", "init", "--take-over"] + CommandLine.arguments.drop { $0 != "init" }.dropFirst() + ssh
+    throw CommandError(
+      .failure,
+      "these hosts are a cluster already, which was set up by hand; to keep its values, run \(command.commandLine)")
   }
 
   private func takeOver(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
@@ -94,7 +110,7 @@ struct InitCommand: ParsableCommand {
     guard !ownHost.isDryRun else { return }
     if !yes { try Confirmation.askAboutPlan() }
     try rollout.send(takeOver.steps.flatMap(\.self))
-    try FirstUse(member: try Membership(directory), isNew: false).run()
+    try FirstUse(member: try Membership(directory), isNew: false, movesValues: takeOver.movesValues).run()
   }
 
   private func wish() throws(CommandError) -> Founding.Wish {
@@ -117,13 +133,5 @@ struct InitCommand: ParsableCommand {
       : "no access without a key, TLS between hosts\(requiresTLS ? " and for clients" : "")"
     return ["\(Counted(wish.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
       + [SetupSettings.caution(copies: copies, wish.peers)].compactMap(\.self)
-  }
-
-  /// Whether the bundles of an earlier run have been used, so that none are needed.
-  private static func haveAllJoined(_ peers: [Peer], _ directory: HostDirectory) -> Bool {
-    guard let member = try? Membership(directory), member.configuration.peers == peers,
-      let report = try? member.report()
-    else { return false }
-    return report.entries.allSatisfy { $0.status?.fingerprint == report.fingerprint }
   }
 }

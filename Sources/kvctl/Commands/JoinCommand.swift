@@ -6,7 +6,9 @@ import KVLinux
 struct JoinCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "join", abstract: "Install a bundle that kvctl init or kvctl host wrote for this host.",
-    discussion: "Run it as root. It writes this host's files, and restarts or reloads kvnode.")
+    discussion:
+      "Run it as root. It writes this host's files, restarts or reloads kvnode, and removes the cluster's keys from the bundle."
+  )
 
   @Argument(help: "The bundle, or - for standard input.", completion: .file())
   var bundle: String
@@ -25,8 +27,16 @@ struct JoinCommand: ParsableCommand {
         throw CommandError(.failure, "\(name): \(error)")
       }
       bundle.disks = disks.patterns ?? bundle.disks
-      try StandardOutput().write(
-        lines: try Installation.run(bundle, in: try ownHost.directory(), isDryRun: ownHost.isDryRun))
+      let directory = try ownHost.directory()
+      var lines = try Installation.run(bundle, in: directory, isDryRun: ownHost.isDryRun)
+      if !ownHost.isDryRun {
+        // A command on another host has superseded the one that broke off here.
+        UnfinishedCommand.forget(in: directory)
+        if self.bundle != "-", let line = BundleFile.removeKeys(from: self.bundle, of: bundle.cluster) {
+          lines.append(line)
+        }
+      }
+      try StandardOutput().write(lines: lines)
     }
   }
 }

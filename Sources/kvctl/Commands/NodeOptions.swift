@@ -70,6 +70,11 @@ struct NodeOptions: ParsableArguments {
     return Nodes(configuration, named: nodes, manner: try mannerOptions.load(configuration, nodes))
   }
 
+  /// This host's files; nil if other hosts were named, or if this user may not change the files.
+  func hostDirectory() throws(CommandError) -> HostDirectory? {
+    try chosen().nodes.isEmpty ? try? HostDirectory(configurationOption) : nil
+  }
+
   /// What the options say, or the environment where there is neither of them.
   private func chosen() throws(CommandError) -> (config: String?, nodes: [NodeAddress]) {
     let (config, nodes) = (configurationOption.config, nodeOption.nodes)

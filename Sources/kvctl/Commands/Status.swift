@@ -31,7 +31,7 @@ struct Status: ParsableCommand {
 
   func run() throws {
     try ending { () throws(CommandError) in
-      let question = ClusterQuestion(nodes: try nodeOptions.load())
+      let question = ClusterQuestion(nodes: try nodeOptions.load(), directory: try nodeOptions.hostDirectory())
       let (watch, wait, isJSON) = (watch, wait, json.isOn)
       try Runtime.run { () async throws(CommandError) in
         if watch { try await Status.watch(question, isJSON: isJSON) }

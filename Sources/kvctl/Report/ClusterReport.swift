@@ -39,10 +39,26 @@ struct ClusterReport: Equatable, Sendable {
   let fingerprint: String?
   /// Which hosts store what, as one of them knows it.
   var layout: LayoutReport?
+  /// A command that has broken off on the host on which kvctl runs.
+  var unfinishedCommand: Problem?
+  /// That host with an address that its machine has, if it lacks the listed one.
+  var movedOwnHost: Peer?
+  /// Whether this user was refused only because root's access key is not readable.
+  var needsRoot = false
 
   /// What is wrong, for people.
   var alarms: [Alarm] {
-    Alarm.all(entries.flatMap(\.problems) + disagreements, entries.compactMap(\.status), availability)
+    let problems = [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(explaining) + disagreements
+    return Alarm.all(problems, entries.compactMap(\.status), availability)
+  }
+
+  /// Adds to a host's problem what only this machine knows of its cause.
+  private func explaining(_ problem: Problem) -> Problem {
+    if needsRoot, problem.code == .statusDenied {
+      return Problem(.statusDenied, problem.reason, figures: ["needs_root": 1], host: problem.host)
+    }
+    guard problem.code == .hostDown, let moved = movedOwnHost, moved.name == problem.host else { return problem }
+    return Problem(.hostDown, host: moved.name, targets: [ClusterList.line(moved)])
   }
 
   /// What is wrong, for scripts: a sentence each; empty if all is well.
@@ -60,6 +76,7 @@ struct ClusterReport: Equatable, Sendable {
       .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
     }
     return attention(isOnlyNoted: true) + warnings + disagreements.filter(Self.isOnlyNoted).map(\.line)
+      + [unfinishedCommand.map { "\($0.host ?? ""): \($0.line)" }].compactMap(\.self)
   }
 
   /// An application that fills its prefix must not make the administrator's scripts fail.
@@ -97,6 +114,11 @@ struct ClusterReport: Equatable, Sendable {
       rooms.count > 1
       ? ", until \(layout?.layout?.current.hasDisks == true ? "a" : "the") disk of \(least.name) is full" : ""
     return "Room for \(Quantity.bytes(max(least.bytes, 0))) of values\(limit)"
+  }
+
+  /// The hosts that answer with the same list of hosts as the configuration has.
+  var joinedHosts: Set<String> {
+    Set(entries.filter { $0.status != nil && $0.status?.fingerprint == fingerprint }.map(\.name))
   }
 
   /// Whether every node answered.

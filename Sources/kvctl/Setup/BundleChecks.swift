@@ -98,6 +98,21 @@ enum OwnHost {
     return named.isEmpty ? peers.filter { $0.name == name.prefix { $0 != "." } || isOwn($0.address.host) } : named
   }
 
+  /// The machine's addresses at which other machines could reach it.
+  static var addresses: [IPAddress] {
+    let local = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"].compactMap { try? AddressBlock(parsing: $0) }
+    return Process.addresses.filter { address in !local.contains { $0.contains(address) } }
+  }
+
+  /// This host with the machine's first address of the same family, if the machine does not have the listed one.
+  static func moved(in configuration: Configuration) -> Peer? {
+    guard let own = configuration.peers.first(where: { $0.name == configuration.nodeName }),
+      case .address(let listed) = own.address.host, !isOwn(own.address.host),
+      let address = addresses.first(where: { "\($0)".contains(":") == "\(listed)".contains(":") })
+    else { return nil }
+    return Peer(name: own.name, address: PeerAddress(host: .address(address), port: own.address.port))
+  }
+
   /// Whether a socket can be bound to it proves nothing: `ip_nonlocal_bind` allows any address.
   static func isOwn(_ host: PeerAddress.Host) -> Bool {
     let (addresses, own) = ((try? SocketAddress.resolve(host: "\(host)", port: 0)) ?? [], Process.addresses)

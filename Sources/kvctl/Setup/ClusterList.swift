@@ -49,8 +49,10 @@ struct ClusterList: Equatable, Sendable {
       .flatMap { try? Self.peer(parsing: String($0.dropFirst(Self.removedOpening.count))) }
   }
 
-  /// The next revision: without one host, with another in its place or at the end, and with so many copies.
-  func changing(removing old: Peer? = nil, adding new: Peer? = nil, copies: Int? = nil) -> ClusterList {
+  /// The next revision: without one host, with another in its place or at the end, with so many copies, and with that placement.
+  func changing(removing old: Peer? = nil, adding new: Peer? = nil, copies: Int? = nil, placement: PlacementRule? = nil)
+    -> ClusterList
+  {
     var list = self
     list.lines.removeAll { line in new.map { line.hasPrefix("\(Self.removedOpening)\($0.name)=") } ?? false }
     let section = list.indices(in: "Peers")
@@ -62,15 +64,32 @@ struct ClusterList: Equatable, Sendable {
     } else if let last = section.last(where: { Self.key(of: list.lines[$0]) != nil }) {
       list.lines.insert(contentsOf: added, at: last + 1)
     }
-    if let copies { list.setCopies(copies) }
-    return list == self ? self : ClusterList(list.bytes.with(revision: revision + 1))
+    if let copies { list.set("Replicas", to: "\(copies)") }
+    if let placement { list.set("Placement", to: placement.rawValue) }
+    return revised(to: list)
   }
 
-  private mutating func setCopies(_ count: Int) {
-    if let index = index(of: "replicas") {
-      lines[index] = "Replicas=\(count)"
+  /// The next revision, in which these hosts have other addresses. A file that kvctl does not maintain gets no revision.
+  func moving(_ peers: [Peer]) -> ClusterList {
+    var list = self
+    for index in indices(in: "Peers") {
+      if let peer = peers.first(where: { $0.name == Self.key(of: lines[index]) }) {
+        list.lines[index] = Self.line(peer)
+      }
+    }
+    return revision > 0 ? revised(to: list) : list
+  }
+
+  private func revised(to list: ClusterList) -> ClusterList {
+    list == self ? self : ClusterList(list.bytes.with(revision: revision + 1))
+  }
+
+  /// Sets a key of `[Cluster]`.
+  private mutating func set(_ key: String, to value: String) {
+    if let index = index(of: key.lowercased()) {
+      lines[index] = "\(key)=\(value)"
     } else {
-      lines += ["[Cluster]", "Replicas=\(count)"]
+      lines += ["[Cluster]", "\(key)=\(value)"]
     }
   }
 

@@ -21,11 +21,13 @@ struct FirstUse: Sendable {
   let member: Membership
   /// False if the cluster had clients before.
   var isNew = true
+  /// Whether values that the cluster had before move or get more copies, which may take hours.
+  var movesValues = false
 
   private var isClosed: Bool { member.configuration.access.usesClusterTokens }
 
   func run() throws(CommandError) {
-    try member.awaitSettling(patience: Self.patience)
+    try member.awaitSettling(patience: movesValues ? HostChange.patience : Self.patience)
     let nodes = try member.nodes()
     try Runtime.run { () async throws(CommandError) in try await Self.storeAndFetch(nodes) }
     let output = try StandardOutput()

@@ -12,10 +12,19 @@ struct Founding {
     let isOpen: Bool
     let requiresTLS: Bool
     let takesBack: Bool
+
+    /// The number of copies without `--copies`.
+    func usualCopies(for peers: [Peer], _ current: Configuration) -> Int {
+      let diskCount = (try? MountTable())?.disks(matching: disks + current.diskPatterns).count ?? 0
+      return SetupSettings.copies(peers, ownDiskCount: diskCount)
+    }
   }
 
   let own: Peer
   let copies: Int
+  /// False if an earlier run has written the same `cluster.conf`.
+  let changesList: Bool
+  let raisesCopies: Bool
   /// This host's comes first: it keeps the keys for a second run.
   let deliveries: [Rollout.Delivery]
 
@@ -30,13 +39,15 @@ struct Founding {
     if !wish.isOpen { files[.names] = try CertificateName.file(present[.names], adding: wish.names) }
     files[.accessSettings] =
       present[.accessSettings] ?? SetupSettings.access(isOpen: wish.isOpen, requiresTLS: wish.requiresTLS)
-    let diskCount = (try? MountTable())?.disks(matching: wish.disks + current.diskPatterns).count ?? 0
     let earlier = present[.list].map(ClusterList.init)
     let isSame = current.peers == wish.peers && earlier != nil
     copies =
-      wish.copies ?? (isSame ? current.cluster.copies : SetupSettings.copies(wish.peers, ownDiskCount: diskCount))
+      wish.copies ?? (isSame ? current.cluster.copies : wish.usualCopies(for: wish.peers, current))
     let list = ClusterList(peers: wish.peers, copies: copies, revision: (earlier?.revision ?? 0) + 1)
-    files[.list] = isSame && copies == current.cluster.copies ? present[.list] : list.bytes
+    (changesList, raisesCopies) = (
+      !isSame || copies != current.cluster.copies, isSame && copies > current.cluster.copies
+    )
+    files[.list] = !changesList ? present[.list] : (isSame ? earlier?.changing(copies: copies) ?? list : list).bytes
     var bundle = Bundle(purpose: .found, cluster: cluster, host: own.name, files: files)
     bundle.takesBack = wish.takesBack
     bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
@@ -61,7 +72,7 @@ struct Founding {
     return candidates[0]
   }
 
-  /// A second run completes the first. It may add disks, and correct the list until the hosts have agreed on one.
+  /// A second run completes the first. It may add disks and copies, and correct the list until the hosts have agreed on one.
   private static func compare(
     _ wish: Wish, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) {
@@ -75,9 +86,11 @@ struct Founding {
         "it does not require TLS; add Required=clients in [TLS] to \(settings) on every host"
       } else if !current.diskPatterns.isEmpty, !wish.disks.allSatisfy(current.diskPatterns.contains) {
         "it has other disks; edit Disks= in \(directory.path(of: .hostSettings)) on every host"
+      } else if isAgreed, current.peers != wish.peers, HostMove.isMove(from: current.peers, to: wish.peers) {
+        "it has other addresses; if they have changed, run \(HostMove.command(wish.peers, among: current.peers))"
       } else if isAgreed, current.peers != wish.peers {
         "its hosts are \(current.peers.map(ClusterList.line).joined(separator: " ")); change them with kvctl host"
-      } else if isAgreed, let copies = wish.copies, copies != current.cluster.copies {
+      } else if isAgreed, let copies = wish.copies, copies < current.cluster.copies {
         "it has Replicas=\(current.cluster.copies); edit \(directory.path(of: .list)) on every host"
       } else {
         nil

@@ -23,7 +23,7 @@ struct HandMadeHost {
   /// Takes the bundle's step. A dry run takes all steps in memory. Returns the lines for people.
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
     var host = try HandMadeHost(bundle, directory, isDryRun: isDryRun)
-    let all = bundle.files[.authority] == nil ? [.trust] : TakeOver.Step.allCases
+    let all = [.trust] + (bundle.files[.authority] == nil ? [] : TakeOver.Step.closing) + [.addDisks]
     for step in isDryRun ? all : [bundle.step].compactMap(\.self) { try host.take(step) }
     let changed = host.changedFiles.map(directory.path) + host.changedTexts
     if !isDryRun { try host.install() }
@@ -50,8 +50,11 @@ struct HandMadeHost {
     try require(
       identifier == [bundle.cluster], "another host has begun to take this one over, or has made it; run this there")
     try require(current.nodeName == bundle.host, "this host is \(current.nodeName), not \(bundle.host)")
+    // The last step raises the copies by a later revision of the list.
+    let isLater = present[.identifier] != nil && list.revision > texts[directory.path(of: .list)]?.revision ?? .max
     try require(
-      (current.peers == listed || current.peers.isEmpty && listed.count == 1) && list.agrees(with: current.cluster),
+      (current.peers == listed || current.peers.isEmpty && listed.count == 1)
+        && (isLater || list.agrees(with: current.cluster)),
       "this host has another [Peers], Replicas= or Placement=; make them the same on all hosts first")
     try require(
       !current.ignoredLines.contains(where: \.isAboutSecurity),
@@ -75,8 +78,18 @@ struct HandMadeHost {
       files[.authority] = bundle.files[.authority]
       assign("Secret", in: "Cluster", [], .hostSettings)
       if current.access.allowedClients.isEmpty { assign("AllowedPeers", in: "Access", [], .accessSettings) }
+    case .addDisks: try addDisks(current)
+    case .addCopies: texts[directory.path(of: .list)] = bundle.files[.list]
     }
     _ = try directory.configuration(of: texts)
+  }
+
+  private mutating func addDisks(_ current: Configuration) throws(CommandError) {
+    guard !bundle.disks.isEmpty else { return }
+    assign("Disks", in: "Node", (current.diskPatterns + bundle.disks).withoutRepeats, .hostSettings)
+    assign("DisksOnly", in: "Node", ["yes"], .hostSettings)
+    let paths = try DiskChecks(bundle, try directory.configuration(of: texts), directory).paths
+    notes.append("\(Counted(paths.count, "disk")): \(paths.joined(separator: " "))")
   }
 
   private mutating func trust(_ current: Configuration) throws(CommandError) {
@@ -146,7 +159,8 @@ struct HandMadeHost {
     assign("Anonymous", in: "Access", ["\(current.access.anonymous ?? .none)"], .accessSettings)
     // A new host gets a copy of access.conf.
     for (key, section) in [("AdminTokens", "Access"), ("Required", "TLS"), ("Page", "HTTP")] {
-      assign(key, in: section, values(of: key, in: section).suffix(1), .accessSettings)
+      let usual = SettingsEdit.values(of: key, in: section, bundle.files[.accessSettings] ?? [])
+      assign(key, in: section, (usual + values(of: key, in: section)).suffix(1), .accessSettings)
     }
     for key in ["AllowedClients", "AllowedPeers"] {
       assign(key, in: "Access", values(of: key, in: "Access"), .accessSettings)

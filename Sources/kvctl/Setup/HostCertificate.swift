@@ -83,13 +83,11 @@ enum HostCertificate {
 
   /// The machine's own names and addresses. None may let it pass for another host.
   private static func machineHosts(_ configuration: Configuration) -> [PeerAddress.Host] {
-    let local = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"].compactMap { try? AddressBlock(parsing: $0) }
-    let addresses = Process.addresses.filter { address in !local.contains { $0.contains(address) } }
     let names = [Process.fullHostName, Process.hostName].compactMap {
       try? CertificateName(parsing: $0?.lowercased() ?? "").host
     }
     let others = configuration.peers.filter { $0.name != configuration.nodeName }.flatMap { hosts(of: $0, []) }
-    return (names + addresses.prefix(addressesMax).map { .address($0) }).filter { !others.contains($0) }
+    return (names + OwnHost.addresses.prefix(addressesMax).map { .address($0) }).filter { !others.contains($0) }
   }
 
   /// For how many days a certificate is to be renewed now; nil if that is not due. One that is not valid yet was made by a wrong clock.

@@ -7,7 +7,7 @@ import KVLinux
 /// finds the same work again.
 struct HostChange {
   /// A large value on a slow link moves for long before a figure changes.
-  private static let patience = Duration.seconds(30 * 60)
+  static let patience = Duration.seconds(30 * 60)
 
   let member: Membership
   let rollout: Rollout
@@ -30,6 +30,7 @@ struct HostChange {
     var lost: [Peer] = []
     for peer in old where try !isUp(peer) { lost.append(peer) }
     let deliveries = deliveries(list, planned, report, lost: lost)
+    if let new, list == member.list { rollout.joined = report.joinedHosts.intersection([new.name]) }
     let steps = try rollout.check(deliveries)
     try rollout.checkMajority(of: planned.peers.filter { $0.name != new?.name })
     try output.write(lines: plan(planned, report, lost: lost) + steps + rollout.catchingUp)
@@ -76,7 +77,9 @@ struct HostChange {
     guard case .up(let status) = try member.answer(of: old), status.node == old.name else { return false }
     guard let new, new.name == old.name, new.address != old.address else { return true }
     throw CommandError(
-      .failure, "\(old) still runs; stop it, or give the new host another name, so that the values move to it")
+      .failure,
+      "\(old) still runs; stop it, or give the new host another name, so that the values move to it; "
+        + "if it is the same machine, run \(HostMove.command([new], among: member.configuration.peers))")
   }
 
   private func deliveries(_ list: ClusterList, _ planned: Configuration, _ report: ClusterReport, lost: [Peer])

@@ -58,6 +58,7 @@ struct HostReset {
     }
     _ = consume replacements
     try directory.forgetStores()
+    UnfinishedCommand.forget(in: directory)
     for file in files.reversed() { try directory.remove(file) }
     _ = consume lock
     guard try directory.configuration().peers.isEmpty else {

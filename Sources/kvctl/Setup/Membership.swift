@@ -66,6 +66,8 @@ struct Membership: Sendable {
         guard Set(layout.current.members.map(\.host)) == listed else {
           return "the hosts have not agreed on the list yet"
         }
+        let wanted = min(configuration.cluster.copies, layout.current.members.count(where: \.storesValues))
+        guard layout.current.copies >= wanted else { return "the hosts have not agreed on the number of copies yet" }
         let isOnSystemDisk = layout.current.members.contains { $0.name == own && $0.storesValues }
         return disksOnly && isOnSystemDisk ? "\(own) still has values in its data directory" : nil
       }

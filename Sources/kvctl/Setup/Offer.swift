@@ -58,9 +58,13 @@ struct Offer: Equatable {
     var latest = Offer(of: member.files)
     for offer in received.compactMap({ Offer(sealed: $0, member.files) }) { latest.merge(offer) }
     let news = latest.files.filter { member.files[$0] != $1 }
-    guard !news.isEmpty else { return [] }
+    // Releases before 0.11.0 wrote a line for each name, of which the node uses only the last.
+    let hasLostNames = SettingsEdit.values(of: "AllowedHosts", in: "HTTP", member.files[.nameSettings] ?? []).count > 1
+    guard !news.isEmpty || hasLostNames else { return [] }
     let bundle = Bundle(purpose: .catchUp, cluster: member.cluster, host: own, files: news)
-    return try Installation.run(bundle, in: member.directory, isDryRun: isDryRun)
+    let lines = try Installation.run(bundle, in: member.directory, isDryRun: isDryRun)
+    if news[.list] != nil, !isDryRun { UnfinishedCommand.forget(in: member.directory) }
+    return lines
   }
 
   /// Empty if the host has none, or is of an earlier release.

@@ -13,6 +13,8 @@ final class Rollout {
   let ownName: String
   /// The hosts that are down, and are left out.
   private(set) var absent: [String] = []
+  /// The new hosts that have used their bundles from an earlier run, and so get none.
+  var joined: Set<String> = []
   private let directory: HostDirectory
   /// Nil without ssh.
   private let shell: RemoteShell?
@@ -53,16 +55,21 @@ final class Rollout {
 
   /// Delivers them in order, and says what is done.
   func send(_ deliveries: [Delivery]) throws(CommandError) {
+    try UnfinishedCommand.current(on: ownName).record(in: directory)
     for delivery in deliveries where !absent.contains(delivery.peer.name) {
       do throws(CommandError) { try StandardOutput().write(lines: try deliver(delivery, isDryRun: false)) } catch {
         throw CommandError(error.status, "\(error.message)\ncorrect that, and run the same command again")
       }
     }
-    guard !usesSSH, deliveries.contains(where: { $0.peer.name != ownName }) else { return }
-    let hasSecrets = deliveries.contains { $0.peer.name != ownName && $0.bundle != $0.bundle.withoutSecrets }
+    UnfinishedCommand.forget(in: directory)
+    let written = deliveries.filter { $0.peer.name != ownName && !usesSSH && !joined.contains($0.peer.name) }
+    guard !written.isEmpty else { return }
+    let hasSecrets = written.contains { $0.bundle != $0.bundle.withoutSecrets }
+    let caution =
+      "A new host's bundle has the cluster's keys, so keep it secret. kvctl join removes them from its copy. "
+      + "Once the host has joined, run this command again to remove them here.\n"
     try StandardOutput().write(
-      "Copy each bundle to its host, and run there as root: kvctl join BUNDLE\n"
-        + (hasSecrets ? "A new host's bundle has the cluster's keys: keep it secret, and delete it afterwards.\n" : ""))
+      "Copy each bundle to its host, and run there as root: kvctl join BUNDLE\n" + (hasSecrets ? caution : ""))
   }
 
   /// A line for each host that was left out.
@@ -104,10 +111,14 @@ final class Rollout {
     let (peer, bundle) = delivery
     do throws(CommandError) {
       if peer.name == ownName { return try Installation.run(bundle, in: directory, isDryRun: isDryRun) }
-      if let shell { return try Self.join(isDryRun ? bundle.withoutSecrets : bundle, at: peer, by: shell, isDryRun) }
-      let name = "\(peer.name).bundle"
-      if !isDryRun { try HostDirectory.write(bundle.bytes, as: name, in: ".", for: .root) }
-      return ["\(peer.name): its bundle \(isDryRun ? "would be" : "is") ./\(name)"]
+      let name = BundleFile.name(for: peer.name)
+      guard shell != nil || joined.contains(peer.name) else {
+        if !isDryRun { try HostDirectory.write(bundle.bytes, as: name, in: ".", for: .root) }
+        return ["\(peer.name): its bundle \(isDryRun ? "would be" : "is") ./\(name)"]
+      }
+      var lines = ["\(peer.name): has joined already"]
+      if let shell { lines = try Self.join(isDryRun ? bundle.withoutSecrets : bundle, at: peer, by: shell, isDryRun) }
+      return lines + (isDryRun ? [] : [BundleFile.removeKeys(from: name, of: bundle.cluster)].compactMap(\.self))
     } catch {
       throw CommandError(
         error.status, error.message.split(separator: "\n").map { "\(peer.name): \($0)" }.joined(separator: "\n"))

@@ -39,7 +39,8 @@ enum SetupSettings {
     let sites = files[.sites] == nil ? [] : ["[TLS]", "SiteCertificates=\(directory.path(of: .sites))"]
     guard !names.isEmpty || !sites.isEmpty || files[.nameSettings] != nil else { return nil }
     let head = "# kvctl writes this from \(directory.path(of: .names))."
-    return [UInt8](lines: [head, "[HTTP]"] + names.map { "AllowedHosts=\($0)" } + sites)
+    let allowed = names.isEmpty ? [] : ["AllowedHosts=\(names.withoutRepeats.joined(separator: " "))"]
+    return [UInt8](lines: [head, "[HTTP]"] + allowed + sites)
   }
 
   /// The keys of a closed cluster: those that an earlier run has made, and the missing ones.
@@ -87,9 +88,12 @@ enum SetupSettings {
 
   /// What so many copies mean for a failure; nil if any one host may fail.
   static func caution(copies: Int, _ peers: [Peer]) -> String? {
-    let more = "kvctl host add --copies 3 makes three once there are three hosts"
-    if copies == 1 { return "With one copy, a lost disk loses its values; \(more)." }
-    if copies == 2 { return "With two copies, a lost disk loses no value, but requests need both; \(more)." }
+    let command = ["kvctl", "init"] + peers.map(ClusterList.line) + ["--copies", "\(copiesWanted)", "--ssh"]
+    let more =
+      peers.count { $0.weight > 0 } >= copiesWanted
+      ? "for three, run \(command.commandLine)" : "for three, give --copies 3 when you add the third host"
+    if copies == 1 { return "With one copy, a lost disk loses its values; \(more)" }
+    if copies == 2 { return "With two copies, a lost disk loses no value, but requests need both; \(more)" }
     return peers.count { $0.weight > 0 } < copiesWanted ? "Any one disk may fail, but not a whole host." : nil
   }
 }

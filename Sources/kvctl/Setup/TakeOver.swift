@@ -15,6 +15,13 @@ struct TakeOver {
     case close
     /// They give up the earlier authorities, `Secret=` and `AllowedPeers=`.
     case finish
+    /// They take the disks of `--disks`. All do so before the copies rise, or these would fill the system's disks.
+    case addDisks = "add-disks"
+    /// They get the list with more copies.
+    case addCopies = "add-copies"
+
+    /// The steps that follow `trust` unless the cluster stays open.
+    static let closing: [Step] = [.certify, .encrypt, .close, .finish]
   }
 
   let ownName: String
@@ -22,6 +29,8 @@ struct TakeOver {
   let steps: [[Rollout.Delivery]]
   /// What clients will notice, for people.
   let consequences: [String]
+  /// Whether the cluster gets disks or copies.
+  let movesValues: Bool
 
   /// Without an `authority`, a new one is made.
   init(_ wish: Founding.Wish, authority: CertificateAuthority.Pair?, in directory: HostDirectory) throws(CommandError) {
@@ -29,34 +38,79 @@ struct TakeOver {
     let peers = try Self.peers(wish, current)
     let present = found[.identifier] == nil ? [:] : found
     let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
-    let list = ClusterList(peers: peers, copies: current.cluster.copies, placement: current.cluster.placement)
-    var files: [HostFile: [UInt8]] = [.list: present[.list].flatMap { $0.revision > 0 ? $0 : nil } ?? list.bytes]
-    if !wish.isOpen {
-      let earlier = present[.authorityKey].map {
-        CertificateAuthority.Pair(certificate: present[.authority] ?? [], key: $0)
-      }
-      let pair =
-        if let kept = earlier ?? authority { kept } else {
-          try HostCertificate.newAuthority(named: "kvnode cluster \(cluster.prefix(8))")
-        }
-      (files[.authority], files[.authorityKey]) = (pair.certificate.firstCertificate, pair.key)
-      files[.rootToken] = found[.rootToken] ?? [UInt8](lines: [Token.newText])
-      files[.names] = try CertificateName.file(present[.names], adding: wish.names)
-    }
-    let own = current.nodeName
-    steps = (wish.isOpen ? [.trust] : Step.allCases).map { step in
+    let list =
+      present[.list].flatMap { $0.revision > 0 ? ClusterList($0) : nil }
+      ?? ClusterList(peers: peers, copies: current.cluster.copies, placement: current.cluster.placement)
+    var files = wish.isOpen ? [:] : try Self.keys(wish, authority, present, rootToken: found[.rootToken], cluster)
+    files[.list] = list.bytes
+    // Its clients have no keys, and so must be changed in any case.
+    let getsUsualAccess = !wish.disks.isEmpty && !wish.isOpen && !current.access.hasTokens
+    if getsUsualAccess { files[.accessSettings] = SetupSettings.access(isOpen: false, requiresTLS: false) }
+    let growth = try Growth(wish, peers, current)
+    let (own, grown) = (current.nodeName, list.changing(copies: growth?.copies, placement: growth?.placement).bytes)
+    let order = [.trust] + (wish.isOpen ? [] : Step.closing) + (growth == nil ? [] : [.addDisks, .addCopies])
+    steps = order.map { step in
       peers.putting(first: own).map { peer in
         var bundle = Bundle(purpose: .takeOver, cluster: cluster, host: peer.name, files: files)
-        bundle.step = step
+        (bundle.step, bundle.disks) = (step, peer.weight > 0 ? wish.disks : [])
+        if step == .addCopies { bundle.files[.list] = grown }
         if peer.name == own, !current.access.hasTokens {
           bundle.files[.pendingAdminToken] = [UInt8](lines: [Token.newText])
         }
         return (peer, bundle)
       }
     }
-    ownName = own
+    (ownName, movesValues) = (own, growth != nil)
+    let forClients = wish.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
+    let forMonitors = getsUsualAccess ? ["The admin port needs a key too, and the hosts serve the page."] : []
     consequences =
-      wish.isOpen ? ["Nothing changes for clients."] : Self.consequences(current, keepsAuthority: authority != nil)
+      ["\(growth?.summary ?? "No value moves"), and the hosts serve meanwhile. For clients:"]
+      + (forClients + forMonitors).map { "- \($0)" }
+  }
+
+  /// What `--disks` and `--copies` make of the cluster. With disks it becomes like a new one, since all values move in any case.
+  private struct Growth {
+    let copies: Int
+    /// Nil if it stays as it is.
+    let placement: PlacementRule?
+    let summary: String
+
+    /// Nil if neither option is given.
+    init?(_ wish: Founding.Wish, _ peers: [Peer], _ current: Configuration) throws(CommandError) {
+      guard !wish.disks.isEmpty || wish.copies != nil else { return nil }
+      copies = wish.copies ?? max(current.cluster.copies, wish.usualCopies(for: peers, current))
+      guard copies >= current.cluster.copies else {
+        throw CommandError(
+          .usage, "the cluster has Replicas=\(current.cluster.copies), which --take-over does not lower")
+      }
+      let count = peers.count { $0.weight > 0 }
+      guard copies <= count || !wish.disks.isEmpty || !current.diskPatterns.isEmpty else {
+        throw CommandError(
+          .failure, "\(Counted(count, "host")) cannot keep \(copies) copies; add --disks, or use --copies \(count)")
+      }
+      placement = wish.disks.isEmpty ? nil : .rendezvous
+      let moving = wish.disks.isEmpty ? "" : " and moves to \(wish.disks.listed)"
+      summary = "Each value gets \(Counted(copies, "copy", "copies"))\(moving)"
+    }
+  }
+
+  /// The authority, root's token and the further names: those of an earlier run, or new ones.
+  private static func keys(
+    _ wish: Founding.Wish, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]], rootToken: [UInt8]?,
+    _ cluster: String
+  ) throws(CommandError) -> [HostFile: [UInt8]] {
+    let earlier = present[.authorityKey].map {
+      CertificateAuthority.Pair(certificate: present[.authority] ?? [], key: $0)
+    }
+    let pair =
+      if let kept = earlier ?? authority { kept } else {
+        try HostCertificate.newAuthority(named: "kvnode cluster \(cluster.prefix(8))")
+      }
+    return [
+      .authority: pair.certificate.firstCertificate, .authorityKey: pair.key,
+      .rootToken: rootToken ?? [UInt8](lines: [Token.newText]),
+      .names: try CertificateName.file(present[.names], adding: wish.names),
+    ]
   }
 
   private static func peers(_ wish: Founding.Wish, _ current: Configuration) throws(CommandError) -> [Peer] {
@@ -96,6 +150,6 @@ struct TakeOver {
       access.allowedClients.isEmpty
         ? nil : "AllowedClients= and AllowedPeers= stay: add a new host there before kvctl host add.",
     ]
-    return ["No value moves, and the hosts serve meanwhile. For clients:"] + lines.compactMap { $0.map { "- \($0)" } }
+    return lines.compactMap(\.self)
   }
 }

@@ -11,9 +11,21 @@ struct ClusterQuestion: Sendable {
   private static let answerBytesMax = 16 << 20
 
   let nodes: Nodes
+  /// This host's files, if the question is about its cluster and this user can read them.
+  var directory: HostDirectory?
 
   /// What they say. The hosts that were asked come first, in their order.
   func report() async -> ClusterReport {
+    var report = await answers()
+    report.needsRoot = nodes.manner.needsRoot
+    report.unfinishedCommand = directory.flatMap {
+      UnfinishedCommand.problem(in: $0, dataDirectory: nodes.configuration.dataDirectory)
+    }
+    if directory != nil, nodes.configuration.isManaged { report.movedOwnHost = OwnHost.moved(in: nodes.configuration) }
+    return report
+  }
+
+  private func answers() async -> ClusterReport {
     let limits = nodes.configuration.limits
     let asked = await nodes.each { ClusterReport.Entry(endpoint: $0, answer: await Self.answer(of: $0, limits)) }
     guard let spokesman = asked.first(where: { $0.status != nil })?.endpoint else {

@@ -60,7 +60,9 @@ enum LayoutQuestion {
   private static func adminPort(_ configuration: Configuration, _ manner: Endpoint.Manner) -> Endpoint {
     let address = adminAddress(configuration)
     guard configuration.access.adminTakesTokens else { return Endpoint(address) }
-    guard manner.isTokenFound else { return Endpoint(address, Endpoint.Manner(token: manner.token)) }
+    guard manner.isTokenFound else {
+      return Endpoint(address, Endpoint.Manner(token: manner.token, needsRoot: manner.needsRoot))
+    }
     var endpoint = Endpoint(address, manner)
     if !configuration.peers.isEmpty {
       let listed = configuration.peers.first { $0.name == configuration.nodeName }

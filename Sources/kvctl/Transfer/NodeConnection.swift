@@ -221,17 +221,17 @@ final class NodeConnection {
   func failure(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> CommandError {
     let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
     let line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    guard line.isEmpty else { return CommandError(httpStatus: head.status, Self.tellingOptions(line)) }
+    guard line.isEmpty else { return CommandError(httpStatus: head.status, tellingOptions(line)) }
     let reason = HTTPStatus.reasonPhrase(head.status)
     return CommandError(httpStatus: head.status, "\(subject): \(endpoint) answered \(head.status) \(reason)")
   }
 
   /// A node says how programs show a token; people who type commands have an option for that.
-  private static func tellingOptions(_ line: String) -> String {
+  private func tellingOptions(_ line: String) -> String {
     if line.hasSuffix("(Required= in [TLS])") { return "\(line); use https:// and, for your own authority, --ca FILE" }
     let advice = " (Authorization: Bearer, or a line AUTH and the token before the request)"
     guard line.hasSuffix(advice) else { return line }
-    return "\(line.dropLast(advice.count)) (--token-file FILE, or KVNODE_TOKEN_FILE)"
+    return "\(line.dropLast(advice.count)) (\(endpoint.tokenAdvice))"
   }
 
   private func failure(_ error: BodyError) -> CommandError {

@@ -137,6 +137,8 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     var token: String?
     /// Whether kvctl has found the token by itself. Only a node that has shown its certificate gets such a token.
     var isTokenFound = false
+    /// Whether there is no token only because this user may not read root's.
+    var needsRoot = false
     /// What connections are encrypted with; nil if they are not.
     var tls: TLSContext?
     /// What to do if a node's certificate is from an unknown authority.
@@ -166,6 +168,12 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
 
   /// What it is shown, so that it knows who asks.
   var token: String? { manner.token }
+
+  /// What to do if it asks for a token.
+  var tokenAdvice: String {
+    manner.needsRoot
+      ? "on this host, run it as root: \(ForgottenSudo.command)" : "--token-file FILE, or \(TokenOption.fileVariable)"
+  }
 
   /// What the connection to it is encrypted with; nil if it is not.
   var tls: TLSContext? { manner.tls }

@@ -131,15 +131,19 @@ teardown() { kill_cluster; }
   assert_equal "kvctl: $CLUSTER/node1/root.token: expected a bundle that kvctl wrote" "$stderr"
   KVNODE_CONFIG=$CLUSTER/node2.conf bash -c "$(snippet docs/cluster.md '**Without `--ssh`**')"
   at 3 join - <node3.bundle
+  assert_equal node3.bundle "$(grep -lE '^(authority.key|root.token|tokens)=' ./*.bundle | xargs basename)"
+  at 2 join node2.bundle
   mv node2.bundle old
-  rm node3.bundle
   ends_with 0 at 1 init "${THREE[@]}"
   assert_matches 'The cluster serves.*The access key is admin' "$output"
+  run ! grep -E '^(authority.key|root.token|tokens)=' node3.bundle
   [[ ! -e node2.bundle && ! -e $CLUSTER/ssh.log ]]
   ends_with 0 at 1 host add node4=127.0.0.4 --yes
   run ! grep '^authority.key=' node2.bundle
-  for node in 4 2 3; do at "$node" join "node$node.bundle"; done
+  for node in 4 2 3; do at "$node" join - <"node$node.bundle"; done
   eventually 60 at 4 ls --node node4
+  at 1 host add node4=127.0.0.4 --yes
+  run ! grep '^authority.key=' node4.bundle
   ends_with 1 at 2 join old
   assert_matches 'this host has a later list of hosts' "$stderr"
 }
@@ -175,6 +179,16 @@ teardown() { kill_cluster; }
   files >before
   at 1 init "${THREE[@]}" --ssh
   files | diff before -
+}
+
+@test "all names of --name count, also in a file that 0.10.0 has written" {
+  at 1 init node1=127.0.0.1 --name a.example.org --name b.example.org
+  has_no_warnings 1
+  sed -i 's/ b.example.org/\nAllowedHosts=b.example.org/' "$CLUSTER/node1.conf.d/names.conf"
+  run ! has_no_warnings 1
+  at 1 host catch-up
+  has_no_warnings 1
+  grep -x 'AllowedHosts=a.example.org b.example.org' "$CLUSTER/node1.conf.d/names.conf"
 }
 
 @test "a new authority makes a stolen host's keys worthless, also after a run that broke off" {

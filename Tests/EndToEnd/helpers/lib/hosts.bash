@@ -3,7 +3,7 @@
 # nodeN.conf.d and nodeN stand for /etc/kvnode.conf, /etc/kvnode.conf.d and /etc/kvnode. To be loaded after support and kvctl.
 
 # shellcheck disable=SC2034 # For the suites.
-readonly THREE=(node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3)
+THREE=(node1=127.0.0.1 node2=127.0.0.2 node3=127.0.0.3)
 
 prepare_hosts() {
   local node
@@ -63,4 +63,43 @@ make_public_certificate() {
   mkdir -p "$1"
   "${new[@]}" -subj /CN=site -days "${3:-90}" -CA public.pem -CAkey public.key -keyout "$1/privkey.pem" -out "$1/fullchain.pem" \
     -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth -addext "subjectAltName=$2" 2>/dev/null
+}
+
+# advice N [LAUNCHER...]: the first command that kvctl status prints on a terminal of that host, after the hosts on which to run it.
+# Fails if there is none.
+advice() {
+  KVNODE_CONFIG=$CLUSTER/node$1.conf script --quiet --command "stty cols 80; ${*:2} $KVCTL status" /dev/null | tr -d '\r' | awk '
+    /^    [a-z]/ && place { sub(/^ +/, ""); print place ": " $0; found = 1; exit }
+    { place = "" }
+    /^  On .*, run as root:$/ { place = substr($0, 6, length($0) - 19) }
+    /^  Run:$/ { place = "here" }
+    END { exit !found }'
+}
+
+advises() { [[ $(advice "$1") == "$2" ]]; }
+
+# follow_advice N EXPECTED: waits until the status on that host gives this advice. Then types the printed command on each host that it
+# names, on a terminal, and answers yes.
+follow_advice() {
+  local printed host hosts
+  eventually 60 advises "$1" "$2" || { advice "$1" >&2; return 1; }
+  printed=$(advice "$1")
+  case ${printed%%: *} in
+    'any host') hosts=node$1 ;;
+    'every host') hosts=$(grep -o '^node[0-9]' "$CLUSTER/node$1.conf.d/cluster.conf") ;;
+    *) hosts=$(grep -o 'node[0-9]' <<<"${printed%%: *}") ;;
+  esac
+  for host in $hosts; do typed_on_terminal "${host#node}" "${printed#*: }" <<<y; done
+}
+
+# typed_on_terminal N COMMAND-LINE. Ctrl-C works there, although a test in the background ignores it.
+typed_on_terminal() { KVNODE_CONFIG=$CLUSTER/node$1.conf env --default-signal=INT script --quiet --return --command "$2" /dev/null; }
+
+# has_clean_status N: the status has neither a problem nor a note.
+has_clean_status() { at "$1" status --json | jq -e '.problems == [] and .notes == null' >/dev/null; }
+
+# has_no_warnings N...: those nodes find nothing to warn of in their files.
+has_no_warnings() {
+  local node
+  for node; do assert_equal '' "$("$KVNODE" --config "$CLUSTER/node$node.conf" --check-config --quiet 2>&1)"; done
 }
