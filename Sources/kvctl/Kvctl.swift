@@ -23,7 +23,8 @@ struct Kvctl: ParsableCommand {
       DiskCommand.self, BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self,
       Check.self,
       Adopt.self, Follow.self, Unfollow.self, FollowerCommand.self,
-      Compress.self, BackupCommand.self, RestoreCommand.self, SnapshotCommand.self, Bench.self, CompleteKeys.self,
+      Compress.self, BackupCommand.self, VerifyBackupCommand.self, RestoreCommand.self, SnapshotCommand.self,
+      Bench.self, CompleteKeys.self,
       BackupStepCommand.self,
     ])
 

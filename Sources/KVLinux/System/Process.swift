@@ -71,6 +71,9 @@ package enum Process {
   /// OpenSSL's exit handler would free state that they still use.
   package static func exit(_ status: Int32) -> Never { clinux_exit(status) }
 
+  /// Blocks the calling thread. A task waits through its executor instead.
+  package static func sleep(milliseconds: Int) { usleep(UInt32(clamping: milliseconds * 1000)) }
+
   /// Writes to standard error, as far as it goes.
   package static func writeError(_ text: String) { write(text, to: STDERR_FILENO) }
 

@@ -57,7 +57,7 @@ struct OwnStatus: Sendable {
     if space.totalBytes > 0 {
       status.roomBytes = share.valueBytes(filling: store.reserve.room(in: space), cluster.topology)
     }
-    status.backupAgeSeconds = backups.ageSeconds
+    (status.backupAgeSeconds, status.backupTarget) = (backups.ageSeconds, backups.target)
     status.isManaged = cluster.configuration.isManaged
     let sites = notices.rules?.secondSites ?? []
     (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)

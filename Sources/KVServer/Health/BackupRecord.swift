@@ -1,4 +1,5 @@
 import KVCore
+import KVHTTP
 import KVLinux
 import KVStore
 import Synchronization
@@ -22,6 +23,9 @@ final class BackupRecord: Sendable {
   private static var nowSeconds: Int { Int(Instant.wallNanoseconds / 1_000_000_000) }
 
   var ageSeconds: Int? { state.withLock { $0.traces.lastBackupSeconds }.map { max(Self.nowSeconds - $0, 0) } }
+
+  /// The target of the last backup, short enough for a status.
+  var target: String? { state.withLock { $0.traces.lastBackupTarget }.map { PrintableText.shortened($0, to: 300) } }
 
   func record(_ traces: BackupTraces, in path: String, lookedAt start: Instant) {
     let isFinished = traces.snapshotSeconds[Snapshot.name] != nil

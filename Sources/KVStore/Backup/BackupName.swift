@@ -17,5 +17,10 @@ package struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertib
     description = text
   }
 
+  /// The number of the day on which it began, in UTC; 1970-01-01 is 0. Nil if the name is no valid date.
+  package var dayNumber: Int? {
+    HTTPDate(timestamp: Array("\(description.prefix(10))T00:00:00Z".utf8)).map { $0.secondsSince1970 / 86_400 }
+  }
+
   package static func < (first: Self, second: Self) -> Bool { first.description < second.description }
 }

@@ -1,9 +1,12 @@
+import KVHTTP
 import KVLinux
 
 /// What backups have left in a data directory. Times are in seconds since 1970.
 package struct BackupTraces: Sendable {
   /// When the last complete `kvctl backup` began.
   package var lastBackupSeconds: Int?
+  /// The target of that backup, as printable text. Nil if a release before 0.11.0 has made it.
+  package var lastBackupTarget: String?
   /// When each snapshot was made, by the name of its directory.
   package var snapshotSeconds: [String: Int] = [:]
 
@@ -17,13 +20,22 @@ package struct BackupTraces: Sendable {
         snapshotSeconds[name] = Int(status.modifiedAtNanoseconds / 1_000_000_000)
       }
     }
+    // The time shows that the file is about the same backup.
+    let opening = Array("\(lastBackupSeconds ?? -1) ".utf8)
+    if let line = try root.contents(of: StoreName.lastBackupTarget, bytesMax: 4096), line.starts(with: opening) {
+      lastBackupTarget = PrintableText.sanitize(line.dropFirst(opening.count).dropLast())
+    }
   }
 
-  /// Records a complete backup.
-  package static func record(backupAtSeconds seconds: Int, in root: borrowing Directory) throws(SystemError) {
-    let newName = "\(StoreName.lastBackup).new"
-    _ = try root.removeFile(newName)
-    _ = try root.createFile(newName, isReadableByAll: true)
-    try root.replaceFile(StoreName.lastBackup, by: newName, Array("\(seconds)\n".utf8))
+  /// Records a complete backup. The target has a file of its own, because 0.10.0 reads only a number from `last-backup`.
+  package static func record(backupAtSeconds seconds: Int, to target: String, in root: borrowing Directory)
+    throws(SystemError)
+  {
+    for (name, line) in [(StoreName.lastBackupTarget, "\(seconds) \(target)"), (StoreName.lastBackup, "\(seconds)")] {
+      let newName = "\(name).new"
+      _ = try root.removeFile(newName)
+      _ = try root.createFile(newName, isReadableByAll: true)
+      try root.replaceFile(name, by: newName, Array("\(line)\n".utf8))
+    }
   }
 }

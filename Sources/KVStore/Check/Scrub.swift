@@ -171,19 +171,18 @@ package struct Scrub: ~Copyable, Sendable {
   private borrowing func fault(
     of file: borrowing File, _ status: File.Status, _ progress: inout Progress
   ) async throws(SystemError) -> ScrubFinding.Fault? {
-    let attribute = try ValueAttribute.read(file)
-    let label = try PackedLabel.read(file, status, attribute)
-    progress.summary.bytes += label?.valueBytes ?? status.byteCount
-    guard let recorded = attribute?.checksum ?? label?.checksum,
-      let fileBytes = label?.fileBytes ?? attribute?.valueBytes
-    else {
+    let recorded = try RecordedContents(of: file, status)
+    progress.summary.bytes += recorded?.label?.valueBytes ?? status.byteCount
+    guard let recorded else {
       progress.summary.unverified += 1
       return nil
     }
-    guard fileBytes == status.byteCount else { return .length(recordedBytes: fileBytes, foundBytes: status.byteCount) }
+    if let fault = recorded.lengthFault(status) { return fault }
     do throws(StoreError) {
-      guard let found = try await checksum(of: file, by: PlainReader(label), &progress.pace) else { return nil }
-      return found == recorded ? nil : .checksum(recorded: recorded, found: found)
+      guard let found = try await checksum(of: file, by: PlainReader(recorded.label), &progress.pace) else {
+        return nil
+      }
+      return found == recorded.checksum ? nil : .checksum(recorded: recorded.checksum, found: found)
     } catch {
       if case .failed(let error) = error { throw error }
       return .packing

@@ -23,7 +23,7 @@ package enum StoreName {
   static let format = "format"
   static let newFormat = "format.new"
   /// The file that tells which store this is, and the same on its way.
-  static let identifier = "id"
+  package static let identifier = "id"
   static let newIdentifier = "id.new"
   /// The file that tells what a disk must not forget, and the same on its way.
   static let node = "node"
@@ -42,8 +42,9 @@ package enum StoreName {
   /// The file that says that the node has stored values on its own, and the same on its way.
   static let alone = "alone"
   static let newAlone = "alone.new"
-  /// The file with the time of the last backup.
+  /// The files with the time of the last backup, and with its target.
   static let lastBackup = "last-backup"
+  static let lastBackupTarget = "last-backup-target"
   /// The file with the use of the disk over a month, and the same on its way.
   static let growth = "growth"
   static let newGrowth = "growth.new"

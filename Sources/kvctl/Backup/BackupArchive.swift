@@ -4,10 +4,20 @@ import KVStore
 
 /// One host's directory in the target, with a directory for each backup. No backup is changed once it is complete.
 struct BackupArchive {
+  /// A reason to keep one backup beyond the usual ones. The empty file `TIME.held` or `TIME.all-hosts` beside the backup records it.
+  enum Mark: String, CaseIterable {
+    /// It is the last backup before a tenth of its values were deleted or overwritten.
+    case held
+    /// It belongs to the last run that has all hosts.
+    case allHosts = "all-hosts"
+  }
+
   let place: BackupPlace
   /// The oldest come first.
   private(set) var complete: [BackupName] = []
   private(set) var unfinished: [BackupName] = []
+  private var marked: [Mark: Set<BackupName>] = [:]
+  private var inventoried: Set<BackupName> = []
   private var isPrivate = false
   /// Whether the directory itself is a copy of a store.
   private var isStore = false
@@ -15,7 +25,10 @@ struct BackupArchive {
   /// Those of all hosts in the target, or only that of one.
   static func all(in target: BackupPlace, host: String = "*") throws(CommandError) -> [String: BackupArchive] {
     var archives: [String: BackupArchive] = [:]
-    let wanted = ["", StoreReplacement.lastName, "*Z/", "*Z/\(BackupManifest.name)"].map { "--include=/\(host)/\($0)" }
+    let patterns =
+      ["", StoreReplacement.lastName, "*Z/", "*Z/\(BackupManifest.name)", "*Z/\(BackupInventory.name)"]
+      + Mark.allCases.map { "*Z.\($0.rawValue)" }
+    let wanted = patterns.map { "--include=/\(host)/\($0)" }
     try Rsync.list(target, ["--exclude=/lost+found"] + wanted + ["--exclude=*"]) { entry in
       let names = entry.path.split(separator: "/").map(String.init)
       guard let host = names.first, host != ".", (try? NodeName.parse(host)) != nil else { return }
@@ -32,8 +45,15 @@ struct BackupArchive {
 
   private mutating func add(_ entry: Rsync.Entry, _ names: [String]) {
     guard names.count > 1 else { return isPrivate = !entry.mode.dropFirst(4).contains(where: "rwxst".contains) }
+    if let mark = Mark.allCases.first(where: { names[1].hasSuffix(".\($0.rawValue)") }) {
+      if let name = BackupName(String(names[1].dropLast(mark.rawValue.count + 1))) {
+        marked[mark, default: []].insert(name)
+      }
+      return
+    }
     guard let name = BackupName(names[1]) else { return isStore = isStore || entry.isFile }
-    if names.count == 3 { complete = (complete + [name]).sorted() }
+    if names.last == BackupInventory.name { inventoried.insert(name) }
+    if names.last == BackupManifest.name { complete = (complete + [name]).sorted() }
     unfinished = Set(unfinished + [name]).subtracting(complete).sorted()
   }
 
@@ -73,6 +93,47 @@ struct BackupArchive {
         .failure, "\(place[name])\(file) is damaged or of a later release; move that backup away, or upgrade kvctl")
     }
     return manifest
+  }
+
+  /// Nil for a backup of 0.10.0, which has none.
+  func inventory(of name: BackupName) throws(CommandError) -> BackupInventory? {
+    guard inventoried.contains(name) else { return nil }
+    guard let inventory = BackupInventory(parsing: try contents(of: BackupInventory.name, in: name)) else {
+      throw CommandError(
+        .failure,
+        "\(place[name])\(BackupInventory.name) is damaged or of a later release; remove that file, or upgrade kvctl")
+    }
+    return inventory
+  }
+
+  func write(_ inventory: BackupInventory, in name: BackupName) throws(CommandError) {
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      try HostDirectory.write(inventory.bytes, as: BackupInventory.name, in: path, for: .root)
+      try Rsync.run(Rsync.privately + ["--fsync", "\(path)/", "\(place[name])"])
+    }
+  }
+
+  /// The complete backup with that mark. If a run broke off while it moved the mark, this is the later of the two.
+  subscript(mark: Mark) -> BackupName? { marked[mark]?.intersection(complete).max() }
+
+  /// Gives the mark to that backup, and then takes it from all others.
+  mutating func set(_ mark: Mark, on name: BackupName?) throws(CommandError) {
+    let names = Set([name].compactMap(\.self))
+    guard marked[mark] ?? [] != names else { return }
+    try Program.withTemporaryDirectory { path throws(CommandError) in
+      if let name { try HostDirectory.write([], as: "\(name).\(mark.rawValue)", in: path, for: .root) }
+      let others = ["--delete-after", "--include=/*Z.\(mark.rawValue)", "--exclude=*"]
+      try Rsync.run(["--recursive", "--fsync"] + others + ["\(path)/", "\(place)"])
+    }
+    try sync()
+    marked[mark] = names
+  }
+
+  /// That backup, or the latest. Fails unless it is complete.
+  func choose(_ wanted: BackupName?) throws(CommandError) -> BackupName {
+    if let name = wanted ?? complete.last, complete.contains(name) { return name }
+    let others = complete.isEmpty ? "" : " of that name; the latest are \(complete.suffix(5).map(\.description).listed)"
+    throw CommandError(.failure, "\(place) has no complete backup\(others)")
   }
 
   /// Writes the manifest, after all that was written before it.

@@ -8,10 +8,21 @@ import Synchronization
 final class BackupHosts: Sendable {
   private static let concurrentMax = 16
 
+  /// What the hosts have reported so far.
+  struct Findings: Sendable {
+    /// The backups that the hosts would restore, by host.
+    var chosen: [String: BackupName] = [:]
+    var held: Set<BackupName> = []
+    var depleted: Set<BackupName> = []
+    /// The hosts whose target shares a file system with their values.
+    var uncounted: Set<String> = []
+  }
+
   private struct State {
     let bar: ProgressBar
     var progress: [String: (doneBytes: Int, totalBytes: Int)] = [:]
-    var chosen: [String: BackupName] = [:]
+    var findings = Findings()
+    var concurrentMax = BackupHosts.concurrentMax
   }
 
   private let directory: HostDirectory
@@ -30,16 +41,30 @@ final class BackupHosts: Sendable {
 
   var count: Int { others.count + 1 }
 
-  /// The backups that the hosts would restore.
-  var chosen: Set<BackupName> { state.withLock { Set($0.chosen.values) } }
+  var findings: Findings { state.withLock { $0.findings } }
 
-  /// Returns or fails once all hosts have ended the step.
-  func run(_ kind: BackupStep.Kind) throws(CommandError) {
+  /// Logs in at one host after the other, so that no two questions share the terminal. If ssh asks at each login, as for a password,
+  /// the hosts take their steps in turn too.
+  func logIn() throws(CommandError) {
+    guard let shell, Terminal.isPresent else { return }
+    for peer in others {
+      do throws(CommandError) {
+        if try !shell.logIn(at: peer) { state.withLock { $0.concurrentMax = 1 } }
+      } catch {
+        throw CommandError(error.status, "\(peer.name): \(error.message)")
+      }
+    }
+  }
+
+  /// Returns or fails once all hosts have ended the step. `adjust` adds what only this step needs.
+  func run(_ kind: BackupStep.Kind, adjust: @escaping @Sendable (inout BackupStep) -> Void = { _ in })
+    throws(CommandError)
+  {
     defer { state.withLock { $0.bar.end() } }
-    let (hosts, concurrent) = ([nil] + others as [Peer?], min(count, Self.concurrentMax))
+    let (hosts, concurrent) = ([nil] + others as [Peer?], min(count, state.withLock { $0.concurrentMax }))
     try Runtime.run(threadCount: concurrent + 1) { () async throws(CommandError) in
       let errors = await hosts.concurrentMap(atOnce: concurrent, on: IOExecutor.current) { peer -> CommandError? in
-        do throws(CommandError) { try self.run(kind, on: peer) } catch { return error }
+        do throws(CommandError) { try self.run(kind, on: peer, adjust: adjust) } catch { return error }
         return nil
       }
       try HostStores.fail(with: errors.compactMap(\.self))
@@ -47,10 +72,12 @@ final class BackupHosts: Sendable {
   }
 
   /// The same for one host; nil is this one.
-  func run(_ kind: BackupStep.Kind, on peer: Peer?) throws(CommandError) {
+  func run(_ kind: BackupStep.Kind, on peer: Peer?, adjust: (inout BackupStep) -> Void = { _ in }) throws(CommandError)
+  {
     let host = peer?.name ?? template.host
     var step = template
-    (step.kind, step.host, step.name) = (kind, host, state.withLock { $0.chosen[host] } ?? template.name)
+    (step.kind, step.host, step.name) = (kind, host, findings.chosen[host] ?? template.name)
+    adjust(&step)
     do throws(CommandError) {
       guard let peer, let shell else { return try step.run(in: directory) { self.show($0, of: host) } }
       var isDone = false
@@ -78,7 +105,10 @@ final class BackupHosts: Sendable {
         state.progress[host] = (doneBytes, totalBytes)
         state.bar.totalBytes = state.progress.values.reduce(0) { $0 + $1.totalBytes }
         state.bar.moved(state.progress.values.reduce(0) { $0 + $1.doneBytes } - state.bar.doneBytes)
-      case .chosen(let name): state.chosen[host] = name
+      case .chosen(let name): state.findings.chosen[host] = name
+      case .held(let name): state.findings.held.insert(name)
+      case .depleted(let name): state.findings.depleted.insert(name)
+      case .uncounted: state.findings.uncounted.insert(host)
       case .done: break
       }
     }
@@ -93,8 +123,4 @@ extension BackupManifest {
       doneBytes: before + min(byteCount, store.tally.byteCount),
       totalBytes: stores.reduce(0) { $0 + $1.tally.byteCount })
   }
-}
-
-extension BackupManifest.Store {
-  var summary: String { "\(Quantity.values(tally.valueCount)), \(Quantity.bytes(distinctBytes))" }
 }

@@ -47,18 +47,27 @@ struct BackupManifest: Sendable {
       lines.append("store \(figures.map(String.init).joined(separator: " ")) \(store.label) \(store.path)")
     }
     lines += settings.map { "file \($0.readers) \($0.digest) \($0.path)" }
-    return [UInt8](lines: lines + ["sha256 \(Self.digest([UInt8](lines: lines)))"])
+    return Self.sealed(lines)
+  }
+
+  /// A text of these lines, and a last one with their checksum.
+  static func sealed(_ lines: [String]) -> [UInt8] {
+    [UInt8](lines: lines + ["sha256 \(digest([UInt8](lines: lines)))"])
+  }
+
+  /// The lines between the first and the last of such a text; nil if it is damaged, or begins otherwise.
+  static func lines(ofSealed bytes: [UInt8], after opening: String) -> ArraySlice<String>? {
+    let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
+    guard lines.first == opening, lines.last == "sha256 \(digest([UInt8](lines: lines.dropLast())))" else { return nil }
+    return lines.dropFirst().dropLast()
   }
 }
 
 extension BackupManifest {
   /// Nil if it is damaged, or of a later release.
   init?(parsing bytes: [UInt8]) {
-    let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
-    guard lines.first == Self.opening, lines.last == "sha256 \(Self.digest([UInt8](lines: lines.dropLast())))" else {
-      return nil
-    }
-    for line in lines.dropFirst().dropLast() {
+    guard let lines = Self.lines(ofSealed: bytes, after: Self.opening) else { return nil }
+    for line in lines {
       let kind = line.prefix { $0 != " " }
       guard read(String(line.dropFirst(kind.count + 1)), as: kind) else { return nil }
     }

@@ -27,17 +27,39 @@ struct BackupPlace: Sendable, CustomStringConvertible {
   /// Nil if it is on another host.
   var localPath: String? { description.hasPrefix("/") ? description : nil }
 
+  /// The parts of `HOST:PATH`, for a directory that rsync reaches through ssh. Nil for a local one, and for `HOST::MODULE`.
+  var remote: (login: String, path: String)? {
+    // An IPv6 address stands in brackets.
+    let host = description.prefix { $0 != "/" }
+    let start = host.lastIndex(of: "]") ?? host.startIndex
+    guard let colon = host[start...].firstIndex(of: ":"), !description[colon...].hasPrefix("::") else { return nil }
+    return (description[..<colon].filter { !"[]".contains($0) }, String(description[colon...].dropFirst()))
+  }
+
   /// A directory in it.
   subscript(name: some CustomStringConvertible) -> BackupPlace { BackupPlace(description: "\(self)\(name)/") }
 
   /// Fails if it is in one of these directories, which a backup copies and a restore replaces.
   func check(isOutside paths: [String]) throws(CommandError) {
-    guard let names = localPath?.split(separator: "/") else { return }
-    let existing = (0...names.count).reversed().lazy.compactMap {
-      Process.resolvedPath("/" + names.prefix($0).joined(separator: "/"))
-    }
-    for path in paths.compactMap(Process.resolvedPath) where "\(existing.first ?? "")/".hasPrefix("\(path)/") {
+    guard let existing = existingPath else { return }
+    for path in paths.compactMap(Process.resolvedPath) where "\(existing)/".hasPrefix("\(path)/") {
       throw CommandError(.failure, "\(self) is inside \(path); keep backups elsewhere")
     }
+  }
+
+  /// The first of these directories that is on the same file system, and so would be lost together with the backup.
+  func neighbour(among paths: [String]) throws(CommandError) -> String? {
+    guard let existing = existingPath else { return nil }
+    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    let device = mounts.mount(holding: existing)?.device
+    return paths.first { Process.resolvedPath($0).flatMap(mounts.mount(holding:))?.device == device }
+  }
+
+  /// The directory or its nearest ancestor that exists, without symbolic links. Nil if it is on another host.
+  private var existingPath: String? {
+    guard let names = localPath?.split(separator: "/") else { return nil }
+    return (0...names.count).reversed().lazy.compactMap {
+      Process.resolvedPath("/" + names.prefix($0).joined(separator: "/"))
+    }.first
   }
 }

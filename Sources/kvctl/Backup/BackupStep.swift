@@ -18,12 +18,17 @@ struct BackupStep: Sendable {
     case progress(doneBytes: Int, totalBytes: Int)
     /// The backup that the host would restore.
     case chosen(BackupName)
+    /// The backup that the host holds until it is released.
+    case held(BackupName)
+    /// The last backup of which a tenth of the values are missing from the new one.
+    case depleted(BackupName)
+    /// The target shares a file system with what is backed up.
+    case uncounted
     /// The step is complete. An exit status alone would not prove that kvctl has run.
     case done
   }
 
-  static let bytesMax = 16 << 10
-  private static let format = 1
+  static let bytesMax = 1 << 20
 
   var kind: Kind
   var host: String
@@ -31,15 +36,23 @@ struct BackupStep: Sendable {
   /// Nil for the latest.
   var name: BackupName?
   var beganAtSeconds = 0
-  var keptCount = 1
+  var retention = Retention()
+  /// Whether the run has all hosts of the cluster.
+  var hasAllHosts = true
+  /// The backup that is to be held unless another one is, and the one that is to be held no longer.
+  var held: BackupName?
+  var released: BackupName?
+  /// The hosts that a restore gives new addresses.
+  var addresses: [Peer] = []
+  var acceptsLostAttributes = false
+  /// The restore's command line, for the status.
+  var command: UnfinishedCommand?
+
+  /// 0.10.0 takes only steps of format 1, and ignores members that it does not know. It must not restore a backup unchecked.
+  private var format: Int { [.plan, .replace].contains(kind) ? 2 : 1 }
 
   func run(in directory: HostDirectory, report: @escaping (Report) -> Void) throws(CommandError) {
-    // Not the lock of `kvctl host`: a copy that takes hours must not keep a lost host from being replaced.
-    let lock = try CommandError.naming(directory.dropIns) { () throws(SystemError) in try File(path: directory.dropIns)
-    }
-    guard try CommandError.naming(directory.dropIns, { () throws(SystemError) in try lock.lock() }) else {
-      throw CommandError(.failure, "another backup or restore is running; try again when it has ended")
-    }
+    let lock = try directory.lockForBackup()
     let backup = { () throws(CommandError) in try HostBackup(self, directory, report) }
     switch kind {
     case .begin: try backup().begin()
@@ -49,9 +62,13 @@ struct BackupStep: Sendable {
     case .prune: try backup().prune()
     case .discard: try backup().discard()
     case .plan: try HostRestore(self, directory, report).plan()
-    case .stop: try Service.stop.run()
+    case .stop:
+      try Service.stop.run()
+      try command?.record(in: directory)
     case .replace: try HostRestore(self, directory, report).replace()
-    case .start: try Service.start.run()
+    case .start:
+      try Service.start.run()
+      UnfinishedCommand.forget(in: directory)
     }
     _ = consume lock
     report(.done)
@@ -59,26 +76,47 @@ struct BackupStep: Sendable {
 
   var bytes: [UInt8] {
     var object = JSONObject()
-    object.add("format", Self.format)
+    object.add("format", format)
     object.add("step", kind.rawValue)
     object.add("host", host)
     object.add("place", "\(place)")
     if let name { object.add("name", "\(name)") }
     object.add("began", beganAtSeconds)
-    object.add("keep", keptCount)
+    // 0.10.0 reads only `keep`, and would remove the backups that are kept for their age.
+    object.add("keep", retention.isByAge ? Int(Int32.max) : retention.lastCount)
+    if !retention.isExact { object.add("last", retention.lastCount) }
+    object.add("days", retention.dayCount)
+    object.add("weeks", retention.weekCount)
+    object.add("all_hosts", hasAllHosts ? 1 : 0)
+    if let held { object.add("held", "\(held)") }
+    if let released { object.add("released", "\(released)") }
+    object.add("addresses", addresses.map(ClusterList.line).joined(separator: ","))
+    object.add("without_attributes", acceptsLostAttributes ? 1 : 0)
+    if let command { object.add("command", command.line) }
     return object.bytes
   }
 }
 
 extension BackupStep {
   init(parsing bytes: [UInt8]) throws(CommandError) {
-    guard let object = try? FlatJSONObject(parsing: bytes), object.integer("format") == Self.format,
+    guard let object = try? FlatJSONObject(parsing: bytes), [1, 2].contains(object.integer("format")),
       let kind = object.string("step").flatMap(Kind.init), let host = try? NodeName.parse(object.string("host") ?? ""),
-      let began = object.integer("began"), let keptCount = object.integer("keep"), keptCount > 0
+      let began = object.integer("began"), let lastCount = object.integer("last") ?? object.integer("keep"),
+      lastCount > 0
     else { throw CommandError(.usage, "expected a step from kvctl backup or kvctl restore of this release") }
+    let backup = { (member: String) in object.string(member).flatMap(BackupName.init) }
+    let count = { (member: String) in max(object.integer(member) ?? 0, 0) }
     self.init(
-      kind: kind, host: host, place: try BackupPlace(parsing: object.string("place") ?? ""),
-      name: object.string("name").flatMap(BackupName.init), beganAtSeconds: began, keptCount: keptCount)
+      kind: kind, host: host, place: try BackupPlace(parsing: object.string("place") ?? ""), name: backup("name"),
+      beganAtSeconds: began,
+      retention: Retention(
+        lastCount: lastCount, dayCount: count("days"), weekCount: count("weeks"), isExact: object.integer("last") == nil
+      ),
+      hasAllHosts: object.integer("all_hosts") != 0, held: backup("held"), released: backup("released"),
+      addresses: try (object.string("addresses") ?? "").split(separator: ",").map(String.init).map(
+        ClusterList.peer(parsing:)),
+      acceptsLostAttributes: count("without_attributes") == 1,
+      command: object.string("command").flatMap(UnfinishedCommand.init(line:)))
   }
 }
 
@@ -88,6 +126,9 @@ extension BackupStep.Report {
     case .text(let text): "text \(text)"
     case .progress(let doneBytes, let totalBytes): "progress \(doneBytes) \(totalBytes)"
     case .chosen(let name): "chosen \(name)"
+    case .held(let name): "held \(name)"
+    case .depleted(let name): "depleted \(name)"
+    case .uncounted: "step uncounted"
     case .done: "step done"
     }
   }
@@ -101,6 +142,9 @@ extension BackupStep.Report {
     case ("text", _): self = .text(rest)
     case ("progress", _) where figures.count == 2: self = .progress(doneBytes: figures[0], totalBytes: figures[1])
     case ("chosen", let name?): self = .chosen(name)
+    case ("held", let name?): self = .held(name)
+    case ("depleted", let name?): self = .depleted(name)
+    case ("step", _) where rest == "uncounted": self = .uncounted
     case ("step", _) where rest == "done": self = .done
     default: return nil
     }

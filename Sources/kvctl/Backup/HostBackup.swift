@@ -42,6 +42,11 @@ struct HostBackup {
           "\(archive.place) has the backups of another cluster or store; restore them, or name another directory")
       }
     }
+    if let held = archive[.held] { report(.held(held)) }
+    if let neighbour = try archive.place.neighbour(among: stores.map(\.directory)) {
+      report(.uncounted)
+      report(.text("warning: \(step.place) is on the same file system as \(neighbour), and would be lost with it"))
+    }
     for store in stores {
       try withSnapshot(of: store.directory) { snapshot throws(Snapshot.Failure) in
         try snapshot.discardBackups()
@@ -64,20 +69,31 @@ struct HostBackup {
     try archive.remove(archive.unfinished.dropLast(Self.unfinishedMax))
     let settings = try SavedSettings(directory, dataPath: configuration.dataDirectory)
     var manifest = BackupManifest(origins: try origins(), peers: configuration.peers, settings: settings.listed)
+    var snapshots: [StoreCensus] = []
     // The disks that the host had at the snapshot.
     for var store in try stores(listedIn: try snapshotPath(in: configuration.dataDirectory)) {
-      (store.tally, store.distinctBytes) = try StoreTally.count(at: try snapshotPath(in: store.directory))
+      let census = try StoreCensus(at: try snapshotPath(in: store.directory))
+      (store.tally, store.distinctBytes) = (census.tally, census.distinctBytes)
       manifest.stores.append(store)
+      snapshots.append(census)
     }
     try settings.send(to: archive.place[name])
     _ = try SavedSettings(directory, from: archive.place[name], manifest.settings)
     for path in settings.lacking(for: configuration) {
       report(.text("warning: \(path) is not in the backup; keep a copy of it"))
     }
-    for store in manifest.stores {
+    var (inventory, depletion) = (BackupInventory(), try Depletion(of: archive, except: step.released))
+    for (store, snapshot) in zip(manifest.stores, snapshots) {
       try copy(store, to: archive) { report(manifest.progress($0, of: store)) }
-      report(.text("copied \(store.path): \(store.summary)"))
+      let digests = try verify(archive.place[name][store.name], against: snapshot) {
+        inventory.sample.add($0)
+        depletion.noteSurvivor($0)
+      }
+      inventory.stores[store.number] = digests
+      report(.text("copied \(store.path): \(snapshot.summary)"))
     }
+    if let depleted = depletion.lastDepleted { report(.depleted(depleted)) }
+    try archive.write(inventory, in: name)
     try archive.write(manifest, as: Self.pendingName, in: name)
   }
 
@@ -85,31 +101,76 @@ struct HostBackup {
     throws(CommandError)
   {
     let target = archive.place[name][store.name]
-    let ends = ["--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)"]
+    let ends = [Rsync.exactTimes(at: target), "--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)"]
     let earlier = archive.complete.suffix(1) + archive.unfinished.suffix(Self.unfinishedMax)
-    let guessed = try Rsync.copyStore(
-      earlier.map { "--link-dest=../../\($0)/\(store.name)" } + ends, onProgress: onProgress)
-    // Two values may have the same size and time, and then only the checksums in their attributes differ.
-    if !guessed.isEmpty {
-      try Rsync.run(
-        Rsync.ofStores + ["--ignore-times", "--files-from=-"] + ends, input: [UInt8](lines: guessed.sorted()))
+    func copy(linkingBelow base: String) throws(CommandError) -> Set<String> {
+      try Rsync.copyStore(earlier.map { "--link-dest=\(base)\($0)/\(store.name)" } + ends, onProgress: onProgress)
     }
-    try store.tally.verify(target)
+    let guessed: Set<String>
+    do throws(CommandError) { guessed = try copy(linkingBelow: "../../") } catch {
+      guard error.message.contains(Rsync.refusalOfParent), let path = archive.place.remote?.path else { throw error }
+      // rrsync takes an absolute path as one below its directory.
+      guessed = try copy(linkingBelow: path.hasPrefix("/") ? path : "/\(path)")
+    }
+    // Two values may have the same size and time, and then only the checksums in their attributes differ.
+    guard !guessed.isEmpty else { return }
+    try Rsync.run(
+      Rsync.ofStores + ["--ignore-times", "--files-from=-"] + ends, input: [UInt8](lines: guessed.sorted()))
   }
 
+  /// Reads the copy back, and returns its digests. Those of the snapshot would not do: it shares its files with the node, which goes
+  /// on changing their attributes.
+  private func verify(_ copy: BackupPlace, against snapshot: StoreCensus, onValue: (UInt64) -> Void)
+    throws(CommandError)
+    -> BackupInventory.Digests
+  {
+    let found = try StoreCensus(of: copy, onValue: onValue)
+    try snapshot.tally.verify(found.tally, in: "\(copy)")
+    guard found.bareCount <= snapshot.bareCount else {
+      throw CommandError(.failure, "\(copy) has not kept the extended attributes; choose a target that does")
+    }
+    guard found.digests.ownFiles == snapshot.digests.ownFiles else {
+      throw CommandError(
+        .failure, "the files at the top of \(copy) differ from the snapshot's; check the target's disk")
+    }
+    return found.digests
+  }
+
+  /// The marks come first: once the new backup counts, the next run no longer compares with the earlier ones.
   func commit() throws(CommandError) {
-    let archive = try BackupArchive(of: step.host, in: step.place)
+    var archive = try BackupArchive(of: step.host, in: step.place)
+    let candidates = [archive[.held], step.held].compactMap(\.self)
+    let held = candidates.first { $0 != step.released && archive.complete.contains($0) }
+    try archive.set(.held, on: held)
+    if let held { report(.held(held)) }
     try archive.write(try archive.manifest(of: name, file: Self.pendingName), as: BackupManifest.name, in: name)
     _ = try archive.manifest(of: name)
   }
 
   /// Removes older backups, and records this one for the status.
   func prune() throws(CommandError) {
-    let archive = try BackupArchive(of: step.host, in: step.place)
-    try archive.remove((archive.complete.dropLast(step.keptCount) + archive.unfinished).filter { $0 < name })
+    var archive = try BackupArchive(of: step.host, in: step.place)
+    let whole = step.hasAllHosts ? name : archive[.allHosts] ?? lastSharedName()
+    let extra = [archive[.held], step.retention.isExact ? nil : whole].compactMap(\.self)
+    let kept = step.retention.kept(of: archive.complete).union(extra)
+    if let whole, !kept.contains(whole) {
+      report(.text("warning: --keep removes \(whole), the last backup with all hosts"))
+    }
+    // On a host that runs alone, every run has all hosts.
+    if configuration.peers.count > 1 { try archive.set(.allHosts, on: whole.flatMap { kept.contains($0) ? $0 : nil }) }
+    try archive.remove((archive.complete + archive.unfinished).filter { $0 < name && !kept.contains($0) })
+    guard try archive.place.neighbour(among: try stores().map(\.directory)) == nil else { return }
     try CommandError.naming(configuration.dataDirectory) { () throws(SystemError) in
       try BackupTraces.record(
-        backupAtSeconds: step.beganAtSeconds, in: try Directory(path: configuration.dataDirectory))
+        backupAtSeconds: step.beganAtSeconds, to: "\(step.place)", in: try Directory(path: configuration.dataDirectory))
+    }
+  }
+
+  /// The last backup that the target has of all hosts. It stands in for the mark, which 0.10.0 did not set.
+  private func lastSharedName() -> BackupName? {
+    let archives = (try? BackupArchive.all(in: step.place)) ?? [:]
+    return archives[step.host]?.complete.last { name in
+      configuration.peers.allSatisfy { archives[$0.name]?.complete.contains(name) == true }
     }
   }
 

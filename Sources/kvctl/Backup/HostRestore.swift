@@ -11,6 +11,10 @@ struct HostRestore {
   private let archive: BackupArchive
   private let name: BackupName
   private let manifest: BackupManifest
+  /// Nil for a backup of 0.10.0.
+  private let inventory: BackupInventory?
+  private let acceptsLostAttributes: Bool
+  private let oldAddresses: OldAddresses
   private let settings: SavedSettings
   private let targets: RestoreTargets
   private let report: (BackupStep.Report) -> Void
@@ -28,7 +32,14 @@ struct HostRestore {
     name = try archive.choose(step.name)
     manifest = try archive.manifest(of: name)
     var settings = try SavedSettings(directory, from: archive.place[name], manifest.settings)
-    let configuration = try settings.configuration(of: step.host)
+    (inventory, acceptsLostAttributes) = (try archive.inventory(of: name), step.acceptsLostAttributes)
+    let saved = try settings.configuration(of: step.host)
+    let move = try HostMove(step.addresses, among: saved.peers)
+    let configuration = move.moved.isEmpty ? saved : try settings.apply(move)
+    oldAddresses = OldAddresses(
+      peers: saved.peers.filter { !move.peers.contains($0) }, origins: manifest.origins,
+      authorities: saved.tls.betweenNodes == .no ? nil : saved.tls.peerAuthoritiesFile.flatMap { settings[$0] },
+      limits: saved.limits)
     for path in settings.lacking(for: configuration) where path.hasPrefix("/") && Process.resolvedPath(path) == nil {
       throw CommandError(.failure, "the configuration needs \(path), which is not in the backup; put it there first")
     }
@@ -38,12 +49,40 @@ struct HostRestore {
 
   /// Verifies that the backup is whole, and says what would be done.
   func plan() throws(CommandError) {
-    for store in manifest.stores { try store.tally.verify(archive.place[name][store.name]) }
+    try oldAddresses.checkSilent()
+    var lines: [String] = []
+    for (store, path) in targets.filled { lines += try plan(store, into: path) }
     report(.chosen(name))
     report(
       .text("would restore the backup \(name), with \(Counted(manifest.settings.count, "file")) of \(directory.keys)*"))
-    for (store, path) in targets.filled { report(.text("would replace the store in \(path) with \(store.summary)")) }
+    for line in lines { report(.text(line)) }
     for path in targets.emptied { report(.text("would empty \(path), which is not in the backup")) }
+  }
+
+  private func plan(_ store: BackupManifest.Store, into path: String) throws(CommandError) -> [String] {
+    let (place, recorded) = (archive.place[name][store.name], inventory?.stores[store.number])
+    let census = try StoreCensus(of: place)
+    try census.verify(against: store, recorded, in: place)
+    let line =
+      "would replace the store in \(path) with \(Quantity.values(census.liveCount)), \(Quantity.bytes(store.distinctBytes))"
+    let bare = "\(census.bareCount) of its \(Counted(census.tally.valueCount, "file")) in \(StoreName.values)/"
+    guard census.hasLostAttributes(recorded: recorded) else {
+      return [line]
+        + (census.bareCount > 0 && recorded == nil ? ["warning: \(place) has no attributes on \(bare)"] : [])
+    }
+    guard acceptsLostAttributes else {
+      throw CommandError(
+        .failure,
+        "\(StoreCensus.lossOfAttributes(in: place)); if this is the only copy, --without-attributes restores it onto empty disks"
+      )
+    }
+    if let used = try targets.occupied().first {
+      throw CommandError(
+        .failure,
+        "--without-attributes needs empty disks, and \(used) has values; if you do not need them, run kvctl reset there"
+      )
+    }
+    return [line, "warning: \(place) has lost attributes" + (census.bareCount > 0 ? ", and has none on \(bare)" : "")]
   }
 
   /// The node refuses the data directory from the first change to the last, so it never runs on a mixture.
@@ -89,19 +128,14 @@ struct HostRestore {
     _ = try Rsync.copyStore(options + ["\(archive.place[name][store.name])", "\(path)/"]) {
       report(manifest.progress($0, of: store))
     }
-    var found = try StoreTally.count(at: path).tally
+    let census = try StoreCensus(at: path)
+    var found = census.tally
     found.byteCount += format.count - ((try? File.status(ofPath: "\(path)/\(last)"))?.byteCount ?? 0)
     try store.tally.verify(found, in: path)
-    report(.text("restored \(path): \(store.summary)"))
+    if !acceptsLostAttributes, census.hasLostAttributes(recorded: inventory?.stores[store.number]) {
+      throw CommandError(.failure, "the extended attributes in \(path) differ from those of the backup")
+    }
+    report(.text("restored \(path): \(census.summary)"))
     return format
-  }
-}
-
-extension BackupArchive {
-  /// That backup, or the latest. Fails unless it is complete.
-  func choose(_ wanted: BackupName?) throws(CommandError) -> BackupName {
-    if let name = wanted ?? complete.last, complete.contains(name) { return name }
-    let others = complete.isEmpty ? "" : " of that name; the latest are \(complete.suffix(5).map(\.description).listed)"
-    throw CommandError(.failure, "\(place) has no complete backup\(others)")
   }
 }

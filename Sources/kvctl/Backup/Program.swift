@@ -9,26 +9,37 @@ enum Program {
 
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
   {
-    let child: ChildProcess
+    try check(try start(arguments, input: input, onLine: onLine), named: arguments[0])
+  }
+
+  /// Runs it to its end, whatever its exit status is.
+  static func start(_ arguments: [String], input: [UInt8], onLine: (String) -> Void) throws(CommandError)
+    -> ChildProcess
+  {
     do throws(SystemError) {
-      child = try ChildProcess(running: arguments, input: input, silenceMax: silenceMax, onLine: onLine)
+      return try ChildProcess(running: arguments, input: input, silenceMax: silenceMax, onLine: onLine)
     } catch {
       throw CommandError(.failure, "\(arguments[0]): \(error.isAbsent ? "it is not installed" : error.reason)")
     }
+  }
+
+  static func check(_ child: ChildProcess, named name: String) throws(CommandError) {
     guard child.status != 0 else { return }
     // The cause comes first, and its consequences follow.
     let lines = child.errors.settingLines.filter { !$0.hasPrefix("--link-dest arg") }.prefix(2)
     let reason = PrintableText.escape(Array(lines.joined(separator: "; ").utf8))
     throw CommandError(
-      .failure, "\(arguments[0]) failed with status \(child.status)\(lines.isEmpty ? "" : ": ")\(reason)")
+      .failure, "\(name) failed with status \(child.status)\(lines.isEmpty ? "" : ": ")\(reason)")
   }
 
-  /// Does work in a new directory that only this user can enter, and removes it.
-  static func withTemporaryDirectory<Outcome>(_ work: (String) throws(CommandError) -> Outcome) throws(CommandError)
+  /// Does work in a new directory that only this user can enter, and removes it. Without a `parent`, it is in `TMPDIR` or `/tmp`.
+  static func withTemporaryDirectory<Outcome>(
+    in parent: String? = nil, _ work: (String) throws(CommandError) -> Outcome
+  ) throws(CommandError)
     -> Outcome
   {
     var made = ""
-    try run(["mktemp", "--directory", "--tmpdir", "kvctl.XXXXXXXXXX"]) { made = $0 }
+    try run(["mktemp", "--directory", parent.map { "--tmpdir=\($0)" } ?? "--tmpdir", "kvctl.XXXXXXXXXX"]) { made = $0 }
     guard let path = Process.resolvedPath(made) else { throw CommandError(.failure, "mktemp made no directory") }
     defer { try? run(["rm", "--recursive", "--force", "--", path]) }
     return try work(path)

@@ -73,12 +73,20 @@ struct RestoreTargets {
     let path = store.number == 0 ? directory : String(directory.dropLast(DiskFiles.storeName.count + 1))
     let space = try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).space() }
     guard store.distinctBytes > space.totalBytes else { return }
-    throw CommandError(.failure, "\(path) holds \(Quantity.bytes(space.totalBytes)), too little for \(store.summary)")
+    throw CommandError(
+      .failure,
+      "\(path) holds \(Quantity.bytes(space.totalBytes)), too little for \(Quantity.bytes(store.distinctBytes))")
   }
 
-  /// Fails if the directory has values or other files that are not a later state of the backup.
-  private static func checkOrigin(of path: String, _ manifest: BackupManifest) throws(CommandError) {
-    let isExpendable = try CommandError.naming(path) { () throws(SystemError) in
+  /// The directories that have values, or files that are not kvnode's.
+  func occupied() throws(CommandError) -> [String] {
+    var paths: [String] = []
+    for path in directories where try !Self.isExpendable(path) { paths.append(path) }
+    return paths
+  }
+
+  private static func isExpendable(_ path: String) throws(CommandError) -> Bool {
+    try CommandError.naming(path) { () throws(SystemError) in
       guard try File.status(ofPath: path) != nil else { return true }
       let root = try Directory(path: path)
       if try StoreReplacement.isUnfinished(root) { return true }
@@ -88,7 +96,13 @@ struct RestoreTargets {
       for name in try values.names() where try values.directory(name)?.isEmpty() == false { return false }
       return true
     }
-    guard !isExpendable, (try? BackupManifest.origins(ofStore: path))?.isDisjoint(with: manifest.origins) ?? true else {
+  }
+
+  /// Fails if the directory has values or other files that are not a later state of the backup.
+  private static func checkOrigin(of path: String, _ manifest: BackupManifest) throws(CommandError) {
+    guard try !isExpendable(path),
+      (try? BackupManifest.origins(ofStore: path))?.isDisjoint(with: manifest.origins) ?? true
+    else {
       return
     }
     throw CommandError(

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The calls of rsync(1). Nothing else touches a backup, so a directory and `HOST:PATH` behave the same.
+/// The calls of rsync(1). Nothing else changes a backup, so a directory and `HOST:PATH` behave the same.
 enum Rsync {
   /// A line of a listing.
   struct Entry {
@@ -16,12 +16,28 @@ enum Rsync {
   /// Owners are left out: the node's user has another number on each machine.
   static let privately = ["--recursive", "--perms", "--chmod=D700,F600"]
   /// Stores need their attributes, and a version may be a second name of its value's file.
-  static let ofStores =
-    privately + ["--times", "--xattrs", "--hard-links", "--filter=-x! user.*", "--modify-window=-1"]
+  static let ofStores = privately + ["--times", "--hard-links"] + withAttributes
+  static let withAttributes = ["--xattrs", "--filter=-x! user.*"]
 
+  /// rrsync(1) prints these before it has done anything.
+  static let refusalOfParent = "do not use .. in"
+  private static let refusalOfSecondRun = "Another instance of rrsync"
+
+  /// The last two arguments are the source and the destination.
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
   {
-    try Program.run(["rsync", "--no-human-readable", "--no-motd"] + arguments, input: input, onLine: onLine)
+    let login = arguments.suffix(2).lazy.compactMap { (try? BackupPlace(parsing: $0))?.remote?.login }.first.map(
+      TargetLogin.init)
+    let command = ["rsync", "--no-human-readable", "--no-motd"] + (login?.rsyncOptions ?? []) + arguments
+    let deadline = Instant.after(Program.silenceMax)
+    var child = try Program.start(command, input: input, onLine: onLine)
+    // Without -no-lock, rrsync serves one of the hosts at a time.
+    while child.status != 0, child.errors.contains(refusalOfSecondRun.utf8), Instant.now < deadline {
+      Process.sleep(milliseconds: Int.random(in: 100...2000))
+      child = try Program.start(command, input: input, onLine: onLine)
+    }
+    if let refusal = login?.refusal(in: child) { throw refusal }
+    try Program.check(child, named: "rsync")
   }
 
   static func list(_ place: BackupPlace, _ options: [String], onEntry: (Entry) -> Void) throws(CommandError) {
@@ -30,6 +46,11 @@ enum Rsync {
       guard words.count == 5, let byteCount = Int(words[1]) else { return }
       onEntry(Entry(mode: words[0], byteCount: byteCount, path: words[4]))
     }
+  }
+
+  /// Has the receiver compare times to the nanosecond. rsync would pass the plain option on as `-@-1`, which rrsync refuses.
+  static func exactTimes(at target: BackupPlace) -> String {
+    (target.localPath == nil ? "--remote-option=" : "") + "--modify-window=-1"
   }
 
   /// Copies a store, and reports how many bytes are done. Returns the files whose bytes were taken from `--link-dest` although

@@ -31,7 +31,9 @@ struct SavedSettings {
     var (pending, count, byteCount) = (try names("\(parent)/").filter(covers).map { ($0, HostFile.Readers.all) }, 0, 0)
     while let (name, limit) = pending.popLast() {
       let path = "\(parent)/\(name)"
-      guard let status = try Self.status(of: path) else { continue }
+      guard path != "\(directory.keys)/\(UnfinishedCommand.name)", let status = try Self.status(of: path) else {
+        continue
+      }
       (count, byteCount) = (count + 1, byteCount + status.byteCount)
       guard count <= Self.countMax, byteCount <= Self.bytesMax, !name.utf8.contains(where: { $0 < 0x20 }) else {
         throw CommandError(
@@ -52,18 +54,53 @@ struct SavedSettings {
   /// Fetches those of a backup, and verifies them.
   init(_ directory: HostDirectory, from backup: BackupPlace, _ listed: [BackupManifest.Setting]) throws(CommandError) {
     self.directory = directory
+    if let other = listed.first(where: { !covers($0.path) }) {
+      throw CommandError(.failure, "the backup has \(other.path), which does not belong to \(directory.main)")
+    }
+    for (setting, contents) in zip(listed, try Self.fetch(listed, from: backup)) {
+      files[setting.path] = (setting.readers, contents)
+    }
+  }
+
+  /// The verified contents of these files of a backup, in their order.
+  static func fetch(_ listed: [BackupManifest.Setting], from backup: BackupPlace) throws(CommandError) -> [[UInt8]] {
     try Program.withTemporaryDirectory { path throws(CommandError) in
-      try Rsync.run(Rsync.privately + ["--max-size=\(Self.bytesMax)", "\(backup[Self.name])", "\(path)/"])
-      for setting in listed {
-        guard covers(setting.path) else {
-          throw CommandError(.failure, "the backup has \(setting.path), which does not belong to \(directory.main)")
-        }
-        guard let contents = try? Self.contents(of: "\(path)/\(setting.path)"),
+      try Rsync.run(Rsync.privately + ["--max-size=\(bytesMax)", "\(backup[name])", "\(path)/"])
+      return try listed.map { setting throws(CommandError) in
+        guard let contents = try? contents(of: "\(path)/\(setting.path)"),
           BackupManifest.digest(contents) == setting.digest
-        else { throw CommandError(.failure, "\(backup[Self.name])\(setting.path) is missing or changed") }
-        files[setting.path] = (setting.readers, contents)
+        else { throw CommandError(.failure, "\(backup[name])\(setting.path) is missing or changed") }
+        return contents
       }
     }
+  }
+
+  /// The contents of the file with that absolute path, if it is among these.
+  subscript(path: String) -> [UInt8]? { path.hasPrefix("\(parent)/") ? files[relative(path)]?.contents : nil }
+
+  private func relative(_ path: String) -> String { String(path.dropFirst(parent.count + 1)) }
+
+  /// Gives hosts other addresses in `[Peers]`, and this host a certificate for its address. Returns what the files say then.
+  mutating func apply(_ move: HostMove) throws(CommandError) -> Configuration {
+    for (name, file) in files where "\(parent)/\(name)" == directory.main || isDropIn("\(parent)/\(name)") {
+      let (list, moved) = (ClusterList(file.contents), ClusterList(file.contents).moving(move.moved))
+      if moved != list { files[name]?.contents = moved.bytes }
+    }
+    let (configuration, path) = (try parse(), directory.path(of: .certificate))
+    try move.checkAccess(configuration)
+    guard move.moved.contains(where: { $0.name == configuration.nodeName }) else { return configuration }
+    guard configuration.tls.certificateFile == path, let key = self[directory.path(of: .authorityKey)] else {
+      guard configuration.tls.betweenNodes != .no else { return configuration }
+      throw CommandError(
+        .failure,
+        "its certificate is not from kvctl init; restore without --address, then edit [Peers] and the certificates")
+    }
+    let certificate = try HostCertificate.issue(
+      for: configuration, try HostCertificate.requiredHosts(configuration, self[directory.path(of: .names)]),
+      days: HostCertificate.daysDefault,
+      by: [.authority: self[directory.path(of: .authority)] ?? [], .authorityKey: key])
+    files[relative(path)] = (HostFile.certificate.readers, certificate)
+    return configuration
   }
 
   /// Beside another configuration than the standard one, similar names may be anything.

@@ -7,7 +7,12 @@ struct StoreTally: Equatable, Sendable, CustomStringConvertible {
   var fileCount = 0
   var byteCount = 0
 
+  /// Fails unless a copy holds exactly as much.
+  func verify(_ found: StoreTally, in place: String) throws(CommandError) {
+    guard found == self else { throw CommandError(.failure, "\(place) has \(found), but the snapshot had \(self)") }
+  }
+
   var description: String {
-    "\(Quantity.values(valueCount)) in \(Counted(fileCount, "file")) of \(Quantity.exactBytes(byteCount))"
+    "\(Counted(fileCount, "file")) (\(valueCount) in values/) of \(Quantity.exactBytes(byteCount))"
   }
 }

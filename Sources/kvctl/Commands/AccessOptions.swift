@@ -110,6 +110,7 @@ struct MannerOptions: ParsableArguments {
     let rootToken = try rootToken(configuration, nodes)
     var manner = Endpoint.Manner(token: rootToken == nil ? try tokenOption.load() : rootToken)
     manner.isTokenFound = rootToken != nil
+    manner.needsRoot = !namesCaller && RootToken.isUnreadable(configuration)
     // A user who names one so does not want the others to be asked, and shown a token, in clear text.
     let isAsked = nodes.contains { $0.isEncrypted == true } || manner.isTokenFound && RootToken.needsTLS(configuration)
     let shown = try shownCertificate()

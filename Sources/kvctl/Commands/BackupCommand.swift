@@ -9,15 +9,30 @@ struct BackupCommand: ParsableCommand {
     commandName: "backup", abstract: "Back up this host, or with --ssh all hosts, while they serve.",
     discussion: """
       Run it as root. It copies a snapshot of all disks and the data directory, and /etc/kvnode*, to TARGET/HOST/TIME/. \
-      Unchanged values are hard links to the backup before. It fails unless the copy has as many values as the \
-      snapshot; earlier backups then stay as they are. Each host reaches the target by itself, with rsync.
+      Unchanged values are hard links to the backup before. It fails unless the copy has all files and \
+      attributes; earlier backups then stay as they are. Each host reaches the target by itself, with rsync. The last \
+      backup before a tenth of its values were deleted or overwritten is held until you release it.
       """)
 
   @Argument(help: "A directory, or HOST:PATH as for rsync.", completion: .directory)
   var target: String
 
-  @Option(help: ArgumentHelp("Keep so many backups of each host, and remove older ones.", valueName: "count"))
-  var keep = 2
+  @Option(
+    help: ArgumentHelp(
+      "Keep the last so many backups of each host (default: 2). Given alone, it removes all older ones but a held one.",
+      valueName: "count"))
+  var keep: Int?
+
+  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last so many days.", valueName: "count"))
+  var keepDaily: Int?
+
+  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last so many weeks.", valueName: "count"))
+  var keepWeekly: Int?
+
+  @Option(
+    help: ArgumentHelp("Stop holding the backup of that name, so that it is removed like any other.", valueName: "time")
+  )
+  var release: String?
 
   @OptionGroup var sshOptions: SSHOptions
   @OptionGroup var progress: ProgressOption
@@ -26,7 +41,18 @@ struct BackupCommand: ParsableCommand {
 
   func validate() throws {
     guard nodeOption.nodes.isEmpty else { throw ValidationError("backup is run on a host: it does not take --node") }
-    guard keep > 0 else { throw ValidationError("--keep must be 1 or more") }
+    for (name, count) in [("keep", keep), ("keep-daily", keepDaily), ("keep-weekly", keepWeekly)] where count ?? 1 < 1 {
+      throw ValidationError("--\(name) must be 1 or more")
+    }
+    if let release, BackupName(release) == nil {
+      throw ValidationError("--release: expected a name such as 2026-03-01T020000.123Z")
+    }
+  }
+
+  private var retention: Retention {
+    var retention = Retention(dayCount: keepDaily ?? 0, weekCount: keepWeekly ?? 0)
+    if let keep { (retention.lastCount, retention.isExact) = (keep, !retention.isByAge) }
+    return retention
   }
 
   func run() throws {
@@ -36,20 +62,74 @@ struct BackupCommand: ParsableCommand {
       let name = BackupName(nanosecondsSince1970: now)
       let step = BackupStep(
         kind: .begin, host: configuration.nodeName, place: place, name: name, beganAtSeconds: Int(now / 1_000_000_000),
-        keptCount: keep)
+        retention: retention, hasAllHosts: sshOptions.isOn || configuration.peers.count <= 1,
+        released: release.flatMap(BackupName.init))
       let hosts = BackupHosts(
         directory, step, peers: configuration.peers, shell: sshOptions.shell, showsProgress: !progress.isOff)
       do throws(CommandError) {
-        for kind in [BackupStep.Kind.begin, .finish, .copy, .commit] { try hosts.run(kind) }
+        try hosts.logIn()
+        try copy(on: hosts, releasing: step.released)
       } catch {
-        // The next run removes what this cannot, and until then the status names it.
-        try? hosts.run(.discard)
         throw CommandError(error.status, "\(error.message)\nthe backup failed; earlier backups are unchanged")
       }
-      let rest = hosts.count < configuration.peers.count ? " The other hosts need theirs too: --ssh backs up all." : ""
-      try StandardOutput().write("The backup \(name) of \(Counted(hosts.count, "host")) is complete.\(rest)\n")
+      try StandardOutput().write(lines: [outcome(of: name, hosts, step)] + holds(hosts.findings, except: step.released))
       try hosts.run(.prune)
     }
+  }
+
+  private func copy(on hosts: BackupHosts, releasing released: BackupName?) throws(CommandError) {
+    do throws(CommandError) {
+      try hosts.run(.begin)
+      let held = hosts.findings.held
+      if let released, !held.contains(released) {
+        let others = held.isEmpty ? "none is" : "\(held.sorted().map(\.description).listed) is"
+        throw CommandError(.failure, "--release: the backup \(released) is not held; \(others)")
+      }
+      for kind in [BackupStep.Kind.finish, .copy] { try hosts.run(kind) }
+      // All hosts hold the same run, also those that have lost fewer values.
+      let chosen = held.filter { $0 != released }.min() ?? (retention.isExact ? nil : hosts.findings.depleted.max())
+      try hosts.run(.commit) { $0.held = chosen }
+    } catch {
+      // The next run removes what this cannot, and until then the status names it.
+      try? hosts.run(.discard)
+      throw error
+    }
+  }
+
+  private func outcome(of name: BackupName, _ hosts: BackupHosts, _ step: BackupStep) -> String {
+    let (subject, uncounted) = (
+      "The backup \(name) of \(Counted(hosts.count, "host"))", hosts.findings.uncounted.sorted()
+    )
+    let rest = step.hasAllHosts ? "" : " The other hosts need theirs too: --ssh backs up all."
+    guard !uncounted.isEmpty else { return "\(subject) is complete.\(rest)" }
+    return "\(subject) is written, but the status does not count it for \(uncounted.listed). "
+      + "Mount the target's disk, or name another host as HOST:PATH.\(rest)"
+  }
+
+  /// The lines about backups from before a mass deletion.
+  private func holds(_ findings: BackupHosts.Findings, except released: BackupName?) -> [String] {
+    let (held, loss) = (
+      findings.held.filter { $0 != released }, "a tenth or more of its values were deleted, overwritten or moved"
+    )
+    var lines = held.sorted().flatMap { name in
+      [
+        "The backup \(name) is held: it is the last one before \(loss). If that was intended, release it with the next backup:",
+        "  \(command(releasing: name))",
+      ]
+    }
+    if let depleted = findings.depleted.max(), depleted > held.max() ?? depleted || held.isEmpty {
+      let reason = held.isEmpty ? "--keep alone holds none" : "only one backup is held"
+      lines.append("Warning: since the backup \(depleted), \(loss). It is removed like any other, because \(reason).")
+    }
+    return lines
+  }
+
+  private func command(releasing name: BackupName) -> String {
+    let counts = [("--keep", keep), ("--keep-daily", keepDaily), ("--keep-weekly", keepWeekly)]
+    let ssh = sshOptions.otherUser.map { ["--ssh-user", $0] } ?? (sshOptions.ssh ? ["--ssh"] : [])
+    let configuration = configurationOption.config.map { ["--config", $0] } ?? []
+    let kept = counts.flatMap { option, count in count.map { [option, "\($0)"] } ?? [] }
+    return (["kvctl", "backup", target] + ssh + kept + configuration + ["--release", "\(name)"]).commandLine
   }
 }
 

@@ -40,14 +40,19 @@ enum StatusText {
     return lines
   }
 
-  /// A line with the age of the last backup, if a host has had one. The oldest of the hosts' counts.
+  /// The age of the last backup and its target, if a host has had one. The oldest of the hosts' backups counts.
   static func backup(_ report: ClusterReport) -> [String] {
     let hosts = report.entries.compactMap(\.status)
     guard let seconds = hosts.compactMap(\.backupAgeSeconds).max() else { return [] }
+    let targets = hosts.compactMap(\.backupTarget).withoutRepeats
     let lacking = hosts.filter { $0.backupAgeSeconds == nil }.map(\.node)
     return [
       "last backup: \(Quantity.age(seconds: seconds)) ago" + (lacking.isEmpty ? "" : "; none of \(lacking.listed)")
     ]
+      + targets.map { target in
+        let names = hosts.filter { $0.backupTarget == target }.map(\.node)
+        return "backup target: \(target)" + (names.count < hosts.count ? " for \(names.listed)" : "")
+      }
   }
 
   /// A line with what the cluster follows for good, if anything. Each host's time is true, so the latest counts.

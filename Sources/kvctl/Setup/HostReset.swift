@@ -33,9 +33,7 @@ struct HostReset {
   /// What goes, for people.
   var plan: [String] {
     let erased = stores.map { path in
-      let tally = try? StoreTally.count(at: path).tally
-      let amount =
-        tally.map { "\(Quantity.values($0.valueCount)), \(Quantity.bytes($0.byteCount))" } ?? "cannot be counted"
+      let amount = (try? StoreCensus(at: path).summary) ?? "cannot be counted"
       return "  \(PrintableText.escape(Array(path.utf8))): \(amount)"
     }
     let others = configuration.peers.map(\.name).filter { $0 != configuration.nodeName }

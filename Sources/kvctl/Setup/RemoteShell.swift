@@ -54,6 +54,23 @@ final class RemoteShell: Sendable {
       failures.map(\.message).withoutRepeats.joined(separator: "\n"))
   }
 
+  /// Logs in once, so that ssh and sudo can ask their questions while no other host does. Returns whether later logins need no
+  /// question, unlike those with a password for ssh.
+  func logIn(at peer: Peer) throws(CommandError) -> Bool {
+    let start: Start = { command, input throws(SystemError) in
+      try ChildProcess(running: command, input: input, within: .seconds(600))
+    }
+    let isAnswer = { (child: ChildProcess) in
+      child.output.settingLines.contains { $0.allSatisfy("0123456789.".contains) }
+    }
+    _ = try run("--version", at: peer, input: [], isAnswer: isAnswer, start: start)
+    guard var login = known.withLock({ $0[peer.address] }), login.isInteractive else { return true }
+    login.isInteractive = false
+    guard (try? start(login.command("--version"), login.preamble))?.status == 0 else { return false }
+    known.withLock { $0[peer.address] = login }
+    return true
+  }
+
   /// Of several, none may ask anything until all have failed.
   private func attempts(for peer: Peer) -> [Login] {
     let candidates = Login.candidates(for: peer, user: user)

@@ -6,22 +6,7 @@
 
 # shellcheck disable=SC2016,SC2154 # Expanded in the machines; machines.bash sets variables.
 load machines
-
-hosts=(node1 node2 node3)
-
-setup_file() {
-  ssh-keygen -q -N '' -t ed25519 -f "$BATS_FILE_TMPDIR/key"
-  boot_machines prepare_host
-}
-
-teardown_file() { end_cluster; }
-
-setup() {
-  cd "$BATS_FILE_TMPDIR" || return
-  skip_after_failure
-}
-
-teardown() { note_failure node2; }
+load three-hosts
 
 prepare_host() {
   on "$1" sh -c 'echo 192.0.2.14 backup >>/etc/hosts'
@@ -135,6 +120,7 @@ has_all() {
   [ -n "$(on node4 find /kvnode -name '%00kvnode%2Fpart%2F*' -links 2)" ]
   [ -z "$(on node4 find /kvnode -mindepth 1 '(' -perm /077 -o ! -user root ')')" ]
   eventually shows_backup
+  typed node2 docs/backup.md '## Verify'
 }
 
 @test "a restore over the used stores leaves no later version" {

@@ -1,0 +1,41 @@
+import KVCore
+import KVLinux
+
+/// The length and the checksum that were recorded for a value's file, in its attribute or in the label of a packed file.
+package struct RecordedContents {
+  let label: PackedLabel?
+  package let checksum: ValueChecksum
+  private let fileBytes: Int
+
+  /// Nil if the file has no record.
+  package init?(of file: borrowing File, _ status: File.Status, key: Key? = nil) throws(SystemError) {
+    let attribute = try ValueAttribute.read(file, of: key)
+    label = try PackedLabel.read(file, status, attribute)
+    guard let checksum = attribute?.checksum ?? label?.checksum,
+      let fileBytes = label?.fileBytes ?? attribute?.valueBytes
+    else { return nil }
+    (self.checksum, self.fileBytes) = (checksum, fileBytes)
+  }
+
+  /// Nil if the file has the recorded length.
+  func lengthFault(_ status: File.Status) -> ScrubFinding.Fault? {
+    fileBytes == status.byteCount ? nil : .length(recordedBytes: fileBytes, foundBytes: status.byteCount)
+  }
+
+  /// Reads the whole file on the calling thread. Nil if it matches the record.
+  package func fault(of file: borrowing File, _ status: File.Status) -> ScrubFinding.Fault? {
+    if let fault = lengthFault(status) { return fault }
+    let reader = PlainReader(label)
+    let found = Checksum()
+    var offset = 0
+    do throws(StoreError) {
+      while case let count = try reader.read(file, offset..<Int.max, { found.update($0) }), count > 0 {
+        offset += count
+      }
+    } catch {
+      if case .failed(let error) = error { return .unreadable(error) }
+      return .packing
+    }
+    return found.value == checksum ? nil : .checksum(recorded: checksum, found: found.value)
+  }
+}

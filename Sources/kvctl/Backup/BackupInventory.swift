@@ -1,0 +1,66 @@
+import KVCore
+
+/// The part of a backup's manifest that covers the extended attributes and the stores' own files. It is a file of its own, so that
+/// 0.10.0 can still read the manifest. docs/backup.md specifies it.
+struct BackupInventory: Equatable, Sendable {
+  /// The sums over the files of one store.
+  struct Digests: Equatable, Sendable {
+    var attributes: UInt64 = 0
+    /// Over the contents of the files at its top, such as `layout`.
+    var ownFiles: UInt64 = 0
+  }
+
+  static let name = "inventory"
+  private static let opening = "kvnode inventory 1"
+
+  /// By the store's number.
+  var stores: [Int: Digests] = [:]
+  var sample = ValueSample()
+
+  var bytes: [UInt8] {
+    let hexadecimal = { (number: UInt64) in String(number, radix: 16) }
+    let lines =
+      stores.sorted { $0.key < $1.key }.map { "store \($0) \(hexadecimal($1.attributes)) \(hexadecimal($1.ownFiles))" }
+      + sample.fingerprints.map { "value \(hexadecimal($0))" }
+    return BackupManifest.sealed([Self.opening] + lines)
+  }
+}
+
+extension BackupInventory {
+  /// Nil if it is damaged, or of a later release.
+  init?(parsing bytes: [UInt8]) {
+    guard let lines = BackupManifest.lines(ofSealed: bytes, after: Self.opening) else { return nil }
+    for words in lines.map({ $0.split(separator: " ") }) {
+      let numbers = words.dropFirst().compactMap { UInt64($0, radix: 16) }
+      if words.first == "store", words.count == 4, numbers.count == 3, let number = Int(words[1]) {
+        stores[number] = Digests(attributes: numbers[1], ownFiles: numbers[2])
+      } else if words.first == "value", words.count == 2, numbers.count == 1 {
+        sample.add(numbers[0])
+      } else {
+        return nil
+      }
+    }
+  }
+}
+
+/// A uniform sample of a host's values, of a fixed size: those with the smallest fingerprints.
+struct ValueSample: Equatable, Sendable {
+  /// A share that is estimated from so many values has a standard error of about 1 %.
+  static let countMax = 1024
+
+  /// In ascending order.
+  private(set) var fingerprints: [UInt64] = []
+
+  mutating func add(_ fingerprint: UInt64) {
+    guard fingerprints.count < Self.countMax || fingerprint < fingerprints[Self.countMax - 1] else { return }
+    let index = fingerprints.firstIndex { $0 >= fingerprint } ?? fingerprints.count
+    guard index == fingerprints.count || fingerprints[index] != fingerprint else { return }
+    fingerprints.insert(fingerprint, at: index)
+    if fingerprints.count > Self.countMax { fingerprints.removeLast() }
+  }
+
+  /// Whether a tenth of the values or more are among those that a later backup lacks.
+  func hasLostATenth(_ missing: Set<UInt64>) -> Bool {
+    !fingerprints.isEmpty && 10 * fingerprints.count(where: missing.contains) >= fingerprints.count
+  }
+}
