@@ -325,6 +325,26 @@ upgrades_with_versions() {
   echo small | curl --silent --fail --upload-file - "$(url 4 from-team/small)"
 }
 
+@test "a downgrade to e0279c7a keeps the access keys and the rules, and that release uses this one's backups" {
+  local current=$KVNODE node rules
+  start_earlier_by_init e0279c7a
+  for node in "${NODES[@]}"; do replace_node "$node" "$current"; done
+  kvctl_of_root rule set team/ --size 1M
+  kvctl_of_root rule set tmp/ --expire 7d --public --yes
+  kvctl_of_root token new later --allow read >later.token
+  rules=$(kvctl_of_root rule list --json | jq -c '[.rules[] | del(.used)]')
+  kvctl_of_root backup vault
+  for node in "${NODES[@]}"; do replace_node "$node" "$earlier"; done
+  KVNODE=$earlier
+  kvctl_of_root status --wait
+  assert_equal "$rules" "$(kvctl_of_root rule list --json | jq -c '[.rules[] | del(.used)]')"
+  kvctl_of_root undelete from-before
+  assert_equal second "$(curl --silent --fail --user "later:$(cat later.token)" "$(url 3 from-before)")"
+  kvctl_of_root restore vault --dry-run
+  kvctl_of_root backup vault
+  "${current%/*}/kvctl" verify-backup vault
+}
+
 # changes N: the history of access keys and rules, a line for each change, the latest first.
 changes() { curl --silent --fail "$(url "$1" '?changes')" | jq -c '.changes[] | {time, what, before, after, token, client, host}'; }
 
