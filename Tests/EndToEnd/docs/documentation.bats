@@ -21,6 +21,10 @@ report_none() {
   report_none "$(/usr/bin/python3 "$HELPERS/lib/examples.py" untested "$REPOSITORY" 2>&1)"
 }
 
+@test "the example of an upgrade names this release" {
+  assert_matches "kvnode_$("$KVNODE" --version | cut -d ' ' -f 2)_" "$(snippet docs/upgrading.md 'Upgrade one host after the other')"
+}
+
 @test "the README and ARCHITECTURE.md stay short" {
   (($(wc -l <"$REPOSITORY/README.md") <= 120 && $(wc -l <"$REPOSITORY/ARCHITECTURE.md") <= 200))
 }

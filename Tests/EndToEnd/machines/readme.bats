@@ -77,8 +77,9 @@ has_disks() { [ "$(on node2 kvctl disk list | grep -cE '^node[1-4]/[1-9][0-9]* +
   [ "$(on node2 kvctl cat photos/cat.jpg)" = cat ]
   on node2 systemctl start kvnode-scrub
   [ "$(on node2 cat /var/lib/kvnode-state/last-check)" = 0 ]
-  on node2 sh -c 'rm /root/*.deb'
-  for package in "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"; do rig push node2 "$package" "/root/${package##*/}"; done
+  # The next packages take the names of this release's, beside those of an earlier one that sort after them.
+  on node2 sh -c 'cd; mv kvnode_*.deb kvnode_0.9.0_all.deb; mv kvctl_*.deb kvctl_0.9.0_all.deb'
+  for package in "$KVNODE_DEB_NEXT" "$KVCTL_DEB_NEXT"; do rig push node2 "$package" "/root/$(basename "${package/+next/}")"; done
   process=$(property node2 MainPID)
   typed node2 docs/upgrading.md 'Upgrade one host after the other'
   [ "$(on node2 dpkg-query --show kvnode kvctl | grep -c '+next$')" = 2 ]
