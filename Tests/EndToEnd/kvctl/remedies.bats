@@ -46,6 +46,8 @@ swap_disk() {
   start_node 3
 }
 
+says() { [[ $(at 1 status 2>&1) == *"$1"* ]]; }
+
 is_whole_again() {
   settle
   eventually 60 has_clean_status 1
@@ -83,6 +85,7 @@ is_whole_again() {
   start_with_disks
   swap_disk "$DISKS/disk3"
   at 3 disk add "$DISKS/disk3"
+  eventually 60 says 'waiting for node3/1'
   kill_node 3
   umount "$DISKS/disk3"
   mv "$DISKS"/disk{3,1}.img
@@ -90,8 +93,9 @@ is_whole_again() {
   start_node 3
   ends_with 1 at 3 disk remove "$DISKS/disk1"
   assert_matches 'stands for node3/1 and node3/3' "$stderr"
+  eventually 60 says 'waiting for node3/1'
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
-  [[ $output != *'another host'* ]]
+  [[ $output == *' for a disk that is out of service.'* && $output != *'another host'* ]]
   follow_advice 1 'node3: kvctl disk remove node3/1'
   is_whole_again
 }

@@ -125,9 +125,16 @@ struct DiskKeeper: Worker {
     runs.compactMapValues(\.node).filter { outages[$0] == nil || $1.parts.store.isOpenedReadOnly }
   }
 
+  /// The disks for which no change waits: they have been out of service for `DiskGrace=`, or an administrator has removed them while
+  /// a running change still counts on them.
   var overdue: Set<Int> {
-    guard let grace = configuration.diskGrace else { return [] }
-    return Set(outages.filter { Instant.now.since($1.since) >= grace }.keys)
+    let awaited = members.newest?.next?.members.map(\.name) ?? []
+    let found = outages.filter { number, outage in
+      let isRemoved =
+        table.entries[number]?.role == .leaving && working[number] == nil && awaited.contains(name(number))
+      return isRemoved || configuration.diskGrace.map { Instant.now.since(outage.since) >= $0 } ?? false
+    }
+    return Set(found.keys)
   }
 
   private mutating func settle() async {
