@@ -48,7 +48,9 @@ extension Problem {
   private var remedyForDisk: Remedy {
     guard let name = subject, disk != nil else {
       guard !targets.isEmpty else {
-        return Remedy("Mount an empty file system there, or correct Disks=.", onHost(Self.reload))
+        return Remedy(
+          "Each path of Disks= needs an empty file system of its own, and a reload that lets the service write there.",
+          onHost(Self.reload))
       }
       return Remedy("Add the disk if it is to store values.", onHost("kvctl disk add", arguments: targets))
     }
