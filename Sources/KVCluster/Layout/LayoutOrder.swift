@@ -114,10 +114,11 @@ extension Layout {
     if let command = forceCommand(reported: reported) {
       return "others are missing too: bring them back, or give up all together (\(command))"
     }
-    let isAboutDisks = members.allSatisfy { $0.diskNumber > 0 || lost.contains($0.member) || !gone.contains($0.member) }
+    let named = members.filter { gone.contains($0.member) && !lost.contains($0.member) }
+    let removals = named.map { "on \($0.host), run kvctl disk remove \($0.name)" }
     return "most copies of each value are left, so nothing need be given up: "
-      + (isAboutDisks && current.hasDisks
-        ? "run kvctl disk replace or kvctl disk remove"
+      + (!named.isEmpty && named.allSatisfy { $0.diskNumber > 0 }
+        ? "replace the disk, or do without it: " + removals.joined(separator: "; ")
         : "take the host out of [Peers], or start it with an empty data directory")
   }
 }

@@ -241,8 +241,7 @@ extension Problem {
       return "after a restore, nothing expires until kvctl rule resume"
         + (reason.isEmpty ? "" : ", except on \(reason): upgrade there")
     case .versionsWithoutRule:
-      return
-        "\(Counted(count, "old version has", "old versions have")) no rule, such as of '\(reason)': kvctl rule set --keep"
+      return "\(Counted(count, "old version has", "old versions have")) no rule, such as of '\(reason)'"
     case .other where name != code.rawValue:
       let facts = [name] + figures.sorted(by: <).map { "\($0.key)=\($0.value)" }
       return facts.joined(separator: " ") + (reason.isEmpty ? "" : ": \(reason)")

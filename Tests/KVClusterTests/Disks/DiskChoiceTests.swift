@@ -97,4 +97,11 @@ import Testing
     #expect(layout.members(meantBy: "h0", answering: ["h0"]).map(\.name) == ["h0"])
     #expect(layout.members(meantBy: "h0/2", answering: []).map(\.name) == ["h0/2"])
   }
+
+  @Test func theAdviceAgainstGivingUpADiskIsACompleteCommand() throws {
+    let layout = try DiskFixture([[1, 1], [1, 1], [1, 1]], copies: 3, rule: .ranges).roughLayout
+    let gone = Set(layout.members(meantBy: "h1/2", answering: []).map(\.member))
+    let advice = layout.adviceAgainstLoss(of: gone, reported: layout.members.map(\.disk))
+    #expect(advice.hasSuffix("on h1, run kvctl disk remove h1/2"))
+  }
 }
