@@ -52,7 +52,7 @@ struct DiskChoice {
     let names = staying.filter { readOnly.contains($0.member) }.map(\.name)
     let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
     guard !names.isEmpty, !idle.areMinority(of: wish.copies, on: chosen) else { return }
-    let remedy = "on \(MemberName.host(of: names[0])), run kvctl disk remove \(names[0])"
+    let remedy = Layout.adviceToRemove(disk: names[0])
     throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: \(remedy)")
   }
 

@@ -109,13 +109,18 @@ extension Layout {
     "kvctl layout force" + Set(names).sorted().map { " --accept-loss \($0)" }.joined()
   }
 
+  /// The command that removes a disk, and the host on which to run it.
+  static func adviceToRemove(disk name: String) -> String {
+    "on \(MemberName.host(of: name)), run kvctl disk remove \(name)"
+  }
+
   /// What to do instead of giving up members that the others outlive.
   package func adviceAgainstLoss(of gone: Set<Member>, reported: [DiskID]) -> String {
     if let command = forceCommand(reported: reported) {
       return "others are missing too: bring them back, or give up all together (\(command))"
     }
     let named = members.filter { gone.contains($0.member) && !lost.contains($0.member) }
-    let removals = named.map { "on \($0.host), run kvctl disk remove \($0.name)" }
+    let removals = named.map { Self.adviceToRemove(disk: $0.name) }
     return "most copies of each value are left, so nothing need be given up: "
       + (!named.isEmpty && named.allSatisfy { $0.diskNumber > 0 }
         ? "replace the disk, or do without it: " + removals.joined(separator: "; ")
