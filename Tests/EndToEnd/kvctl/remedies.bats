@@ -100,6 +100,18 @@ is_whole_again() {
   is_whole_again
 }
 
+@test "a dead disk is not given up by force while its copies are left, and the refusal's command removes it" {
+  local command
+  start_with_disks
+  swap_disk
+  eventually 60 advises 1 "node3: kvctl disk replace node3/1 $DISKS/disk1"
+  ends_with 1 at 1 layout force --yes --accept-loss node3/1
+  command=${stderr##*on node3, run }
+  assert_equal 'kvctl disk remove node3/1' "$command"
+  typed_on_terminal 3 "$command" <<<y
+  is_whole_again
+}
+
 @test "a stopped host, a changed file, Ctrl-C during host add, a list that a host has missed, and a forgotten sudo" {
   local as_user=(setpriv --reuid nobody --regid nogroup --clear-groups)
   at 1 init "${THREE[@]}" --ssh
