@@ -27,6 +27,16 @@ round_trip() {
   done
 }
 
+# data_state N: the size and times of every file and directory of node N, except those that a node writes on its own schedule. These are
+# the disk probe in staging/, the index, which may still lack the writes of an earlier test, and the files `node` and `growth`.
+data_state() {
+  find "$CLUSTER/node$1" -mindepth 1 -regextype posix-extended -regex ".*/node$1/(staging|index|(node|growth)(\.new)?)" -prune \
+    -o -printf '%p %s %T@ %C@\n' | sort
+}
+
+# files_that_mention N KEY: the files of node N that contain the key. The index records a key before its value changes.
+files_that_mention() { grep --recursive --files-with-matches --fixed-strings "$2" "$CLUSTER/node$1" || true; }
+
 @test "a value of 0 bytes" {
   : >value
   round_trip empty value
@@ -90,10 +100,12 @@ round_trip() {
   for node in 1 2 4; do
     data_state $node >after$node
     diff before$node after$node
+    assert_equal '' "$(files_that_mention $node "$key")"
     # Probes are a few bytes; a value that was stored on its way would be megabytes, removed or not.
     (($(written_bytes $node) - written[node] < 1 << 20))
   done
-  # That the count would have told.
+  # The search and the count both detect the owner's writes.
+  assert_matches /index/ "$(files_that_mention 3 "$key")"
   if [[ $(stat -f -c %T "$CLUSTER") != tmpfs ]]; then (($(written_bytes 3) - written[3] >= 48 << 20)); fi
 }
 

@@ -217,12 +217,6 @@ find_in() {
 
 find_values() { find_in '?' values "$@"; }
 
-# Every file and directory of a node's data, with what a write would change; but for staging/, where each node
-# writes a small probe now and then to see whether its disk works.
-data_state() {
-  find "$CLUSTER/node$1" -path "$CLUSTER/node$1/staging" -prune -o -printf '%p %s %T@ %C@\n' | sort
-}
-
 # written_bytes N: what node N has written to files so far (proc(5)); a tmpfs does not count.
 written_bytes() { awk '$1 == "write_bytes:" { print $2 }' "/proc/$(node_pid "$1")/io"; }
 
