@@ -38,10 +38,14 @@ enum Program {
   ) throws(CommandError)
     -> Outcome
   {
-    var made = ""
-    try run(["mktemp", "--directory", parent.map { "--tmpdir=\($0)" } ?? "--tmpdir", "kvctl.XXXXXXXXXX"]) { made = $0 }
-    guard let path = Process.resolvedPath(made) else { throw CommandError(.failure, "mktemp made no directory") }
-    defer { try? run(["rm", "--recursive", "--force", "--", path]) }
-    return try work(path)
+    let parent = parent ?? Process.environment("TMPDIR") ?? "/tmp"
+    let directory: ScratchDirectory
+    do throws(SystemError) { directory = try ScratchDirectory(in: parent, prefix: "kvctl.") } catch {
+      throw CommandError(
+        .failure, "cannot create a temporary directory in \(parent): \(error.reason); set TMPDIR to another directory")
+    }
+    let outcome = try work(directory.path)
+    _ = consume directory
+    return outcome
   }
 }

@@ -71,6 +71,24 @@ latest_backup() { complete_backups | tail -n 1 | xargs basename; }
   assert_equal '' "$(ls tmp)"
 }
 
+has_no_temporary_files() { [[ -z $(ls -A tmp) ]]; }
+
+@test "neither Ctrl-C nor a kill leaves copies of the configuration or of values in the temporary directory" {
+  local stop command
+  found_one
+  at 1 backup vault
+  for stop in 'kill -INT 0' 'kill -KILL $PPID'; do
+    # kvctl is stopped once rsync has copied a backup's settings or values from or to the temporary directory.
+    program rsync '/usr/bin/rsync "$@" || exit' \
+      "if find $TMPDIR -type f \( -name '*.conf' -o -name '*precious*' \) | grep -q .; then touch $PWD/stopped; $stop; fi"
+    for command in 'backup vault' 'restore vault --dry-run' "verify-backup backup:$PWD/vault"; do
+      run ! typed_on_terminal 1 "kvctl $command"
+      rm stopped
+      eventually 30 has_no_temporary_files
+    done
+  done
+}
+
 @test "a backup fails if the target drops the attributes" {
   found_one
   around_copy 'disk?' 'real "$@" --no-xattrs'
