@@ -1,4 +1,3 @@
-import CLinux
 import Glibc
 
 /// A temporary directory that only this user can enter. It is removed when this value is destroyed, and also if the process is
@@ -45,20 +44,15 @@ package struct ScratchDirectory: ~Copyable {
 
   /// Returns the socket to the child once the child is safe from signals.
   private static func startRemover(of path: String, process: inout pid_t) throws(SystemError) -> FileDescriptor {
-    var ends: [CInt] = [-1, -1]
-    _ = try systemCall("socketpair") {
-      socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends)
-    }
-    let ownEnd = FileDescriptor(owning: ends[0])
-    let childEnd = FileDescriptor(owning: ends[1])
-    let arguments = ["/bin/sh", "-c", removerScript, "sh", path]
-    process = try systemCall("posix_spawn") {
-      clinux_spawn(arguments.flatMap(\.utf8CString), CInt(arguments.count), ends[1], ends[1], ends[1])
-    }
+    let channel = try ChildChannel()
+    let ownEnd = channel.parentEnd
+    let childEnd = channel.childEnd
+    process = try Process.spawn(
+      ["/bin/sh", "-c", removerScript, "sh", path], input: childEnd, output: childEnd, errors: childEnd)
     // With this copy closed, the read ends if the child dies.
     _ = consume childEnd
     var byte: UInt8 = 0
-    guard try systemCall("read", { read(ends[0], &byte, 1) }) == 1 else {
+    guard try systemCall("read", { read(ownEnd.number, &byte, 1) }) == 1 else {
       _ = try systemCall("waitpid") { waitpid(process, nil, 0) }
       throw SystemError(call: "posix_spawn", code: ECHILD)
     }

@@ -16,16 +16,12 @@ package struct ChildProcess: Sendable {
   /// Runs the program that the first argument names, with these bytes as its standard input; they never touch a disk. A program
   /// that takes longer or writes too much is killed, and that is an error.
   package init(running arguments: [String], input: [UInt8] = [], within timeout: Duration) throws(SystemError) {
-    precondition(!arguments.isEmpty && !arguments.contains { $0.utf8.contains(0) }, "arguments are C strings")
     let source = try Self.memoryFile()
     let output = try Self.memoryFile()
     let errors = try Self.memoryFile()
     try input.withBytes { bytes throws(SystemError) in try source.write(bytes, at: 0) }
-    let joined = arguments.flatMap(\.utf8CString)
-    let child = try systemCall("posix_spawn") {
-      clinux_spawn(
-        joined, CInt(arguments.count), source.descriptor.number, output.descriptor.number, errors.descriptor.number)
-    }
+    let child = try Process.spawn(
+      arguments, input: source.descriptor, output: output.descriptor, errors: errors.descriptor)
     let deadline = Instant.after(timeout)
     var state: CInt = 0
     while try systemCall("waitpid", { waitpid(child, &state, WNOHANG) }) == 0 {
@@ -47,29 +43,21 @@ package struct ChildProcess: Sendable {
   package init(
     running arguments: [String], input: [UInt8] = [], silenceMax: Duration, onLine: (String) -> Void
   ) throws(SystemError) {
-    precondition(!arguments.isEmpty && !arguments.contains { $0.utf8.contains(0) }, "arguments are C strings")
     let source = try Self.memoryFile()
     let errors = try Self.memoryFile()
     try input.withBytes { bytes throws(SystemError) in try source.write(bytes, at: 0) }
-    var ends: [CInt] = [-1, -1]
-    _ = try systemCall("socketpair") {
-      socketpair(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends)
-    }
-    let reading = FileDescriptor(owning: ends[0])
-    let writing = FileDescriptor(owning: ends[1])
-    let joined = arguments.flatMap(\.utf8CString)
-    let child = try systemCall("posix_spawn") {
-      clinux_spawn(joined, CInt(arguments.count), source.descriptor.number, ends[1], errors.descriptor.number)
-    }
-    do throws(SystemError) { status = try Self.follow(child, reading, errors, silenceMax, onLine) } catch {
+    let channel = try ChildChannel()
+    let child = try Process.spawn(
+      arguments, input: source.descriptor, output: channel.childEnd, errors: errors.descriptor)
+    do throws(SystemError) { status = try Self.follow(child, channel.parentEnd, errors, silenceMax, onLine) } catch {
       if error.call != "waitpid", waitpid(child, nil, WNOHANG) == 0 {
         kill(child, SIGKILL)
         _ = try systemCall("waitpid") { waitpid(child, nil, 0) }
       }
       throw error
     }
-    // Open until here, so that only the program's exit ends the wait.
-    _ = consume writing
+    // The child's end stays open in this process until here, so that only the program's exit ends the wait.
+    _ = consume channel
     output = []
     self.errors = try errors.contents(bytesMax: Self.outputBytesMax)
   }
