@@ -89,6 +89,14 @@ has_no_temporary_files() { [[ -z $(ls -A tmp) ]]; }
   done
 }
 
+@test "a temporary directory that cannot be used is named, and another TMPDIR helps" {
+  found_one
+  TMPDIR=$PWD/missing refused 1 "cannot create a temporary directory in $PWD/missing: .*set TMPDIR to another" backup vault
+  assert_equal '' "$(complete_backups)"
+  TMPDIR=$PWD/tmp ends_with 0 at 1 backup vault
+  ends_with 0 "$KVCTL" verify-backup vault
+}
+
 @test "a backup fails if the target drops the attributes" {
   found_one
   around_copy 'disk?' 'real "$@" --no-xattrs'
