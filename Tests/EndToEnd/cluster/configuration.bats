@@ -300,10 +300,13 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   configure 1 limits '[Limits]' MaxValueSize=4
   start_cluster
   limits=$CLUSTER/node1.conf.d/limits.conf
-  # The first reading stands still until the injection ends.
+  # Each thread that opens the file stands still until the injection ends.
   inject 1 openat:delay_exit=600000000:when=1 "$limits"
+  # The worker that watches the files reads them too. It is held first, so that the second descriptor is certainly the reload's.
+  touch "$limits"
+  eventually 10 is_open 1 "$limits" 1
   kill -HUP "$(node_pid 1)"
-  eventually 10 has_open 1 "$limits"
+  eventually 10 is_open 1 "$limits" 2
   rm "$limits"
   configure 1 larger '[Limits]' MaxValueSize=5
   kill -HUP "$(node_pid 1)"
@@ -314,7 +317,8 @@ kvnode: $configuration.d/50-bad.conf:3: MinFree=some: expected a percentage such
   assert_matches 'more than 5 bytes' "$(raw 1 "PUT $(key_owned_by 1 key)\nlonger")"
 }
 
-has_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/*) == *"$2"* ]]; }
+# is_open NODE FILE COUNT: whether the node has that many descriptors of the file.
+is_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/* | grep -cxF "$2") == "$3" ]]; }
 
 @test "SIGHUP with another peer list moves the values to it" {
   found_cluster
