@@ -5,6 +5,8 @@ import SimulationSupport
 extension NodeWorld {
   private static let syncSecondsMax = 2.0
   private static let noticeSeconds = 10.0
+  /// A little longer than a host remembers how fast the others were.
+  static let speedMemorySeconds = 35.0
   /// Writes are slowed once a backlog has grown for five minutes, or for a tenth of that in the small geometry.
   private static var endSeconds: Double { 45 + Geometry.period(seconds: 300).inSeconds }
 
@@ -15,6 +17,8 @@ extension NodeWorld {
     driver.note("sick hosts", "\(sick.name) gets a slow disk")
     // With disks or parts a write takes so many messages that most writes would meet a late one.
     if setting.has(.disks) || setting.has(.parts) { network.steady() }
+    // The hosts remember the times that they measured during the earlier faults, and would go by those.
+    await pause(Self.speedMemorySeconds)
     // With the usual retention, the collectors would read all these values from the slow disk each second.
     setPartRetention(.seconds(600))
     let owners = [asked.name, try await storingMember(of: sick)]

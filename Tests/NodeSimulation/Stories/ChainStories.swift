@@ -71,7 +71,7 @@ extension NodeWorld {
   /// Waits until late messages are forgotten, and counts the traffic from then on.
   func calmNetwork() async {
     network.steady()
-    await pause(35)
+    await pause(Self.speedMemorySeconds)
     network.clearTraffic()
   }
 }
