@@ -125,6 +125,17 @@ final class S3Gateway: Sendable {
       .purge, below: exchange.rules.prefix)
   }
 
+  /// Fails unless the request's snapshot has the cluster's rules. A host that was still joining when the request arrived had none.
+  nonisolated(nonsending) private func checkKnowsRules(_ exchange: S3Exchange) async throws(ExchangeError) {
+    let layouts = values.singleFiles.peerRequests.layouts
+    var isKnown = !layouts.lacksSettings
+    if exchange.cluster.topology.layout == nil {
+      try await values.singleFiles.awaitJoining(about: exchange.subject)
+      isKnown = await layouts.awaitSettings() && values.current.value.settings == exchange.cluster.settings
+    }
+    guard isKnown else { throw .refused(.settingsUnknown(exchange.subject)) }
+  }
+
   nonisolated(nonsending) private func answer(to exchange: S3Exchange, of client: inout Client)
     async throws(ExchangeError) -> Answer
   {
@@ -135,8 +146,8 @@ final class S3Gateway: Sendable {
       client.answerAsToPublic()
     }
     try buckets.checkAccessList(exchange)
-    if exchange.isAboutRules || exchange.request.version != nil, values.singleFiles.peerRequests.layouts.lacksSettings {
-      throw .refused(.settingsUnknown(exchange.subject))
+    if exchange.isAboutRules || exchange.request.version != nil || exchange.request.action == .deleteObjects {
+      try await checkKnowsRules(exchange)
     }
     if case .number? = exchange.request.version, exchange.versioning == nil {
       throw ExchangeError(S3Error(.noSuchVersion))

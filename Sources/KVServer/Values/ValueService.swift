@@ -95,6 +95,27 @@ final class ValueService: Sendable {
     }
   }
 
+  /// Waits until a host that is joining a cluster has its layout, and fails if that takes too long. Afterwards the lack of a layout
+  /// means that the cluster has none, and therefore no versions.
+  func awaitJoining(about subject: String) async throws(ExchangeError) {
+    try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
+      _ = try checkKnowsOwners(cluster, about: subject)
+    }
+  }
+
+  /// Fails while this host cannot say who owns a key. Returns true if the snapshot may be older than that knowledge.
+  private func checkKnowsOwners(_ cluster: Cluster, about subject: @autoclosure () -> String) throws(ExchangeError)
+    -> Bool
+  {
+    let layouts = peerRequests.layouts
+    let mayBeUnknown =
+      layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
+    if mayBeUnknown, let reason = layouts.status.reasonNotServing {
+      throw .staleLayout(Failure(.unavailable, "\(subject()): \(reason)"))
+    }
+    return mayBeUnknown
+  }
+
   /// Without a layout, a host does not know which disks it would have to ask.
   private func checkKnowsDisks(_ request: ListRequest, _ cluster: Cluster) throws(ExchangeError) {
     guard cluster.topology.layoutVersion == nil, !request.isOfOneDisk, !cluster.configuration.diskPatterns.isEmpty,
@@ -132,14 +153,9 @@ final class ValueService: Sendable {
   nonisolated(nonsending) private func ready(
     _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
   ) async throws(ExchangeError) -> Cluster {
-    let layouts = peerRequests.layouts
-    let mayBeUnknown =
-      layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
-    if mayBeUnknown, let reason = layouts.status.reasonNotServing {
-      throw .staleLayout(Failure(.unavailable, "\(request.subject): \(reason)"))
-    }
+    let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
-    if layouts.joining.mayHave(request) { try await takeWaiting(request) }
+    if peerRequests.layouts.joining.mayHave(request) { try await takeWaiting(request) }
     // What was found out above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster
   }

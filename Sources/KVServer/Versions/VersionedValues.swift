@@ -31,6 +31,7 @@ struct VersionedValues: Sendable {
   /// A version, or without a name the current one; nil if there is none. It may be a marker.
   func find(_ name: VersionName?, of key: Key) async throws(ExchangeError) -> FoundVersion? {
     let subject = "GET \(key)"
+    if values.current.value.topology.layout == nil { try await singleFiles.awaitJoining(about: subject) }
     guard values.current.value.topology.layout != nil else {
       guard name ?? .null == .null, try await values.head(key) != nil else { return nil }
       return FoundVersion(storedKey: key, record: nil)

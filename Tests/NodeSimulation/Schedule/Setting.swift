@@ -117,7 +117,7 @@ struct Setting: Sendable, CustomStringConvertible {
     (features, memberCount) = (Self.compatible(story.features), story.memberCount + story.relayCount)
     diskCounts =
       Array(repeating: features.contains(.disks) ? story.diskCount : 0, count: story.memberCount)
-      + Array(repeating: 0, count: story.relayCount)
+      + Array(repeating: 0, count: story.relayCount + (features.contains(.members) ? 1 : 0))
     placement = features.contains(.readme) ? .rendezvous : .ranges
     self.story = story
   }

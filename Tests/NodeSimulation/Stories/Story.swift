@@ -7,7 +7,7 @@ struct Story: Sendable {
   static let all =
     ofSyncs + ofCounts + ofMoves + ofDamage + ofAbsentOwners + ofLostSettings + ofRestores + ofVersions
     + ofInterruptions + ofBadFiles + ofFailingDisks + ofRefills + ofNewGoals + ofKeyLogs + ofChains + ofOwnerOrder
-    + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes
+    + ofRetries + ofSlowOwners + ofExpiry + ofRequests + ofImports + ofSecondSites + ofSizes + ofJoining
 
   let name: String
   let features: Set<Feature>
