@@ -101,6 +101,18 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     #expect(play.last == [.finish(.chosen(old))])
   }
 
+  @Test func aRenewalProposesAChosenValueAgainButNeverCreatesOne() {
+    var (play, empty) = (Play(.renewal()), Play(.renewal()))
+    play.begin(5)
+    play.promise(1, old)
+    play.promise(2, old)
+    #expect(play.last == askToAccept(5, value(1)))
+    empty.begin(5)
+    empty.promise(1, nil)
+    empty.promise(2, nil)
+    #expect(empty.last == [.finish(.chosen(nil))])
+  }
+
   // Rule 1: no answer rests on what is not chosen.
   @Test(
     arguments: [

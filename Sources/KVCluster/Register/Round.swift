@@ -188,7 +188,8 @@ package struct Round: Sendable {
     holder = current.flatMap { current in promises.members { $0.hasBytes(of: current.descriptor) }.first }
     let isChosen = promises.entries.allSatisfy { $0.vote.ballot == current?.ballot ?? .none }
     guard let write = purpose.write else {
-      return isChosen ? finish(.chosen(current)) : confirm(current, at: ballot, mayLackBytes: purpose.isForReader)
+      if isChosen, !purpose.alwaysProposes { return finish(.chosen(current)) }
+      return confirm(current, at: ballot, mayLackBytes: purpose.isForReader)
     }
     // Only a `HistoryChange` may replace a version, whatever this host's rules say.
     if current?.descriptor.versionRecord != nil { return finish(.refused(current)) }

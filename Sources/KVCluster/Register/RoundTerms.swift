@@ -12,6 +12,8 @@ extension Round {
     private(set) var awaited = Ballot.none
     /// Whether a client waits to read the result. Repair and moves can wait for a silent owner instead.
     private(set) var isForReader = false
+    /// Whether the current value is proposed again even if the quorum that promised shows it to be chosen.
+    private(set) var alwaysProposes = false
 
     package init(write: ValueVersion?, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true }) {
       self.write = write
@@ -33,6 +35,14 @@ extension Round {
     package static func certainty(ofAtLeast ballot: Ballot) -> Purpose {
       var purpose = certainty
       purpose.awaited = ballot
+      return purpose
+    }
+
+    /// Has all owners accept the current value at a new ballot, for an owner that cannot learn it because its floor is above the
+    /// value's ballot. `certainty` would not do: it sends no ACCEPT if a quorum without that owner, which may be slow, holds the value.
+    package static func renewal(ofAtLeast ballot: Ballot = .none) -> Purpose {
+      var purpose = certainty(ofAtLeast: ballot)
+      purpose.alwaysProposes = true
       return purpose
     }
   }

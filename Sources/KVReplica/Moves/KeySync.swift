@@ -160,7 +160,9 @@ extension KeySync {
   /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {
     for attempt in 1...Self.attemptsMax {
-      let result = await coordinator.run(.certainty, key, layout)
+      // A disk that holds nothing of the key refuses to learn a ballot below its floor.
+      let isAbsent = (try? await store.records.held(key)) == nil
+      let result = await coordinator.run(isAbsent ? .renewal() : .certainty, key, layout)
       switch result.outcome {
       case .chosen:
         switch try? await coordinator.read(key, layout, acceptors.layouts.current.value) {

@@ -69,7 +69,7 @@ package final class Coordinator: Sendable {
 
   /// Has the owners accept a chosen value again, for a caller that holds the key's turn. False if too few did.
   nonisolated(nonsending) func confirmInTurn(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
-    let result = await runInTurn(.certainty(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
+    let result = await runInTurn(.renewal(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
     return if case .chosen = result.outcome { true } else { false }
   }
 

@@ -105,8 +105,8 @@ struct KeyRepair: Sendable {
         logger.warning("a damaged value was replaced by another owner's copy", metadata: ["key": "\(missed.key)"])
       }
       return nil
-    // So much was forgotten here that only a round can tell.
-    case .outbid?: return await decide(missed.key, layout)
+    // This disk's floor is above the ballot, so the key may have been deleted and purged since.
+    case .outbid?: return await decide(missed.key, layout, .renewal())
     case .lacksBytes?: return obstacle ?? "its bytes are gone again"
     case .some: return obstacle ?? "this node's store does not take it"
     case nil: return "the layout is changing"
@@ -132,18 +132,18 @@ struct KeyRepair: Sendable {
     _ key: Key, _ layout: Layout, _ own: Member, _ reading: OwnersReading, isFirst: Bool,
     _ fetched: inout Set<VersionID>
   ) async -> String? {
-    guard let highest = reading.highest else { return await decide(key, layout) }
+    guard let highest = reading.highest else { return await decide(key, layout, .certainty) }
     let holders = reading.holders(of: highest.ballot)
     if !holders.contains(own) {
       // A round hears of it that is run by the owner that holds it: its own word comes first.
       if !isFirst { await haveLook(key, holders) }
       if let obstacle = await bring(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
     }
-    return await decide(key, layout, atLeast: highest.ballot)
+    return await decide(key, layout, .certainty(ofAtLeast: highest.ballot))
   }
 
-  private func decide(_ key: Key, _ layout: Layout, atLeast ballot: Ballot = .none) async -> String? {
-    switch await coordinator.run(.certainty(ofAtLeast: ballot), key, layout).outcome {
+  private func decide(_ key: Key, _ layout: Layout, _ purpose: Round.Purpose) async -> String? {
+    switch await coordinator.run(purpose, key, layout).outcome {
     case .chosen:
       record.countMended()
       return nil

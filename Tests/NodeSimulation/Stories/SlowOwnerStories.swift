@@ -11,6 +11,8 @@ extension Story {
     Story("large-values-on-one-disk", with: [.readme], diskCount: 4) { try await $0.writeLargeValuesToOneDisk() },
     Story("narrow-link-with-disks", with: [.readme]) { try await $0.writeOverNarrowLink() },
     Story("tiny-values-beside-slow-disk") { try await $0.writeTinyValuesBesideSlowDisk() },
+    Story("slow-owner-catches-up") { try await $0.repairRestartedSlowOwner() },
+    Story("move-to-slow-owner", memberCount: 4) { try await $0.moveToRestartedSlowOwner() },
   ]
 }
 
@@ -158,5 +160,40 @@ extension NodeWorld {
     guard isSlowed else { throw Violation("a slow disk falls behind without limit") }
     hosts[2].syncSecondsMin = 0
     for key in keys { try await ask("DELETE", key) }
+  }
+
+  /// An owner misses a write, and its restart raises its floor above that ballot. Because it is slow, its own rounds ask it last.
+  fileprivate func repairRestartedSlowOwner() async throws {
+    await calmNetwork()
+    let key = "missed-by-slow-owner"
+    hosts[2].kill()
+    try await ask("PUT", key, Self.smallValue)
+    let repairs = network.hold { $0.firstRange(of: Array(key.utf8)) != nil }
+    try await hosts[2].start()
+    try await slowDownLastHost()
+    try reach("the slow owner lacks the value", if: copies(of: Key(key.utf8)).count == 2)
+    network.disarm()
+    repairs.release()
+    guard try await comesTrue(withinSeconds: 90, { try copies(of: Key(key.utf8)).count == 3 }) else {
+      throw Violation("a slow owner never gets a value below its floor")
+    }
+    network.slowDown(nil)
+  }
+
+  /// A key moves to a restarted host whose disk promises later than the two owners that stay.
+  fileprivate func moveToRestartedSlowOwner() async throws {
+    await calmNetwork()
+    let owners = try await storeAtRest()
+    let new = try required(hosts.first { $0.dataDisk.image.storyFile == nil })
+    new.kill()
+    try await new.start()
+    _ = try await awaitRest()
+    new.slowSeconds = 2
+    await administrator.swap(owners[0], new)
+    guard await comesTrue(withinSeconds: 60, { new.dataDisk.image.storyFile != nil }) else {
+      throw Violation("a slow owner never gets a value below its floor")
+    }
+    new.slowSeconds = 0
+    try await readAtRest()
   }
 }
