@@ -162,7 +162,14 @@ extension NodeWorld {
     for key in keys { try await ask("DELETE", key) }
   }
 
-  /// An owner misses a write, and its restart raises its floor above that ballot. Because it is slow, its own rounds ask it last.
+  /// Has the host vote on later writes, and restarts it. Its floors are then above the ballots of all earlier writes.
+  private func raiseFloors(of host: SimulatedHost) async throws {
+    for key in Keys.all where key != Self.storyKey { await workload.write(.put, key, at: host.index) }
+    host.kill()
+    try await host.start()
+  }
+
+  /// An owner misses a write whose ballot is below its floor. Because it is slow, its own rounds ask it last.
   fileprivate func repairRestartedSlowOwner() async throws {
     await calmNetwork()
     let key = "missed-by-slow-owner"
@@ -170,14 +177,22 @@ extension NodeWorld {
     try await ask("PUT", key, Self.smallValue)
     let repairs = network.hold { $0.firstRange(of: Array(key.utf8)) != nil }
     try await hosts[2].start()
-    try await slowDownLastHost()
+    try await raiseFloors(of: hosts[2])
+    hosts[2].syncSecondsMin = 0.3
+    // Only writes show that the disk is slow.
+    func whileWriting(_ isReached: () async throws -> Bool) async throws -> Bool {
+      try await comesTrue(withinSeconds: 90, pauseSeconds: 0.2) {
+        try await ask("PUT", "other", Self.smallValue)
+        return try await isReached()
+      }
+    }
+    try await reach("the disk is found slow", if: whileWriting { await isNamedSlow(2) == true })
     try reach("the slow owner lacks the value", if: copies(of: Key(key.utf8)).count == 2)
     network.disarm()
     repairs.release()
-    guard try await comesTrue(withinSeconds: 90, { try copies(of: Key(key.utf8)).count == 3 }) else {
+    guard try await whileWriting({ try copies(of: Key(key.utf8)).count == 3 }) else {
       throw Violation("a slow owner never gets a value below its floor")
     }
-    network.slowDown(nil)
   }
 
   /// A key moves to a restarted host whose disk promises later than the two owners that stay.
@@ -185,8 +200,7 @@ extension NodeWorld {
     await calmNetwork()
     let owners = try await storeAtRest()
     let new = try required(hosts.first { $0.dataDisk.image.storyFile == nil })
-    new.kill()
-    try await new.start()
+    try await raiseFloors(of: new)
     _ = try await awaitRest()
     new.slowSeconds = 2
     await administrator.swap(owners[0], new)
