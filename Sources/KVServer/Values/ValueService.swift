@@ -95,12 +95,15 @@ final class ValueService: Sendable {
     }
   }
 
-  /// Waits until a host that is joining a cluster has its layout, and fails if that takes too long. Afterwards the lack of a layout
-  /// means that the cluster has none, and therefore no versions.
+  /// Waits until a host that is joining a cluster has its layout and rules, and fails if the layout takes too long. Afterwards the
+  /// lack of a layout means that the cluster has none, and therefore no versions.
   func awaitJoining(about subject: String) async throws(ExchangeError) {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       _ = try checkKnowsOwners(cluster, about: subject)
     }
+    // The rules arrive a moment after the layout.
+    let settings = peerRequests.layouts.settings
+    if current.value.topology.layout != nil, !settings.isConfirmed { await settings.confirm() }
   }
 
   /// Fails while this host cannot say who owns a key. Returns true if the snapshot may be older than that knowledge.

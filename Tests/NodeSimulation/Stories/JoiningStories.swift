@@ -27,8 +27,12 @@ extension NodeWorld {
       }
     }
     async let versioning = client.send("GET", "\(Keys.bucket)?versioning", s3, to: new.index)
+    // All members are to be up when the first one answers, so that nothing else fails the request.
+    let messages = network.hold { _ in true }
     await pause(1)
     try await startAll()
+    network.disarm()
+    messages.release()
     let reply = await versioning
     guard reply.status == 503 || reply.element("Status") == "Enabled" else {
       throw Violation("a joining host answers by rules that it did not have")
