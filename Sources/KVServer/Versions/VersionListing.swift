@@ -180,19 +180,23 @@ extension VersionedValues {
 
   /// What a listing would tell of a key's current version, which may be a marker.
   private func listedCurrent(_ key: Key) async throws(ExchangeError) -> ListedValue? {
-    do throws(ExchangeError) {
-      if let head = try await singleFiles.head(key, consistency: .majority) {
-        return ListedValue(key: key.bytes, head.whole ?? head)
+    let subject = "VERSIONS \(key)"
+    var previous: ValueVersion?
+    for _ in 0..<Self.attemptsMax {
+      do throws(ExchangeError) {
+        if let head = try await singleFiles.head(key, consistency: .majority) {
+          return ListedValue(key: key.bytes, head.whole ?? head)
+        }
+      } catch {
+        guard error.kind == .storeFailed else { throw error }
       }
-    } catch {
-      guard error.kind == .storeFailed else { throw error }
+      guard values.current.value.topology.layout != nil, let chosen = try await singleFiles.chosen(key, about: subject)
+      else { return nil }
+      if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
+      // The register has no ETag or type, so it stands in only for a damaged value. One written after the HEAD is read again.
+      if exchange(&previous, with: chosen) == chosen { return ListedValue(key: key.bytes, chosen) }
     }
-    guard values.current.value.topology.layout != nil,
-      let chosen = try await singleFiles.chosen(key, about: "VERSIONS \(key)")
-    else { return nil }
-    if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
-    // It is damaged, or has been written just now.
-    return ListedValue(key: key.bytes, chosen)
+    throw Self.crowded(subject)
   }
 }
 

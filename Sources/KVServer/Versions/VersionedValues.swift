@@ -20,7 +20,7 @@ struct FoundVersion: Sendable {
 /// What every dialect can do with a version that it names. Ordinary writes need nothing of this: their owners keep what they replace.
 struct VersionedValues: Sendable {
   /// How often a request looks again because another client has changed the key's history.
-  private static let attemptsMax = 64
+  static let attemptsMax = 64
 
   let values: LargeValues
   /// For S3, `null` names the current version of a key that only a keep rule keeps. For others it names no version that has an id.
@@ -185,7 +185,7 @@ struct VersionedValues: Sendable {
     }
   }
 
-  private static func crowded(_ subject: String) -> ExchangeError {
+  static func crowded(_ subject: String) -> ExchangeError {
     .refused(Failure(.unavailable, "\(subject): too many concurrent writes; try again"))
   }
 }

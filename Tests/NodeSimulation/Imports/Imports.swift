@@ -119,6 +119,8 @@ extension NodeWorld {
       copy.forFollower.fingerprint == version.listed.fingerprint && copy.entityTag == version.value.map(Values.tag)
         && copy.lockedUntilMilliseconds == version.lock.retention?.untilMilliseconds
     }
+    driver.tell("the source of \(key) has \(wanted.map(\.listed.fingerprint))")
+    driver.tell("the copy of \(key) has \(shown.reversed().map { ($0.id, $0.forFollower.fingerprint) })")
     var missing = wanted[...]
     for copy in shown.reversed() where missing.first.map({ isCopy(copy, $0) }) == true { missing = missing.dropFirst() }
     guard missing.isEmpty else {

@@ -5,13 +5,14 @@ import KVStore
 import SimulationSupport
 
 extension Story {
-  /// Kept versions meet full disks, a wrong clock and rot.
+  /// Kept versions meet full disks, a wrong clock, rot and a busy writer.
   static let ofVersions = [
     Story("full-cluster", with: [.readme]) { try await $0.changeSettingsWhenFull() },
     Story("fast-clock", with: [.readme]) { try await $0.writeBesideFastClock() },
     Story("rot-under-two-names") { try await $0.repairFileWithTwoNames() },
     Story("repair-beside-rot") { try await $0.repairBesideRottenName() },
     Story("inherited-date", with: [.disks], memberCount: 2) { try await $0.writeAfterFastClock() },
+    Story("listing-beside-writer") { try await $0.listWhileMarkersAreReplaced() },
   ]
 }
 
@@ -43,6 +44,31 @@ extension NodeWorld {
     guard try await comesTrue(withinSeconds: Self.sweepSeconds, { try await oldVersions().isEmpty }) else {
       throw Violation("a full cluster keeps old versions after the removal of their rule")
     }
+  }
+
+  /// A follower recognizes a version by its S3 ETag, and would copy it again if a listing left that out.
+  fileprivate func listWhileMarkersAreReplaced() async throws {
+    try await setVersioning("Enabled")
+    let (key, s3) = ("\(VersionedKey.bucket)/key", [SimulatedClient.s3])
+    let end = driver.seconds + 1.5
+    try await withThrowingDiscardingTaskGroup { group in
+      group.addTask { [self] in
+        while driver.seconds < end, !Task.isCancelled {
+          for method in ["PUT", "DELETE"] { _ = await client.send(method, key, s3, to: 0) }
+        }
+      }
+      for host in hosts {
+        group.addTask { [self] in
+          while driver.seconds < end, !Task.isCancelled {
+            await pause(driver.draw { $0.ticks(0...0.01) })
+            let shown = try await client.versions(of: key, at: host.index)?.first(where: \.isCurrent)
+            guard let shown, !shown.isMarker else { continue }
+            guard shown.s3Tag != nil else { throw Violation("a listing shows a version without its S3 ETag") }
+          }
+        }
+      }
+    }
+    try await reach("values and markers alternate", if: importedVersions(of: key).count > 20)
   }
 
   /// Each host's clock in turn is a year ahead while a key is written, so also that of the host which dates its versions.

@@ -13,6 +13,7 @@ struct ShownVersion: Equatable, Sendable {
   var time: String { members["time"] ?? "" }
   var replacedTime: String? { members["replaced"] }
   var entityTag: String? { members["etag"] }
+  var s3Tag: String? { members["tag"] }
   var isCurrent: Bool { members["current"] != nil }
   var isMarker: Bool { members["deleted"] != nil }
   var isUndecided: Bool { members["undecided"] != nil }
@@ -27,7 +28,7 @@ struct ShownVersion: Equatable, Sendable {
     let fingerprint = Fingerprint(
       storedAtMilliseconds: HTTPDate.milliseconds(iso8601: time) ?? 0,
       byteCount: members["size"].flatMap { Int($0) } ?? 0,
-      entityTag: isMarker ? nil : members["tag"] ?? entityTag ?? "")
+      entityTag: isMarker ? nil : s3Tag ?? entityTag ?? "")
     var version = TargetVersion(
       key: Array(key.utf8), name: VersionName(id.utf8) ?? .null, fingerprint, isCurrent: isCurrent)
     version.checksum = entityTag.flatMap { ValueChecksum(entityTag: $0[...]) }
