@@ -3,10 +3,11 @@ import KVCore
 
 /// SHA-256 (FIPS 180-4; libcrypto).
 package enum SHA256 {
-  /// Looked up once, which takes longer than a short digest. Nothing changes it, so all threads may use it.
+  /// The algorithm is fetched only once, because fetching takes longer than computing a short digest. It is never
+  /// modified, so all threads may use it.
   private nonisolated(unsafe) static let algorithm = EVP_MD_fetch(nil, "SHA256", nil)
 
-  /// The 32 bytes of the digest.
+  /// Returns the 32-byte digest.
   package static func digest(_ bytes: [UInt8]) -> [UInt8] {
     var digest = [UInt8](repeating: 0, count: 32)
     let result = EVP_Digest(bytes, bytes.count, &digest, nil, algorithm, nil)
@@ -17,15 +18,15 @@ package enum SHA256 {
 
 /// HMAC-SHA-256 (RFC 2104; libcrypto).
 package enum HMACSHA256 {
-  /// The 32 bytes of the code.
+  /// Returns the 32-byte authentication code.
   package static func code(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
     authenticationCode(of: bytes, key: key, EVP_sha256(), byteCount: 32)
   }
 }
 
-/// HMAC-SHA-1 (RFC 2104; libcrypto), for URLs that clients of S3 have signed in the older way.
+/// HMAC-SHA-1 (RFC 2104; libcrypto), for URLs that S3 clients have presigned with Signature Version 2.
 package enum HMACSHA1 {
-  /// The 20 bytes of the code.
+  /// Returns the 20-byte authentication code.
   package static func code(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
     authenticationCode(of: bytes, key: key, EVP_sha1(), byteCount: 20)
   }
@@ -41,11 +42,11 @@ private func authenticationCode(
 }
 
 extension ClusterSecret {
-  /// Whether a code was made of the text with one of the keys.
+  /// Returns whether `code` is the HMAC of `text` under any of the cluster's secret keys.
   package func recognises(_ code: [UInt8], of text: [UInt8]) -> Bool {
     keys.contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
   }
 
-  /// The code for a text that is sent.
+  /// Returns the HMAC of an outgoing text, under the first secret key.
   package func code(of text: [UInt8]) -> [UInt8] { HMACSHA256.code(text, key: keys[0]) }
 }

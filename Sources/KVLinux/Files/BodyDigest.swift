@@ -5,25 +5,26 @@ import CXXHash
 import KVCore
 import KVHTTP
 
-/// The digests of a value, computed over its bytes as they come: those that a client has stated, and those that are to be
-/// kept beside it. Each algorithm is computed once.
+/// Computes a value's digests incrementally as its bytes arrive: the digests that the client stated, and those to be
+/// stored with the value. Each algorithm is computed only once.
 package struct BodyDigests: ~Copyable {
   private let digests: [BodyDigest]
 
-  /// The digests of nothing yet.
+  /// Starts a digest for each algorithm that the request needs.
   package init(_ request: ValueRequest) { digests = request.digestAlgorithms.map { BodyDigest($0) } }
 
-  /// Takes further bytes in.
+  /// Adds bytes to every digest.
   package func update(_ bytes: RawSpan) {
     for digest in digests { digest.update(bytes) }
   }
 
-  /// Fails unless the bytes have all the digests that were stated; returns what is to be kept. To be called once, last.
+  /// Verifies the digests that the client stated, and returns the digests to store with the value. Call it once, after
+  /// the last `update`.
   package func finish(_ request: ValueRequest) throws(Failure) -> [StatedDigest] {
     try Self.check(digests.map(\.result), request)
   }
 
-  /// The same for digests that were computed elsewhere.
+  /// Verifies the stated digests against digests computed elsewhere, and returns the digests to store with the value.
   package static func check(_ computed: [StatedDigest], _ request: ValueRequest) throws(Failure) -> [StatedDigest] {
     for digest in request.options.digests {
       let actual = computed.first { $0.algorithm == digest.algorithm }?.bytes ?? []
@@ -44,7 +45,7 @@ package struct BodyDigests: ~Copyable {
 }
 
 extension ValueRequest {
-  /// The algorithms of the digests that are stated or wanted, each once.
+  /// The algorithms of all digests to verify or to store, without duplicates.
   package var digestAlgorithms: [StatedDigest.Algorithm] {
     let options = options
     return (options.digests.map(\.algorithm) + options.wantedDigests).reduce(into: []) {
@@ -54,7 +55,7 @@ extension ValueRequest {
 }
 
 extension BodyDigests {
-  /// The digest of bytes that are there already.
+  /// Returns the digest of bytes that are already in memory.
   package static func digest(_ algorithm: StatedDigest.Algorithm, of bytes: [UInt8]) -> [UInt8] {
     let digest = BodyDigest(algorithm)
     bytes.withBytes { digest.update($0) }
@@ -62,8 +63,10 @@ extension BodyDigests {
   }
 }
 
-/// One of them.
+/// The running state of one digest algorithm. It gives libcrypto, ISA-L, libxxhash and the project's own
+/// implementations a common interface.
 final class BodyDigest {
+  /// The implementation of the algorithm, with its state.
   private enum Method {
     case digest(OpaquePointer)
     case md5(OpaquePointer)
@@ -77,7 +80,6 @@ final class BodyDigest {
   let algorithm: StatedDigest.Algorithm
   private var method: Method
 
-  /// The digest of nothing yet.
   init(_ algorithm: StatedDigest.Algorithm) {
     self.algorithm = algorithm
     method =
@@ -100,7 +102,7 @@ final class BodyDigest {
     return .xxh64(state)
   }
 
-  /// Both lengths of XXH3 have the same state, and differ only in the last step.
+  /// The 64-bit and 128-bit variants of XXH3 use the same state and differ only in the final step.
   private static func xxh3() -> Method {
     guard let state = XXH3_createState() else { preconditionFailure("out of memory") }
     XXH3_128bits_reset(state)
@@ -119,7 +121,8 @@ final class BodyDigest {
     return .md5(context)
   }
 
-  /// Gives each digest its own `byteCount` bytes. Those lie one after the other in a buffer that has room for `lanesMax` of them.
+  /// Updates several MD5 digests in parallel, or a single digest of any algorithm. Digest `i` receives the `i`-th run
+  /// of `byteCount` bytes. With more than one digest, the buffer must be large enough for `lanesMax` runs.
   static func update(_ digests: [BodyDigest], _ bytes: RawSpan, each byteCount: Int, level: CInt = clinux_md5_level()) {
     if digests.count == 1 { return digests[0].update(bytes.extracting(first: byteCount)) }
     precondition(digests.count <= lanesMax && bytes.byteCount >= lanesMax * byteCount, "the lanes lie in the buffer")
@@ -143,7 +146,7 @@ final class BodyDigest {
     }
   }
 
-  /// Takes further bytes in.
+  /// Adds bytes to the digest.
   func update(_ bytes: RawSpan) {
     switch method {
     case .digest(let context):
@@ -152,7 +155,7 @@ final class BodyDigest {
     case .crc32(let sum):
       method = .crc32(bytes.withUnsafeBytes { crc32_gzip_refl(sum, $0.baseAddress, UInt64($0.count)) })
     case .crc32c(let sum):
-      // This function leaves the inversions to its caller. It only reads the bytes.
+      // `crc32_iscsi` leaves the initial and final inversion to its caller. It does not modify the bytes.
       method = .crc32c(
         ~bytes.withUnsafeBytes { crc32_iscsi(UnsafeMutableRawPointer(mutating: $0.baseAddress), CInt($0.count), ~sum) })
     case .sum(var sum):
@@ -163,7 +166,7 @@ final class BodyDigest {
     }
   }
 
-  /// The digest of all bytes. No more can be taken in.
+  /// Returns the final digest. `update` must not be called afterwards.
   func finish() -> [UInt8] {
     switch method {
     case .digest(let context):
@@ -184,22 +187,23 @@ final class BodyDigest {
     }
   }
 
-  /// The same as it is kept.
+  /// Finishes the digest and returns it in the form that is stored with the value.
   var result: StatedDigest { StatedDigest(field: ValueFields.digestName, algorithm: algorithm, bytes: finish()) }
 
   private static func bigEndian(_ word: UInt64) -> [UInt8] { BigEndian.bytes(Int64(bitPattern: word)) }
 }
 
-/// A reflected cyclic redundancy check of 64 bits, eight bytes at a step. ISA-L 2.30 lacks this polynomial.
+/// A reflected 64-bit CRC that processes eight bytes per step (slicing-by-8). It exists because ISA-L 2.30 lacks the
+/// NVMe polynomial.
 package struct CyclicCheck {
   /// CRC-64/NVME (NVM Express NVM Command Set Specification, section 5.2.1.3.4).
   package static let crc64nvme = CyclicCheck(polynomial: 0x9A6C_9329_AC4B_C9B5)
 
-  /// At `256 * n + byte` stands what the byte does to the sum when n further bytes follow it.
+  /// Entry `256 * n + byte` is the contribution of `byte` to the CRC when `n` more bytes follow it.
   private let table: [UInt64]
   private var state: UInt64
 
-  /// The sum of nothing yet.
+  /// Builds the lookup table for a reflected polynomial.
   private init(polynomial: UInt64) {
     var table: [UInt64] = []
     for byte in UInt64(0)..<256 {
@@ -214,7 +218,7 @@ package struct CyclicCheck {
     (self.table, state) = (table, .max)
   }
 
-  /// Takes further bytes in.
+  /// Adds bytes to the CRC.
   package mutating func update(_ bytes: RawSpan) {
     var sum = state
     table.withUnsafeBufferPointer { table in
@@ -235,7 +239,7 @@ package struct CyclicCheck {
     state = sum
   }
 
-  /// The sum of all bytes so far, most significant byte first.
+  /// The CRC of all bytes added so far, most significant byte first.
   package var bytes: [UInt8] {
     stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: ~state >> UInt64($0)) }
   }

@@ -1,29 +1,30 @@
 import KVCore
 
-/// Finds and reads the configuration's files: the main one, then the drop-ins beside it in name order.
+/// Finds and reads the configuration files: first the main file, then its drop-ins in name order.
 package struct ConfigurationFiles: Sendable {
-  /// The main file where no argument names another.
+  /// The default path of the main file.
   package static let standardPath = "/etc/kvnode.conf"
   package static let offerName = "offer.sealed"
-  /// The drop-in in which kvctl keeps the list of hosts, and the comment that numbers its versions.
+  /// The name of the drop-in in which kvctl keeps the list of hosts, and the start of the comment that holds its
+  /// revision number.
   package static let (listName, revisionOpening) = ("cluster.conf", "# Revision ")
   private static let bytesMax = 1 << 20
 
-  /// The main file; its drop-ins are `*.conf` in the directory of that name with `.d` added.
+  /// The path of the main file. Its drop-ins are the files `<path>.d/*.conf`.
   package let path: String
-  /// Whether it is an error that the main file is missing: it is where the user named it.
+  /// Whether a missing main file is an error. True if the user gave the path explicitly.
   let isRequired: Bool
 
-  /// The files that go with a main file; nil stands for the standard one, which may be missing.
+  /// Uses the main file at `path`. Nil selects the default path, and that file may be missing.
   package init(named path: String?) {
     self.path = path ?? Self.standardPath
     isRequired = path != nil
   }
 
-  /// The checked configuration and what is odd about it.
+  /// Reads and validates the configuration, and returns it with any warnings.
   ///
-  /// `isNode` is false for a reader that is no node of the cluster itself: it need not be one of the peers. The others are
-  /// as `Configuration` has them.
+  /// Pass false for `isNode` if the caller is not a node of the cluster and therefore need not be listed among the
+  /// peers. The other parameters are passed to `Configuration.parse`.
   package func load(
     isNode: Bool = true, caseSensitive: Set<String> = [],
     isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
@@ -55,7 +56,8 @@ package struct ConfigurationFiles: Sendable {
     return files
   }
 
-  /// The status of each file that a reload would read, by its path. It changes whenever one of them does.
+  /// Returns the status of each file that a reload would read, keyed by path. The result changes whenever one of the
+  /// files does.
   package func statuses(for configuration: Configuration) -> [String: File.Status] {
     let named = [configuration.access.tokensFile, configuration.cluster.secretFile].compactMap(\.self)
     var statuses: [String: File.Status] = [:]
@@ -65,19 +67,21 @@ package struct ConfigurationFiles: Sendable {
     return statuses
   }
 
-  /// Whether a file is probably meant as a drop-in, unlike a backup or one that was renamed to switch it off.
+  /// Returns whether a file was probably meant as a drop-in but has a wrong extension. Backups and files that were
+  /// renamed to disable them do not count.
   private static func isMisnamed(_ name: String) -> Bool {
     !name.hasSuffix(".conf") && [".conf", ".conf.txt"].contains(where: name.lowercased().hasSuffix)
   }
 
-  /// Reads the files that the configuration names.
+  /// Reads the other files that the configuration refers to (tokens, cluster secret, TLS keys), and checks their
+  /// permissions.
   private static func readBesides(
     _ configuration: inout Configuration, _ warnings: inout [ConfigurationProblem]
   ) throws(ConfigurationError) {
     do throws(ConfigurationError) {
       if let name = configuration.access.tokensFile {
         let path = try credentialPath(name, "Tokens")
-        // No other user may be able to add one. Their hashes may be read by all.
+        // No other user may be able to add an access key. A file that holds only hashes may be world-readable.
         let contents = try contents(of: path, "write", "go-w") { status in
           configuration.access.isTokensFilePublic = status.isReadableByAll
           return status.isWritableByOthers
@@ -102,7 +106,9 @@ package struct ConfigurationFiles: Sendable {
     }
   }
 
-  /// Nodes need no token: where those pass that sign nothing, and any host can be one, no client needs one.
+  /// Rejects a secret file that accepts unsigned peers if that would defeat access control, and otherwise warns about
+  /// it. Peers need no access key, so if any host could act as an unsigned peer, any client could bypass the access
+  /// keys.
   private static func checkUnsigned(
     _ configuration: Configuration, _ path: String, _ warnings: inout [ConfigurationProblem]
   ) throws(ConfigurationError) {
@@ -120,7 +126,7 @@ package struct ConfigurationFiles: Sendable {
     throw ConfigurationError(problems: [ConfigurationProblem(file: path, line: nil, message: message)])
   }
 
-  /// Where a credential lies; a path is its own.
+  /// Returns the path of a systemd credential. An absolute path is returned unchanged.
   private static func credentialPath(_ name: String, _ key: String) throws(ConfigurationError) -> String {
     if name.hasPrefix("/") { return name }
     guard let directory = Process.environment("CREDENTIALS_DIRECTORY") else {
@@ -130,12 +136,13 @@ package struct ConfigurationFiles: Sendable {
     return "\(directory)/\(name)"
   }
 
-  /// What is in a file that not every user may read.
+  /// Returns the contents of a secret file. Fails if the file is world-readable, or writable by anyone but its owner.
   private static func secretContents(of path: String) throws(ConfigurationError) -> [UInt8] {
     try contents(of: path, "read or write", "g-w,o-rwx") { $0.isWritableByOthers || $0.isReadableByAll }
   }
 
-  /// A file's contents, unless other users have the forbidden `access` to it. `remedy` is the mode for chmod(1).
+  /// Returns a file's contents, or fails if `isOpen` finds its permissions too wide. The error message names the
+  /// forbidden `access` and suggests `remedy` as the mode for chmod(1).
   private static func contents(
     of path: String, _ access: String, _ remedy: String, unless isOpen: (File.Status) -> Bool
   ) throws(ConfigurationError) -> [UInt8] {
@@ -165,7 +172,7 @@ package struct ConfigurationFiles: Sendable {
 
   private func contents(of path: String, isRequired: Bool) throws(ConfigurationError) -> [UInt8]? {
     do throws(SystemError) {
-      // One byte more than allowed, so that a larger file is refused rather than cut.
+      // Read one byte more than is allowed, so that a larger file is refused instead of being truncated.
       return try File(path: path).contents(bytesMax: Self.bytesMax + 1)
     } catch  where error.isAbsent && !isRequired {
       return nil

@@ -2,23 +2,23 @@ import KVCore
 import KVHTTP
 import Synchronization
 
-/// A queue of files that are hashed while they grow, and the workers that do it.
+/// A queue of files that are hashed while they are being written, with the workers that hash them.
 ///
-/// Workers read the bytes back from the page cache, so a transfer holds no buffer. If more files wait than there are workers, one
-/// worker hashes several at once, as far as the algorithm has lanes for them.
+/// Workers read the bytes back from the page cache, so a transfer holds no buffer. If more files are waiting than there
+/// are workers, one worker hashes several files at once, provided that the algorithm has SIMD lanes.
 final class DigestQueue: Sendable {
-  /// One digest of one file.
+  /// The computation of one digest of one file.
   ///
-  /// Safe to share: the variables are used only under the queue's lock, and the digest only by the one worker that has taken the job
-  /// from the queue, or by the writer after the last piece.
+  /// A job is safe to share: its variables are accessed only under the queue's lock, and its digest only by the worker
+  /// that has dequeued the job, or by the writer after the last piece.
   final class Job: @unchecked Sendable {
     let digest: BodyDigest
-    /// Belongs to the worker, as the digest does. Nil once the job is dropped.
+    /// The file to hash. Like the digest, it belongs to the worker. Nil once the job has been dropped.
     fileprivate var source: SharedFile?
-    /// The bytes that are written, and not yet hashed.
+    /// The offsets of the bytes that have been written but not yet hashed.
     fileprivate var pending = 0..<0
     fileprivate var isComplete = false
-    /// Whether it is in the queue, or with a worker.
+    /// Whether the job is queued or being processed by a worker.
     fileprivate var isActive = false
     fileprivate var isCancelled = false
     fileprivate var failure: SystemError?
@@ -30,26 +30,29 @@ final class DigestQueue: Sendable {
 
     fileprivate var hasWork: Bool { failure == nil && !isCancelled && pending.count >= (isComplete ? 1 : pieceBytes) }
 
-    /// Whether the writer has to wait if it may be so far ahead.
+    /// Returns whether the writer must wait: it is more than `leadBytes` ahead, or the file is complete but not fully
+    /// hashed.
     fileprivate func holdsWriter(leadBytes: Int) -> Bool { hasWork && (isComplete || pending.count > leadBytes) }
   }
 
   private struct State {
     var ready: [Job] = []
-    /// How many jobs are ready, or with a worker.
+    /// The number of jobs that are queued or being processed.
     var activeCount = 0
     var workerCount = 0
   }
 
+  /// The range of a job's file that a worker hashes in one step.
   private struct Piece {
     let job: Job
     let offsets: Range<Int>
     var failure: SystemError?
   }
 
-  /// The pieces of all lanes fit in a core's cache.
+  /// The size of a piece, chosen so that the pieces of all lanes fit in one core's cache.
   static let pieceBytes = 64 << 10
-  /// How far a writer may be ahead. So the pages are still cached, and the wait after the last byte is short.
+  /// How far a writer may be ahead of the hashing. The limit ensures that the pages are still cached when they are
+  /// hashed, and that the wait after the last byte is short.
   static let leadBytesMax = 8 << 20
 
   private let threads: IOExecutor
@@ -61,7 +64,7 @@ final class DigestQueue: Sendable {
     (self.threads, self.workersMax, self.laneCount) = (threads, workersMax, laneCount)
   }
 
-  /// Says how long the file is by now. Returns whether the writer has to `wait`.
+  /// Records the file's current length and queues the job if it has work. Returns whether the writer must call `wait`.
   func advance(_ job: Job, to byteCount: Int, isComplete: Bool) -> Bool {
     state.withLock { state in
       (job.pending, job.isComplete) = (job.pending.lowerBound..<byteCount, isComplete)
@@ -75,7 +78,8 @@ final class DigestQueue: Sendable {
     }
   }
 
-  /// Waits until all of a complete file is hashed, or else until the writer's lead has halved.
+  /// Waits until a complete file is fully hashed, or until the lead of an incomplete file's writer is at most half of
+  /// `leadBytesMax`.
   nonisolated(nonsending) func wait(for job: Job) async {
     await withCheckedContinuation { writer in
       let isHeld = state.withLock { _ in
@@ -86,13 +90,13 @@ final class DigestQueue: Sendable {
     }
   }
 
-  /// The digest of a complete file that has been waited for.
+  /// Returns the digest. The file must be complete, and `wait` must have returned if it was required.
   func result(of job: Job) throws(SystemError) -> StatedDigest {
     if let failure = state.withLock({ _ in job.failure }) { throw failure }
     return job.digest.result
   }
 
-  /// Has a job dropped after its next piece.
+  /// Cancels a job. It is dropped after its next piece.
   func cancel(_ job: Job) { state.withLock { _ in job.isCancelled = true } }
 
   private func addWorker(_ state: inout State) {
@@ -105,7 +109,8 @@ final class DigestQueue: Sendable {
     job.isActive = false
     state.activeCount -= 1
     guard job.isCancelled else { return }
-    // The last to close a removed file waits until its space is free, and other jobs must not wait for that.
+    // The last close of a deleted file blocks until its space is freed. A separate task closes the file, so that other
+    // jobs are not delayed.
     let source = Handoff(job.source.take())
     Task(executorPreference: threads) { _ = source.take() }
   }
@@ -127,7 +132,8 @@ final class DigestQueue: Sendable {
     }
   }
 
-  /// Puts jobs back, and takes the next pieces, all of one length. If there are none, the worker ends.
+  /// Records the finished pieces, requeues their jobs, and returns the next pieces, which all have the same length. If
+  /// the result is empty, the worker must exit.
   private func next(after done: [Piece]) -> [Piece] {
     var writers: [CheckedContinuation<Void, Never>] = []
     defer { for writer in writers { writer.resume() } }

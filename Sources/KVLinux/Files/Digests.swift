@@ -2,11 +2,10 @@ import CMD
 import CXXHash
 import KVCore
 
-/// XXH3-128 over bytes as they come (libxxhash).
+/// An incremental XXH3-128 checksum (libxxhash), used to detect damage to stored values.
 package struct Checksum: ~Copyable {
   private let state: OpaquePointer
 
-  /// The checksum of nothing yet.
   package init() {
     guard let state = XXH3_createState() else { preconditionFailure("out of memory") }
     self.state = state
@@ -15,7 +14,7 @@ package struct Checksum: ~Copyable {
 
   deinit { XXH3_freeState(state) }
 
-  /// Takes further bytes in.
+  /// Adds bytes to the checksum.
   package func update(_ bytes: RawSpan) {
     bytes.withUnsafeBytes { buffer in
       cxxhash_update(state, buffer.baseAddress, buffer.count)
@@ -29,15 +28,15 @@ package struct Checksum: ~Copyable {
   }
 }
 
-/// MD5 (RFC 1321; libmd), for placement alone: it spreads keys and protects nothing.
+/// MD5 (RFC 1321; libmd), used for placement only. It distributes keys over the slots and provides no security.
 package enum MD5 {
-  /// The 16 bytes of the digest.
+  /// Returns the 16-byte digest.
   package static func digest(_ bytes: [UInt8]) -> [UInt8] {
     let words = words(of: bytes, followedBy: nil)
     return (0..<16).map { UInt8(truncatingIfNeeded: ($0 < 8 ? words.0 : words.1) >> (8 * UInt64($0 % 8))) }
   }
 
-  /// The digest as two numbers, each little-endian, as it is computed.
+  /// Returns the digest of `bytes`, followed by the optional byte `last`, as two little-endian 64-bit words.
   fileprivate static func words(of bytes: [UInt8], followedBy last: UInt8?) -> (UInt64, UInt64) {
     var context = MD5_CTX()
     MD5Init(&context)
@@ -52,8 +51,10 @@ package enum MD5 {
 }
 
 extension RequestToken {
-  /// Half of a checksum tells the few requests about one key apart; a client that contrives two that are alike finds out when it
-  /// sends another value, or gets what it sent.
+  /// Derives the token from an idempotency key.
+  ///
+  /// Half of a checksum is enough to distinguish the few requests for one key. A client that deliberately constructs a
+  /// collision either notices when it sends a different value, or gets what it sent.
   package init(_ key: IdempotencyKey) {
     let checksum = Checksum()
     Array(key.text.utf8).withBytes { checksum.update($0) }
@@ -62,8 +63,8 @@ extension RequestToken {
 }
 
 extension Key {
-  /// The key's slot: the first two bytes of MD5(key + LF), or what one of the nodes' own keys says. An old version has that
-  /// of its key.
+  /// The key's slot: the first two bytes of MD5(key + LF). An internal key may name its slot explicitly, and an old
+  /// version has the slot of the key that it belongs to.
   package var slot: Slot {
     if let namedSlot { return namedSlot }
     let placed = isOldVersion ? Key.unescaped(oldVersionsName: bytes) : bytes

@@ -1,29 +1,28 @@
 import CLinux
 import Glibc
 
-/// An open directory. Every name given to it is one component: no path of a client's making is ever resolved,
-/// and no symbolic link followed (O_NOFOLLOW).
+/// An open directory. Every name passed to it is a single path component, so no path built by a client is ever
+/// resolved, and symbolic links are not followed (O_NOFOLLOW).
 package struct Directory: ~Copyable, Sendable {
   let descriptor: FileDescriptor
 
-  /// What statvfs(3) tells of a file system, in bytes.
+  /// The capacity and free space of a file system, as statvfs(3) reports them.
   package struct Space: Equatable, Sendable {
-    /// What an unprivileged process may still use.
+    /// The space that is available to an unprivileged process.
     package var freeBytes: Int
     /// The size of the file system.
     package let totalBytes: Int
-    /// Both are 0 if the file system makes inodes as it needs them.
+    /// Both inode counts are 0 if the file system allocates inodes dynamically.
     package var freeInodes = 0
     package var totalInodes = 0
 
-    /// A file system of that size.
     package init(freeBytes: Int, totalBytes: Int) {
       self.freeBytes = freeBytes
       self.totalBytes = totalBytes
     }
   }
 
-  /// Opens a directory by its path, as an administrator configured it; makes it first, durably, where asked.
+  /// Opens a directory by a path that an administrator configured. With `making`, a missing one is durably created.
   package init(path: String, making: Bool = false) throws(SystemError) {
     let isMade = making ? try Self.make(path) : false
     let opened = FileDescriptor(
@@ -32,7 +31,7 @@ package struct Directory: ~Copyable, Sendable {
     descriptor = opened
   }
 
-  /// Makes a directory; false if it is there already.
+  /// Creates a directory. Returns false if it already exists.
   private static func make(_ path: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("mkdir") { mkdir(path, 0o750) }
@@ -51,7 +50,7 @@ package struct Directory: ~Copyable, Sendable {
 
   init(owning descriptor: consuming FileDescriptor) { self.descriptor = descriptor }
 
-  /// Opens a directory in this one, or nil if there is none of that name.
+  /// Opens a subdirectory. Returns nil if it does not exist.
   package func directory(_ name: String) throws(SystemError) -> Directory? {
     let number = try unlessAbsent { () throws(SystemError) in
       try systemCall("openat") {
@@ -62,7 +61,7 @@ package struct Directory: ~Copyable, Sendable {
     return Directory(owning: FileDescriptor(owning: number))
   }
 
-  /// Makes a directory here; false if it is there already.
+  /// Creates a subdirectory. Returns false if it already exists.
   package func makeDirectory(_ name: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("mkdirat") { mkdirat(descriptor.number, name, 0o750) }
@@ -72,7 +71,7 @@ package struct Directory: ~Copyable, Sendable {
     }
   }
 
-  /// Opens a directory here, after making it where it is missing.
+  /// Opens a subdirectory, creating it if it is missing.
   package func makeAndOpen(_ name: String) throws(SystemError) -> Directory {
     if let directory = try directory(name) { return directory }
     _ = try makeDirectory(name)
@@ -80,7 +79,7 @@ package struct Directory: ~Copyable, Sendable {
     return directory
   }
 
-  /// Makes a new file, for writing; one that every user may read who gets to it, if so said, whatever umask(2) says.
+  /// Creates and opens a new file. With `isReadableByAll`, the file is world-readable regardless of the umask.
   package func createFile(_ name: String, isReadableByAll: Bool = false) throws(SystemError) -> File {
     let mode: mode_t = isReadableByAll ? 0o644 : 0o640
     let number = try systemCall("openat") {
@@ -91,7 +90,7 @@ package struct Directory: ~Copyable, Sendable {
     return file
   }
 
-  /// Opens a file for reading, or nil if there is none. Never blocks on a FIFO.
+  /// Opens a file for reading, or returns nil if it does not exist. Never blocks on a FIFO.
   package func openFile(_ name: String) throws(SystemError) -> File? {
     let number = try unlessAbsent { () throws(SystemError) in
       try systemCall("openat") {
@@ -102,16 +101,16 @@ package struct Directory: ~Copyable, Sendable {
     return File(owning: FileDescriptor(owning: number))
   }
 
-  /// The bytes of a small file, or nil if there is none; what is beyond the limit is left out.
+  /// Returns up to `bytesMax` bytes of a small file, or nil if it does not exist.
   package func contents(of name: String, bytesMax: Int) throws(SystemError) -> [UInt8]? {
     guard let file = try openFile(name) else { return nil }
     return try file.contents(bytesMax: bytesMax)
   }
 
-  /// Writes a small file anew, durably, first under another name: a crash leaves the old one or the new one, whole.
+  /// Atomically and durably replaces a small file via `otherName`: a crash leaves the whole old or new file.
   ///
-  /// With `spareBytes` a file of that size stays there under the other name, for the next call to write over: so a full disk
-  /// does not keep a node from noting what it must not forget.
+  /// With `spareBytes`, a preallocated file of that size remains under `otherName` for the next call to overwrite, so
+  /// that a node can record essential state even when the disk is full.
   package func replaceFile(
     _ name: String, by otherName: String, _ bytes: [UInt8], spareBytes: Int = 0
   ) throws(SystemError) {
@@ -123,19 +122,19 @@ package struct Directory: ~Copyable, Sendable {
       try rename(otherName, to: name, in: self)
       return try sync()
     }
-    // Some file systems cannot exchange; there, and at the first call, the other name is free again.
+    // The exchange fails on the first call, and on some file systems. A rename then frees `otherName`.
     let isExchanged = (try? exchange(name, with: otherName, in: self)) ?? false
     if !isExchanged { try rename(otherName, to: name, in: self) }
     do throws(SystemError) { try sync() } catch {
-      // A power cut may bring the old file back, so the next call must not write over it.
+      // A power failure may restore the old file, so the next call must not overwrite it.
       _ = try? removeFile(otherName)
       throw error
     }
-    // What is written is safe; whether the next will be is as the disk has it.
+    // The new contents are durable. Preallocating the spare file for the next call is best effort.
     if let spare = try? openOrCreateFile(otherName) { _ = try? spare.preallocate(byteCount: spareBytes) }
   }
 
-  /// Opens a file for reading and writing.
+  /// Opens a file for reading and writing, creating it if it is missing.
   package func openOrCreateFile(_ name: String) throws(SystemError) -> File {
     let number = try systemCall("openat") {
       clinux_open_at(descriptor.number, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0o640)
@@ -143,18 +142,18 @@ package struct Directory: ~Copyable, Sendable {
     return File(owning: FileDescriptor(owning: number))
   }
 
-  /// What looking for a file without the disk comes to.
+  /// The result of looking up a file in the kernel's caches, without disk access.
   package enum CachedLookup: ~Copyable {
     case found(File)
-    /// The kernel knows that there is none.
+    /// The kernel knows that the file does not exist.
     case absent
-    /// The kernel does not know every name on the way to it, or it cannot be opened so.
+    /// A path component is not cached, or the file cannot be opened this way.
     case unknown
   }
 
-  /// Opens a file for reading if that takes no disk (openat2(2), RESOLVE_CACHED).
+  /// Opens a file for reading if that needs no disk access (openat2(2), RESOLVE_CACHED).
   ///
-  /// The names are joined here to save system calls; none of them can leave this directory or be a symbolic link.
+  /// The names are joined into one path to save system calls. None can escape this directory or be a symbolic link.
   package func lookUpCached(_ names: [String]) -> CachedLookup {
     do throws(SystemError) {
       let number = try systemCall("openat2") { clinux_open_cached(descriptor.number, names.joined(separator: "/")) }
@@ -164,7 +163,7 @@ package struct Directory: ~Copyable, Sendable {
     }
   }
 
-  /// The file, where it is found so.
+  /// Returns the file if `lookUpCached` finds it, and nil otherwise.
   package func openCachedFile(_ names: [String]) -> File? {
     switch lookUpCached(names) {
     case .found(let file): file
@@ -173,15 +172,15 @@ package struct Directory: ~Copyable, Sendable {
     }
   }
 
-  /// Moves a file to a name in another directory of the same file system, replacing what is there, at once.
+  /// Atomically moves a file to another directory of the same file system, replacing any file named `newName`.
   package func rename(_ name: String, to newName: String, in other: borrowing Directory) throws(SystemError) {
     _ = try systemCall("renameat") {
       renameat(descriptor.number, name, other.descriptor.number, newName)
     }
   }
 
-  /// Has two files of the same file system change places, at once; false if either is missing (RENAME_EXCHANGE,
-  /// rename(2)).
+  /// Atomically swaps two files of the same file system (RENAME_EXCHANGE, rename(2)). Returns false if either file is
+  /// missing.
   package func exchange(
     _ name: String, with otherName: String, in other: borrowing Directory
   ) throws(SystemError) -> Bool {
@@ -192,7 +191,7 @@ package struct Directory: ~Copyable, Sendable {
     } != nil
   }
 
-  /// What there is of that name, a symbolic link not followed, or nil (fstatat(2)).
+  /// Returns the status of an entry, or nil if it does not exist. Does not follow symbolic links (fstatat(2)).
   package func status(of name: String) throws(SystemError) -> File.Status? {
     var status = stat()
     let result = try unlessAbsent { () throws(SystemError) in
@@ -201,14 +200,14 @@ package struct Directory: ~Copyable, Sendable {
     return result.map { _ in File.Status(status) }
   }
 
-  /// Removes a file; false if there is none.
+  /// Removes a file. Returns false if it does not exist.
   package func removeFile(_ name: String) throws(SystemError) -> Bool {
     try unlessAbsent { () throws(SystemError) in
       try systemCall("unlinkat") { unlinkat(descriptor.number, name, 0) }
     } != nil
   }
 
-  /// Removes an empty directory; false if it is not there or not empty.
+  /// Removes an empty directory. Returns false if it does not exist or is not empty.
   package func removeDirectory(_ name: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
       return try unlessAbsent { () throws(SystemError) in
@@ -227,20 +226,20 @@ package struct Directory: ~Copyable, Sendable {
     _ = try systemCall("syncfs") { clinux_sync_file_system(descriptor.number) }
   }
 
-  /// Fails if this process may not make or remove names in the directory (faccessat(2)).
+  /// Fails if this process may not create or remove entries in the directory (faccessat(2)).
   package func checkWritable() throws(SystemError) {
     _ = try systemCall("faccessat") { faccessat(descriptor.number, ".", W_OK | X_OK, AT_EACCESS) }
   }
 
-  /// The names in the directory, in no order, without `.` and `..`.
+  /// Returns the names in the directory, unordered and without `.` and `..`.
   package func names() throws(SystemError) -> [String] { try names(max: .max).map(\.name) }
 
-  /// The same in the order of their inodes, which is how ext4 and XFS keep those on the disk.
+  /// Returns the names in inode order, which is the order in which ext4 and XFS store the inodes on disk.
   package func namesByInode() throws(SystemError) -> [String] {
     try names(max: .max).sorted { $0.inode < $1.inode }.map(\.name)
   }
 
-  /// Whether there is no name in it.
+  /// Returns whether the directory has no entries.
   package func isEmpty() throws(SystemError) -> Bool { try names(max: 1).isEmpty }
 
   private func names(max countMax: Int) throws(SystemError) -> [(name: String, inode: ino_t)] {
@@ -255,7 +254,7 @@ package struct Directory: ~Copyable, Sendable {
     defer { closedir(stream) }
     var names: [(name: String, inode: ino_t)] = []
     while names.count < countMax {
-      // Nothing else tells an error from the end (readdir(3)).
+      // Only errno distinguishes an error from the end of the directory (readdir(3)).
       errno = 0
       guard let entry = readdir(stream) else {
         let code = errno
@@ -268,7 +267,7 @@ package struct Directory: ~Copyable, Sendable {
     return names
   }
 
-  /// The space of the file system.
+  /// Returns the capacity and free space of the file system.
   package func space() throws(SystemError) -> Space {
     var status = statvfs()
     _ = try systemCall("fstatvfs") { fstatvfs(descriptor.number, &status) }

@@ -1,25 +1,27 @@
 import Glibc
 
-/// Locks of a directory, which other processes see too.
+/// Advisory locks on a directory, which also exclude other processes.
 extension Directory {
   private static let lockNapMicroseconds: UInt32 = 1000
   private static let lockNapsMax = 1000
 
-  /// Takes a lock that ends with the process, or says that another process holds it (flock(2)).
+  /// Takes an exclusive lock, held until the directory is closed or the process exits (flock(2)). Returns false if
+  /// another process holds the lock.
   package func lock() throws(SystemError) -> Bool { try tryLock(LOCK_EX) }
 
-  /// Runs a call while nothing else runs one under `withExclusiveLock` of the directory, in whatever process (flock(2)).
+  /// Runs `call` under a shared lock, which excludes `withExclusiveLock` on this directory in any process (flock(2)).
   ///
-  /// Where something does, it is waited for, a second at most, or not at all; then nothing is called, and nil returned.
+  /// With `waiting`, waits up to one second for the lock. If the lock is not acquired, returns nil without running
+  /// `call`.
   package func withSharedLock<Result>(
     waiting: Bool, _ call: () throws(SystemError) -> Result
   ) throws(SystemError) -> Result? {
     try withLock(LOCK_SH, napsMax: waiting ? Self.lockNapsMax : 0, call)
   }
 
-  /// Runs a call while nothing else runs one under a lock of the directory, in whatever process (flock(2)).
+  /// Runs `call` under an exclusive lock, which excludes all other locks on this directory in any process (flock(2)).
   ///
-  /// Where something does, it is waited for, a second at most; then nothing is called, and nil returned.
+  /// Waits up to one second for the lock. If the lock is not acquired, returns nil without running `call`.
   package func withExclusiveLock<Result>(_ call: () throws(SystemError) -> Result) throws(SystemError) -> Result? {
     try withLock(LOCK_EX, napsMax: Self.lockNapsMax, call)
   }
@@ -33,7 +35,7 @@ extension Directory {
       usleep(Self.lockNapMicroseconds)
       naps += 1
     }
-    // Unlocking has no reason to fail, and closing the directory would do it too.
+    // Unlocking is not expected to fail, and closing the directory would release the lock anyway.
     defer { flock(descriptor.number, LOCK_UN) }
     return try call()
   }

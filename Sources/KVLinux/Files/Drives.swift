@@ -1,15 +1,16 @@
-/// The drives below a file system, as sysfs and udev describe them. No drive is asked, and the sandbox hides `/dev`.
+/// Finds the serial numbers of the drives that back a file system, from sysfs and udev's database. The drives
+/// themselves are never queried; the service's sandbox hides `/dev`.
 struct Drives {
-  /// How many layers are followed, such as LVM on LUKS on RAID.
+  /// The maximum number of stacked block devices to follow, such as LVM on LUKS on RAID.
   private static let depthMax = 8
   private static let namedMax = 4
 
-  /// The directory that has `sys` and `run`.
+  /// The directory that contains `sys` and `run`.
   var root = ""
 
-  /// Nil if udev knows none.
+  /// Returns the serial numbers of the mount's drives, separated by spaces, or nil if udev knows none.
   func serialNumbers(of mount: MountTable.Mount) -> String? {
-    // The device number of btrfs is not that of a drive.
+    // Btrfs reports an anonymous device number, so the drive is found by the name of the mount's source.
     let device = mount.device.hasPrefix("0:") ? self.device(named: mount.source) : mount.device
     let numbers = Set(device.map { serialNumbers(of: $0, depth: 0) } ?? []).sorted().prefix(Self.namedMax)
     return numbers.isEmpty ? nil : numbers.joined(separator: " ")
@@ -45,6 +46,6 @@ struct Drives {
 }
 
 extension MountTable.Mount {
-  /// What is printed on its drives.
+  /// The serial numbers of the mount's drives, as printed on their labels. Nil if they are unknown.
   package var serialNumber: String? { Drives().serialNumbers(of: self) }
 }

@@ -16,9 +16,9 @@ extension File {
     _ = try systemCall("fsetxattr") { clinux_set_attribute(descriptor.number, name, value, value.count) }
   }
 
-  /// An extended attribute of at most so many bytes, or nil if the file has none of that name.
+  /// Returns an extended attribute, or nil if it is missing or longer than `bytesMax`.
   package func attribute(_ name: String, bytesMax: Int) throws(SystemError) -> [UInt8]? {
-    // Nearly all are short, and most are absent.
+    // Try a stack buffer first: nearly all attributes are short, and most are absent.
     var short = InlineArray<128, UInt8>(repeating: 0)
     var span = short.mutableSpan
     var bytes = span.mutableBytes

@@ -7,62 +7,59 @@ package struct File: ~Copyable, Sendable {
 
   init(owning descriptor: consuming FileDescriptor) { self.descriptor = descriptor }
 
-  /// Opens a file for reading by its path, as an administrator named it.
+  /// Opens a file for reading by a path that an administrator gave.
   ///
-  /// `waiting` makes a FIFO wait for its writers, as cat(1) does; without it, nothing blocks.
+  /// With `waiting`, a FIFO blocks until it has a writer, as in cat(1). Otherwise the file is opened non-blocking.
   package init(path: String, waiting: Bool = false) throws(SystemError) {
     let flags = waiting ? O_RDONLY : O_RDONLY | O_NONBLOCK
     descriptor = FileDescriptor(owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, flags, 0) })
   }
 
-  /// Opens a file for reading and writing by its path, as a user named it; makes it first where it is missing.
+  /// Opens a file for reading and writing by a path that a user gave, creating it if it is missing.
   package init(writingPath path: String) throws(SystemError) {
     descriptor = FileDescriptor(
       owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, O_RDWR | O_CREAT, 0o666) })
   }
 
-  /// Makes a file that only its owner may read and write; fails if there is one of that name.
+  /// Creates a file that only its owner may read and write. Fails if the path already exists.
   package init(newPrivatePath path: String) throws(SystemError) {
     descriptor = FileDescriptor(
       owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, O_RDWR | O_CREAT | O_EXCL, 0o600) })
   }
 
-  /// Opens what is there for writing by its path, a device or a FIFO; makes nothing and cuts nothing off.
+  /// Opens an existing path, such as a device or a FIFO, for writing. Neither creates nor truncates a file.
   package init(outputPath path: String) throws(SystemError) {
     descriptor = FileDescriptor(
       owning: try systemCall("open") { clinux_open_at(AT_FDCWD, path, O_WRONLY | O_NOCTTY, 0) })
   }
 
-  /// What stat(2) tells of a file.
+  /// A file's metadata, as stat(2) reports it.
   package struct Status: Equatable, Sendable {
     /// The size in bytes.
     package let byteCount: Int
     /// The last change of the content, in nanoseconds since 1970.
     package let modifiedAtNanoseconds: Int64
-    /// Whether it is a regular file.
     package let isRegular: Bool
-    /// Whether it is a directory.
     package let isDirectory: Bool
-    /// The file system's number for it.
     package let inode: UInt
-    /// When its bytes, or what is known of them, last changed; no program can set it.
+    /// The last change of the content or metadata (ctime), in nanoseconds since 1970. Programs cannot set this time.
     package let changedAtNanoseconds: Int64
-    /// How many names lead to it: none once it was deleted or replaced.
+    /// The number of hard links. It is 0 once the file has been deleted or replaced.
     package let linkCount: UInt
-    /// Who may do what with it.
+    /// The file type and permission bits.
     fileprivate let mode: mode_t
     fileprivate let userID: uid_t
     fileprivate let groupID: gid_t
 
-    /// Whether it belongs to this process's user.
+    /// Whether the file belongs to this process's user.
     package var isOwn: Bool { userID == Self.ownUserID }
-    /// Whether the owner's group, or any user, may write to it.
+    /// Whether the file is group-writable or world-writable.
     package var isWritableByOthers: Bool { mode & (S_IWGRP | S_IWOTH) != 0 }
-    /// Whether any user who is neither the owner nor of its group may read it.
+    /// Whether the file is world-readable.
     package var isReadableByAll: Bool { mode & S_IROTH != 0 }
-    /// Whether the user and group that another file belongs to may read it, by its mode alone.
+    /// Returns whether the user and group that own `other` may read this file, judging by its mode alone.
     package func isReadable(byOwnerOf other: Status) -> Bool { grants(S_IROTH, toOwnerOf: other) }
-    /// The same for entering a directory.
+    /// Returns whether the user and group that own `other` may enter this directory, judging by its mode alone.
     package func isSearchable(byOwnerOf other: Status) -> Bool { grants(S_IXOTH, toOwnerOf: other) }
     package func hasOwner(of other: Status) -> Bool { userID == other.userID }
 
@@ -71,7 +68,7 @@ package struct File: ~Copyable, Sendable {
       return other.userID == 0 || mode & permission << shift != 0
     }
 
-    /// Whether the owner's group, or any user, may read or write it.
+    /// Whether the mode grants any permission to the group or to other users.
     package var isOpenToOthers: Bool { mode & (S_IRWXG | S_IRWXO) != 0 }
   }
 
@@ -89,7 +86,8 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// Reads bytes at the offset into the buffer, at most so many; 0 at the end of the file.
+  /// Reads up to `bytesMax` bytes at the offset into the buffer. Returns their number, which is 0 at the end of the
+  /// file.
   package func read(
     into bytes: inout MutableRawSpan, at offset: Int, bytesMax: Int = .max
   ) throws(SystemError) -> Int {
@@ -100,7 +98,7 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// The file's bytes; what is beyond the limit is left out.
+  /// Returns the file's contents, truncated to `bytesMax` bytes.
   package func contents(bytesMax: Int) throws(SystemError) -> [UInt8] {
     var contents: [UInt8] = []
     while contents.count < bytesMax {
@@ -114,7 +112,8 @@ package struct File: ~Copyable, Sendable {
     return contents
   }
 
-  /// The bytes at the offsets, fewer if the file ends before. To be asked for no more than a thread buffer holds.
+  /// Returns the bytes at the offsets, or fewer if the file ends earlier. The range must not be larger than a
+  /// `ThreadBuffer`.
   package func bytes(_ offsets: Range<Int>) throws(SystemError) -> [UInt8] {
     try ThreadBuffer.withBytes { bytes throws(SystemError) in
       let count = try read(into: &bytes, at: offsets.lowerBound, bytesMax: offsets.count)
@@ -122,9 +121,9 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// Reserves disk space for so many bytes, so that a full disk is found out first (fallocate(2)).
+  /// Reserves disk space for `byteCount` bytes, so that a full disk is detected before writing starts (fallocate(2)).
   ///
-  /// False if the file system cannot.
+  /// Returns false if the file system does not support preallocation.
   package func preallocate(byteCount: Int) throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("fallocate") { clinux_fallocate(descriptor.number, off_t(byteCount)) }
@@ -134,9 +133,9 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// Has this file share the blocks of a part of another one from the offset on, as far as these are whole
-  /// (ioctl_ficlonerange(2)). Returns up to which offset of the other file that was done: its beginning, where the file
-  /// system cannot.
+  /// Clones the whole blocks among `offsets` of `source` into this file at `offset`, without copying
+  /// (ioctl_ficlonerange(2)). Returns the offset in `source` up to which blocks were cloned, which is
+  /// `offsets.lowerBound` if cloning is not possible.
   package func shareBlocks(of source: borrowing File, _ offsets: Range<Int>, at offset: Int) -> Int {
     let blockBytes = 4096
     let count = offsets.count / blockBytes * blockBytes
@@ -147,32 +146,35 @@ package struct File: ~Copyable, Sendable {
     return offsets.lowerBound + count
   }
 
-  /// Starts writing a range back to the disk without waiting, so that the sync at the end is short (sync_file_range(2)).
+  /// Starts writing a range back to the disk without waiting, so that the final sync is short (sync_file_range(2)).
   ///
-  /// Where the file system cannot, that sync does all the work; so nothing is reported.
+  /// Errors are ignored: if the file system does not support this, the final sync does all the work.
   package func startWriteBack(offset: Int, byteCount: Int) {
     _ = clinux_write_out(descriptor.number, off_t(offset), off_t(byteCount), 0)
   }
 
-  /// Writes the content to the disk, whose own cache may still have it, and waits for that (sync_file_range(2)).
+  /// Writes the content to the disk and waits for completion (sync_file_range(2)). The disk's own write cache is not
+  /// flushed.
   package func writeOut() throws(SystemError) {
     _ = try systemCall("sync_file_range") { clinux_write_out(descriptor.number, 0, 0, 1) }
   }
 
-  /// Makes content and attributes durable (fsync(2)). After an error, what is on the disk is unknown for good.
+  /// Makes the content and attributes durable (fsync(2)). After an error, the state on disk is unknown, even if a retry
+  /// succeeds.
   package func sync() throws(SystemError) { _ = try systemCall("fsync") { fsync(descriptor.number) } }
 
-  /// Cuts the file off after so many bytes (ftruncate(2)).
+  /// Truncates the file to `byteCount` bytes (ftruncate(2)).
   package func truncate(byteCount: Int) throws(SystemError) {
     _ = try systemCall("ftruncate") { ftruncate(descriptor.number, off_t(byteCount)) }
   }
 
-  /// Takes a lock that ends with this file, and waits for the process that has it.
+  /// Takes an exclusive lock, blocking while another process holds it. Closing the file releases the lock.
   package func waitForLock() throws(SystemError) {
     _ = try systemCall("flock") { flock(descriptor.number, LOCK_EX) }
   }
 
-  /// Takes a lock that ends with the process, or says that another process holds it (flock(2)).
+  /// Takes an exclusive lock, held until the file is closed or the process exits (flock(2)). Returns false if another
+  /// process holds the lock.
   package func lock() throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try systemCall("flock") { flock(descriptor.number, LOCK_EX | LOCK_NB) }
@@ -182,14 +184,14 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// The file's size, time and kind.
+  /// Returns the file's metadata (fstat(2)).
   package func status() throws(SystemError) -> Status {
     var status = stat()
     _ = try systemCall("fstat") { fstat(descriptor.number, &status) }
     return Status(status)
   }
 
-  /// What is at a path, symbolic links followed, or nil if there is nothing (stat(2)).
+  /// Returns the status of a path, following symbolic links, or nil if the path does not exist (stat(2)).
   package static func status(ofPath path: String) throws(SystemError) -> Status? {
     var status = stat()
     do throws(SystemError) {
@@ -206,7 +208,7 @@ extension File.Status {
 
   init(_ status: stat) {
     byteCount = Int(status.st_size)
-    // A time that 64 bits of nanoseconds cannot hold, which anyone may give a file, becomes the last that they can.
+    // Any user can set a modification time that overflows 64 bits of nanoseconds. Such a time becomes the maximum.
     let (nanoseconds, isBeyond) = Int64(status.st_mtim.tv_sec).multipliedReportingOverflow(by: 1_000_000_000)
     modifiedAtNanoseconds =
       isBeyond || nanoseconds > .max - 1_000_000_000 ? .max : nanoseconds + Int64(status.st_mtim.tv_nsec)

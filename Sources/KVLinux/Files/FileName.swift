@@ -1,15 +1,15 @@
 import CLinux
 import Glibc
 
-/// The name of something in a directory, of any bytes that Linux takes for one: it can name nothing outside.
+/// A single path component, made of any bytes that Linux accepts in a file name. It cannot refer to anything outside
+/// its directory.
 package struct FileName: Hashable, Sendable, CustomStringConvertible {
   /// NAME_MAX.
   package static let bytesMax = 255
 
-  /// The name's bytes.
   package let bytes: [UInt8]
 
-  /// Nil for what is no name: nothing, `.`, `..`, more than 255 bytes, or a slash or a NUL among them.
+  /// Returns nil if the bytes are empty, `.` or `..`, longer than 255 bytes, or contain a slash or a NUL.
   package init?(_ bytes: some Collection<UInt8>) {
     guard (1...Self.bytesMax).contains(bytes.count), !bytes.contains(0), !bytes.contains(UInt8(ascii: "/")),
       !bytes.elementsEqual(".".utf8), !bytes.elementsEqual("..".utf8)
@@ -23,9 +23,9 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
   var terminated: [CChar] { bytes.map { CChar(bitPattern: $0) } + [0] }
 }
 
-/// A tree of directories, in which no symbolic link is followed (O_NOFOLLOW).
+/// Operations on directory trees with arbitrary file names. Symbolic links are never followed (O_NOFOLLOW).
 extension Directory {
-  /// What a directory has under a name.
+  /// The name and file type of a directory entry.
   package struct Entry: Sendable {
     package enum Kind: Sendable { case file, directory, symbolicLink, other }
 
@@ -33,7 +33,7 @@ extension Directory {
     package let kind: Kind
   }
 
-  /// What is in the directory, in no order.
+  /// Returns the directory's entries, unordered.
   package func entries() throws(SystemError) -> [Entry] {
     let number = try systemCall("openat") { clinux_open_at(descriptor.number, ".", O_RDONLY | O_DIRECTORY, 0) }
     guard let stream = fdopendir(number) else {
@@ -44,7 +44,7 @@ extension Directory {
     defer { closedir(stream) }
     var entries: [Entry] = []
     while true {
-      // Nothing else tells an error from the end (readdir(3)).
+      // Only errno distinguishes an error from the end of the directory (readdir(3)).
       errno = 0
       guard let entry = readdir(stream) else { break }
       let bytes = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
@@ -62,7 +62,7 @@ extension Directory {
     case CInt(DT_DIR): return .directory
     case CInt(DT_LNK): return .symbolicLink
     case CInt(DT_UNKNOWN):
-      // Some file systems do not tell.
+      // Some file systems do not report the type in directory entries.
       var status = stat()
       _ = try systemCall("fstatat") { fstatat(descriptor.number, name.terminated, &status, AT_SYMLINK_NOFOLLOW) }
       switch status.st_mode & S_IFMT {
@@ -75,7 +75,7 @@ extension Directory {
     }
   }
 
-  /// Opens the directory that the names lead to, one within the other, and makes those that are missing where asked.
+  /// Opens the nested subdirectory whose path components are `names`. With `making`, creates the missing directories.
   package func descend(_ names: some Collection<FileName>, making: Bool = false) throws(SystemError) -> Directory {
     var current = try reopened()
     for name in names {
@@ -102,7 +102,7 @@ extension Directory {
     return Directory(owning: FileDescriptor(owning: number))
   }
 
-  /// Opens a file for reading; never waits for the other end of a FIFO.
+  /// Opens a file for reading. Never blocks on a FIFO.
   package func file(_ name: FileName) throws(SystemError) -> File {
     let number = try systemCall("openat") {
       clinux_open_at(descriptor.number, name.terminated, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0)
@@ -110,7 +110,7 @@ extension Directory {
     return File(owning: FileDescriptor(owning: number))
   }
 
-  /// Opens a file for reading and writing; makes it first where it is missing.
+  /// Opens a file for reading and writing, creating it if it is missing.
   package func writableFile(_ name: FileName) throws(SystemError) -> File {
     let number = try systemCall("openat") {
       clinux_open_at(
@@ -119,7 +119,7 @@ extension Directory {
     return File(owning: FileDescriptor(owning: number))
   }
 
-  /// What there is of that name, a symbolic link not followed, or nil.
+  /// Returns the status of an entry, or nil if it does not exist. Does not follow symbolic links.
   package func status(of name: FileName) throws(SystemError) -> File.Status? {
     var status = stat()
     do throws(SystemError) {
@@ -130,7 +130,7 @@ extension Directory {
     return File.Status(status)
   }
 
-  /// Gives a file another name here, replacing what has it, at once.
+  /// Atomically renames a file within this directory, replacing any file named `newName`.
   package func rename(_ name: FileName, to newName: FileName) throws(SystemError) {
     _ = try systemCall("renameat") {
       renameat(descriptor.number, name.terminated, descriptor.number, newName.terminated)

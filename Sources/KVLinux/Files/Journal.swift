@@ -2,10 +2,11 @@ import CLinux
 import Glibc
 
 extension Directory {
-  /// Whether a sync of anything here makes durable, in their order, also all earlier changes to other files.
+  /// Whether syncing any file of this file system also makes all earlier changes to other files durable, in order.
   ///
-  /// So it is on ext4 with a journal on the same disk, whose transactions are one sequence. A journal on another disk, or one
-  /// that is committed asynchronously, may be on the disk before the data that it tells of. False if nothing can be told.
+  /// This is true of ext4 with its journal on the same disk, because its transactions form a single sequence. An
+  /// external or asynchronously committed journal may reach the disk before the data that it refers to. False if the
+  /// configuration cannot be determined.
   package var syncsInOrder: Bool {
     var status = stat()
     guard fstat(descriptor.number, &status) == 0, let disk = Self.diskName(status.st_dev),
@@ -15,8 +16,8 @@ extension Directory {
     return clinux_keeps_own_journal(descriptor.number) == 1
   }
 
-  /// Whether the file system is mounted with ext4's `journal_async_commit`: a commit may then be on the disk before what it
-  /// commits, for a moment. Nil if the mount is not found.
+  /// Whether the file system is mounted with ext4's `journal_async_commit`, with which a commit record may briefly be
+  /// on disk before the blocks that it commits. Nil if the mount is not found.
   package var commitsAsynchronously: Bool? {
     var status = stat()
     guard fstat(descriptor.number, &status) == 0, let mounts = Self.contents("/proc/self/mountinfo", bytesMax: 16 << 20)
@@ -25,11 +26,12 @@ extension Directory {
       .map { $0.contains("journal_async_commit") }
   }
 
-  /// A name for this boot and this mount of the file system. While it is the same, the kernel has all that was written here, synced
-  /// or not. Nil except on ext4 and XFS, whose directories in sysfs get a new inode with each mount.
+  /// An identifier of this boot and this mount of the file system. As long as it is unchanged, the kernel still has
+  /// everything that was written here, synced or not. Nil except on ext4 and XFS, whose sysfs directories get a new
+  /// inode with each mount.
   package var mountIdentity: String? {
     var status = stat()
-    // The service's sandbox hides /proc/sys, so its unit passes the id on.
+    // The service's sandbox hides /proc/sys, so the systemd unit passes the boot ID in the environment.
     guard let boot = Self.contents("/proc/sys/kernel/random/boot_id") ?? Process.environment("KVNODE_BOOT_ID"),
       let line = boot.split(separator: "\n").first, fstat(descriptor.number, &status) == 0,
       let disk = Self.diskName(status.st_dev),
@@ -38,7 +40,8 @@ extension Directory {
     return "\(line.filter { $0 != "-" }) \(mount.inode)"
   }
 
-  /// The options of the file system on the device of that number, as /proc/self/mountinfo lists them last in a line.
+  /// Returns the options of the file system on `device` (`major:minor`), which are the last field of its line in
+  /// /proc/self/mountinfo.
   static func mountOptions(of device: String, in mounts: String) -> [Substring]? {
     for line in mounts.split(separator: "\n") {
       let words = line.split(separator: " ")
@@ -47,7 +50,7 @@ extension Directory {
     return nil
   }
 
-  /// What sysfs calls the disk with that number; nil for a file system that has none.
+  /// Returns the name of a block device in sysfs, or nil if the file system has no block device.
   private static func diskName(_ device: dev_t) -> Substring? {
     let number = "\(clinux_major(device)):\(clinux_minor(device))"
     let lines = contents("/sys/dev/block/\(number)/uevent")?.split(separator: "\n")

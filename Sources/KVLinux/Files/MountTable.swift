@@ -1,13 +1,15 @@
 import Glibc
 import KVCore
 
-/// The mounted file systems, as the kernel lists them. Nothing here touches one, so a disk that hangs holds nothing up.
+/// The mounted file systems, as the kernel lists them. This type never accesses a mounted file system, so a hung disk
+/// cannot block it.
 package struct MountTable: Sendable {
+  /// One mount point and the file system that is mounted on it.
   package struct Mount: Equatable, Sendable {
     package let path: String
-    /// The major and the minor number, which all mounts of one file system share.
+    /// The device number as `major:minor`. All mounts of one file system share it.
     package let device: String
-    /// Such as `/dev/sdb1`.
+    /// The mounted device or dataset, such as `/dev/sdb1`.
     package let source: String
 
     package init(path: String, device: String, source: String) {
@@ -15,14 +17,14 @@ package struct MountTable: Sendable {
     }
   }
 
-  /// Of several at one path, the one on top.
+  /// The mounts by path. If several are stacked on one path, only the topmost is kept.
   private let mounts: [String: Mount]
-  /// Such as `ext4`, by device.
+  /// The file system type, such as `ext4`, of each device.
   private var types: [String: String] = [:]
 
   package init(_ mounts: [Mount]) { self.mounts = Dictionary(mounts.map { ($0.path, $0) }) { $1 } }
 
-  /// Those of this process.
+  /// Reads the mount table of this process.
   package init() throws(SystemError) {
     self.init(parsing: try File(path: "/proc/self/mountinfo").contents(bytesMax: 16 << 20))
   }
@@ -40,6 +42,7 @@ package struct MountTable: Sendable {
     types = Dictionary(lines.map { ($0.mount.device, $0.type) }) { $1 }
   }
 
+  /// One parsed line of mountinfo.
   private struct Line {
     let id: ArraySlice<UInt8>
     let parentID: ArraySlice<UInt8>
@@ -47,7 +50,8 @@ package struct MountTable: Sendable {
     let type: String
   }
 
-  /// The kernel also lists mounts below a directory that another mount has covered since. Their paths lead into that one.
+  /// Returns the mounts that are reachable by their paths. The kernel also lists mounts that were hidden by a later
+  /// mount on a parent directory; their paths now lead into the later mount.
   private static func visible(_ lines: [Line]) -> [Mount] {
     let byID = Dictionary(lines.map { ($0.id, $0) }) { $1 }
     let pathsByParent = Dictionary(grouping: lines, by: \.parentID).mapValues { Set($0.map(\.mount.path)) }
@@ -67,7 +71,7 @@ package struct MountTable: Sendable {
     types[mount.device] == "zfs" ? String(mount.source.prefix { $0 != "/" }) : nil
   }
 
-  /// Why the file system on which a path lies is unfit for values, by its type; nil if nothing is known against it.
+  /// Returns why the type of the file system that holds `path` is unsuitable for values, or nil if no problem is known.
   package func objection(to path: String) -> String? {
     switch mount(holding: path).flatMap({ types[$0.device] }) {
     case "tmpfs": "is on tmpfs, which loses all values when the machine stops"
@@ -76,7 +80,8 @@ package struct MountTable: Sendable {
     }
   }
 
-  /// Blanks and backslashes stand as a backslash and three octal digits.
+  /// Decodes a field of mountinfo, in which whitespace and backslashes are escaped as a backslash and three octal
+  /// digits.
   private static func text(_ word: ArraySlice<UInt8>) -> String {
     let pieces = word.split(separator: UInt8(ascii: "\\"), omittingEmptySubsequences: false)
     let rest = pieces.dropFirst().flatMap { piece in
@@ -86,7 +91,8 @@ package struct MountTable: Sendable {
     return String(decoding: pieces[0] + rest, as: UTF8.self)
   }
 
-  /// The mounts whose paths match a pattern, `disk2` before `disk10`. A directory of the system's disk that is bound there is none.
+  /// Returns the mounts whose paths match a pattern, sorted so that `disk2` precedes `disk10`. Bind mounts from the
+  /// root file system, or from the parent directory's file system, are not disks and are excluded.
   package func disks(matching patterns: [String]) -> [Mount] {
     mounts.values.filter { mount in
       Self.matches(mount.path, patterns) && mount.device != mounts["/"]?.device
@@ -94,12 +100,12 @@ package struct MountTable: Sendable {
     }.sorted { ($0.path.utf8.count, $0.path) < ($1.path.utf8.count, $1.path) }
   }
 
-  /// The mount on which a path lies, unless links lead elsewhere.
+  /// Returns the mount that contains `path`, without resolving symbolic links.
   package func mount(holding path: String) -> Mount? {
     sequence(first: path, next: Self.parent).lazy.compactMap { mounts[$0] }.first
   }
 
-  /// Whether that file system is mounted anywhere.
+  /// Returns whether the file system with that device number is mounted anywhere.
   package func has(device: String) -> Bool { mounts.values.contains { $0.device == device } }
 
   package static func matches(_ path: String, _ patterns: [String]) -> Bool {

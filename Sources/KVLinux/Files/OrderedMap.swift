@@ -4,10 +4,11 @@ import Glibc
 import KVCore
 import Synchronization
 
-/// A map of byte strings in byte order, kept in a file (LMDB): for what can be made anew, because nothing is synced.
+/// An ordered map of byte strings, stored in a file (LMDB). Commits are not synced, so it is only for data that can be
+/// rebuilt.
 ///
-/// One change is made at a time and any number of looks taken meanwhile, each at the map as it was when it began. All calls
-/// may block on the disk.
+/// One write transaction runs at a time, concurrently with any number of read transactions, each of which sees a
+/// snapshot. All calls may block on the disk.
 package final class OrderedMap: Sendable {
   /// One of the tables that the map is divided into.
   package struct Table: Sendable, Equatable {
@@ -20,13 +21,15 @@ package final class OrderedMap: Sendable {
   package static let fileName = "data.mdb"
   private static let readersMax: UInt32 = 1024
 
-  /// Sharing the pointer is safe: it never changes, the environment is open until `deinit`, when nothing holds this object
-  /// any more, and any thread may use it, and with MDB_NOTLS a transaction too (lmdb.h, mdb_env_open).
+  /// Sharing the pointer is safe: it never changes, the environment stays open until `deinit`, and any thread may use
+  /// the environment and, with MDB_NOTLS, a transaction (lmdb.h, mdb_env_open).
   private nonisolated(unsafe) let environment: OpaquePointer
-  /// The mapping can move only while no transaction is open. If that fails, LMDB has none any more.
+  /// Guards resizing: the memory mapping may move only while no transaction is open. If resizing fails, LMDB is left
+  /// without a mapping, and all later transactions fail with `failure`.
   private let mapping = Mutex<(transactionCount: Int, failure: SystemError?)>((0, nil))
 
-  /// Opens the map in a directory, which must exist, and makes it where it is missing. It takes `initialBytes` of address space, and more as it grows.
+  /// Opens the map in an existing directory, creating the map if it is missing. It reserves `initialBytes` of address
+  /// space, and more as it grows.
   package init(directory path: String, initialBytes: Int, tablesMax: Int) throws(SystemError) {
     var opened: OpaquePointer?
     try Self.check("mdb_env_create", mdb_env_create(&opened))
@@ -43,29 +46,30 @@ package final class OrderedMap: Sendable {
       mdb_env_close(opened)
       throw error
     }
-    // Not before, or `deinit` would close it once more after a failure.
+    // Assigned last, because otherwise `deinit` would close the environment a second time after a failure.
     environment = opened
   }
 
   deinit { mdb_env_close(environment) }
 
-  /// Lets LMDB find its table of readers, `lock.mdb`, in memory while it opens a map, and leaves no such file behind.
+  /// Runs `open` while LMDB's reader table, `lock.mdb`, is a symbolic link to an in-memory file, and then removes the
+  /// link.
   ///
-  /// It writes to that table through a mapping, which on a full disk ends the process (SIGBUS). The table is for processes
-  /// that share a map; no process shares this one.
+  /// LMDB writes to that table through a memory mapping, which kills the process with SIGBUS on a full disk. The table
+  /// needs to be on disk only if several processes share a map, and no other process uses this map.
   private static func withReadersInMemory(
     directory path: String, _ open: () throws(SystemError) -> Void
   ) throws(SystemError) {
     let name = "\(path)/lock.mdb"
     let table = FileDescriptor(owning: try systemCall("memfd_create") { clinux_memory_file("lock.mdb") })
-    // One is left where the process ended in here, or by a version that kept the table on the disk.
+    // A `lock.mdb` may remain from a crash in this function, or from a release that kept the table on disk.
     unlink(name)
     _ = try systemCall("symlink") { symlink("/proc/self/fd/\(table.number)", name) }
     defer { unlink(name) }
     try open()
   }
 
-  /// The table of that name, made where it is missing. To be called before any other use.
+  /// Opens a table, creating it if it is missing. Open all tables before using the map in any other way.
   package func table(_ name: String) throws(SystemError) -> Table {
     try change { change throws(SystemError) in
       var handle = MDB_dbi()
@@ -74,7 +78,7 @@ package final class OrderedMap: Sendable {
     }
   }
 
-  /// Makes all changes of the body, or none if it fails.
+  /// Runs `body` in a write transaction, which is committed if `body` returns and aborted if it throws.
   package func change<Result>(
     _ body: (borrowing Change) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
@@ -86,24 +90,24 @@ package final class OrderedMap: Sendable {
       mdb_txn_abort(change.transaction)
       throw error
     }
-    // One that cannot be committed is gone all the same.
+    // LMDB frees the transaction even if the commit fails, so no abort is needed.
     try Self.check("mdb_txn_commit", mdb_txn_commit(change.transaction))
     return result
   }
 
-  /// Writes what was changed so far to the disk.
+  /// Flushes all committed changes to the disk.
   package func sync() throws(SystemError) { try Self.check("mdb_env_sync", mdb_env_sync(environment, 1)) }
 
-  /// What to do after an entry.
+  /// How an iteration continues after an entry.
   package enum Step: Sendable {
-    /// Go on with the next one.
+    /// Continues with the next entry.
     case next
-    /// Go on with the first one from that key on.
+    /// Continues with the first entry at or after the given key.
     case seek([UInt8])
     case stop
   }
 
-  /// Takes a look at the map as it is now.
+  /// Runs `body` in a read transaction, on a snapshot of the map.
   package func look<Result>(
     _ body: (borrowing Look) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
@@ -113,7 +117,7 @@ package final class OrderedMap: Sendable {
     return try body(look)
   }
 
-  /// A look that is being taken.
+  /// An open read transaction.
   package struct Look: ~Copyable {
     fileprivate let transaction: OpaquePointer
 
@@ -122,7 +126,7 @@ package final class OrderedMap: Sendable {
       try OrderedMap.value(of: key, in: table, transaction)
     }
 
-    /// Goes through the entries from a key on, in order, until the body says stop.
+    /// Calls `body` with each key and value from `start` on, in key order, until `body` returns `.stop`.
     package func forEach(
       in table: Table, from start: [UInt8], _ body: ([UInt8], [UInt8]) -> Step
     ) throws(SystemError) {
@@ -141,14 +145,15 @@ package final class OrderedMap: Sendable {
     }
   }
 
-  /// The entry after the cursor's, or the first one from a key on.
+  /// Moves the cursor to the first entry at or after `start`, or to the next entry if `start` is nil, and returns that
+  /// entry.
   fileprivate static func entry(
     _ cursor: OpaquePointer, from start: [UInt8]?
   ) throws(SystemError) -> (key: [UInt8], value: [UInt8])? {
     var (key, value) = (MDB_val(), MDB_val())
     var result: CInt
     if var start {
-      // To LMDB the empty key is none.
+      // LMDB rejects an empty key, so MDB_FIRST is used for it.
       result = start.withUnsafeMutableBytes { bytes in
         key = MDB_val(mv_size: bytes.count, mv_data: bytes.baseAddress)
         return mdb_cursor_get(cursor, &key, &value, bytes.isEmpty ? MDB_FIRST : MDB_SET_RANGE)
@@ -184,7 +189,8 @@ package final class OrderedMap: Sendable {
 
   private func endTransaction() { mapping.withLock { $0.transactionCount -= 1 } }
 
-  /// It never waits for readers: there is room for many more changes, and each tries again.
+  /// Enlarges the mapping if it is more than half full. Does nothing while a transaction is open: the remaining space
+  /// holds many more changes, and each change tries again.
   private func growIfHalfFull() {
     mapping.withLock { mapping in
       var (info, status) = (MDB_envinfo(), MDB_stat())
@@ -201,19 +207,19 @@ package final class OrderedMap: Sendable {
     if result != 0 { throw SystemError(call: call, code: result) }
   }
 
-  /// A change that is under way.
+  /// An open write transaction.
   package struct Change: ~Copyable {
     fileprivate let transaction: OpaquePointer
 
     fileprivate init(_ transaction: OpaquePointer) { self.transaction = transaction }
 
-    /// Puts a value under a key, in the place of another.
+    /// Stores a value under a key, replacing any previous value.
     package func put(_ key: [UInt8], _ value: [UInt8], in table: Table) throws(SystemError) {
       let result = OrderedMap.withValues(key, value) { mdb_put(transaction, table.handle, &$0, &$1, 0) }
       try OrderedMap.check("mdb_put", result)
     }
 
-    /// Takes a key out; false if it was not there.
+    /// Removes a key. Returns false if it was not present.
     package func remove(_ key: [UInt8], from table: Table) throws(SystemError) -> Bool {
       let result = OrderedMap.withValues(key, []) { key, _ in mdb_del(transaction, table.handle, &key, nil) }
       if result == MDB_NOTFOUND { return false }

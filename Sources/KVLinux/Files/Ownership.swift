@@ -1,25 +1,25 @@
 import Glibc
 
-/// What root makes among a node's files has to be the node's.
+/// Files and directories that root creates among a node's files must belong to the node's user.
 extension Directory {
-  /// Gives the directory to the owner of another one, if this process is root's (fchown(2)).
+  /// Gives this directory the owner and group of `other`, if the process runs as root (fchown(2)).
   package func give(toOwnerOf other: borrowing Directory) throws(SystemError) {
     try descriptor.give(toOwnerOf: other.descriptor)
   }
 }
 
 extension File {
-  /// Gives the file to the owner of a directory, if this process is root's (fchown(2)).
+  /// Gives this file the owner and group of `directory`, if the process runs as root (fchown(2)).
   package func give(toOwnerOf directory: borrowing Directory) throws(SystemError) {
     try descriptor.give(toOwnerOf: directory.descriptor)
   }
 
-  /// Makes it readable for its owner and group alone, and writable for its owner (fchmod(2)).
+  /// Sets the mode to 0640: the owner may read and write, and the group may read (fchmod(2)).
   package func shareWithGroup() throws(SystemError) {
     _ = try systemCall("fchmod") { fchmod(descriptor.number, S_IRUSR | S_IWUSR | S_IRGRP) }
   }
 
-  /// Says when its content last changed, in nanoseconds since 1970 (futimens(3)).
+  /// Sets the modification and access times, in nanoseconds since 1970 (futimens(3)).
   package func setModified(atNanoseconds nanoseconds: Int64) throws(SystemError) {
     let unit: Int64 = 1_000_000_000
     let seconds = nanoseconds >= 0 ? nanoseconds / unit : (nanoseconds - unit + 1) / unit

@@ -1,12 +1,12 @@
 import CLinux
 import Glibc
 
-/// Reads that take no disk, and advice to the kernel about a file's pages.
+/// Reads that are served from the page cache alone, and caching advice to the kernel.
 extension File {
-  /// The same if the page cache has all of them, else nil (preadv2(2), RWF_NOWAIT).
+  /// Returns the bytes at the offsets if all of them are in the page cache, and nil otherwise (preadv2(2), RWF_NOWAIT).
   package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? {
     if offsets.isEmpty { return [] }
-    // To look for what is not there begins a read, and that waits if the disk has too much to do.
+    // Even with RWF_NOWAIT, a cache miss starts a disk read, which blocks if the disk's queue is full.
     if hasAllCached(offsets) == false { return nil }
     return ThreadBuffer.withBytes { bytes in
       let count = bytes.withUnsafeMutableBytes { buffer in
@@ -17,11 +17,11 @@ extension File {
     }
   }
 
-  /// Whether it lies in a file system that has no disk: then all of it is in memory at all times.
+  /// Whether the file is on a file system without a disk, such as tmpfs, so that all of it is always in memory.
   package var isInMemory: Bool { clinux_is_in_memory(descriptor.number) }
 
-  /// Whether the page cache has all the bytes at the offsets (cachestat(2)). Nil if the kernel does not tell, as before
-  /// Linux 6.5.
+  /// Returns whether all bytes at the offsets are in the page cache (cachestat(2)), or nil if the kernel cannot report
+  /// this, as before Linux 6.5.
   func hasAllCached(_ offsets: Range<Int>) -> Bool? {
     let pageBytes = Self.pageBytes
     let pageCount = (offsets.upperBound - 1) / pageBytes - offsets.lowerBound / pageBytes + 1
@@ -31,8 +31,9 @@ extension File {
 
   private static let pageBytes = Int(getpagesize())
 
-  /// Whether the page cache has the bytes at the offsets, or seems to, where the kernel does not tell: then it has them here
-  /// and there, and at the end. To look at every page (mincore(2)) would cost as much as to send it.
+  /// Returns whether the bytes at the offsets are in the page cache. Without cachestat(2), this is an estimate from
+  /// samples at regular intervals and at the end, because checking every page (mincore(2)) would cost as much as
+  /// sending it.
   package func isMostlyCached(_ offsets: Range<Int>) -> Bool {
     if hasAllCached(offsets) == false { return false }
     for offset in stride(from: offsets.lowerBound, to: offsets.upperBound, by: Self.cachedSampleBytes) {
@@ -48,16 +49,16 @@ extension File {
     return clinux_read_cached(descriptor.number, &byte, 1, off_t(offset)) == 1
   }
 
-  /// Drops what the kernel holds of the file in memory, so that the next read is of the disk (posix_fadvise(2)).
+  /// Evicts the file from the page cache, so that the next read comes from the disk (posix_fadvise(2)).
   ///
-  /// What is not written back yet stays; the call is advice, so nothing is reported.
+  /// Dirty pages stay cached. The call is only advice, so errors are ignored.
   package func dropCached() { _ = posix_fadvise(descriptor.number, 0, 0, POSIX_FADV_DONTNEED) }
 
-  /// `dropCached` of a part of the file.
+  /// Evicts a range of the file from the page cache.
   package func dropCached(_ offsets: Range<Int>) {
     _ = posix_fadvise(descriptor.number, off_t(offsets.lowerBound), off_t(offsets.count), POSIX_FADV_DONTNEED)
   }
 
-  /// Has the kernel read further ahead, for a file that is read from front to back (posix_fadvise(2)).
+  /// Advises the kernel that the file will be read sequentially, which increases its read-ahead (posix_fadvise(2)).
   package func expectSequentialReading() { _ = posix_fadvise(descriptor.number, 0, 0, POSIX_FADV_SEQUENTIAL) }
 }

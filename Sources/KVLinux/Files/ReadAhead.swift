@@ -4,28 +4,30 @@ import KVCore
 import KVHTTP
 import Synchronization
 
-/// The part of a file that the disk has been asked for, ahead of a reader that goes from front to back.
+/// Prefetches a file in large windows for a sequential reader on a rotating disk.
 ///
-/// By itself the kernel mostly reads 256 KiB ahead. With several readers, a rotating disk then spends most of its time seeking.
-/// Other disks are left to the kernel, whose own reading ahead costs less.
+/// The kernel's own read-ahead is usually 256 KiB, with which a rotating disk that serves several readers spends most
+/// of its time seeking. Other disks are left to the kernel, whose own read-ahead is cheaper.
 package struct ReadAhead: Sendable {
-  /// A rotating disk reads this in the time of five seeks.
+  /// The size of one prefetch. A rotating disk reads this much in the time of five seeks.
   static let windowBytes = 8 << 20
-  /// The next window is asked for when the reader is this near to it.
+  /// The next window is requested when the reader is within this distance of it.
   static let marginBytes = 2 << 20
-  /// The kernel cuts each piece of advice down to the device's own limits, which by default are at least this.
+  /// The size of one posix_fadvise(2) call. The kernel truncates each call to the device's limits, which by default are
+  /// at least this large.
   private static let adviceBytes = 128 << 10
 
   /// No rotating disk reads a window in this time.
   private static let fastWindowTime = Duration.milliseconds(12)
 
   private var askedTo = 0
-  /// When the last window was asked for, if none of it was cached.
+  /// When the last window was requested, if none of it was cached at that time.
   private var coldSince: Instant?
 
   package init() {}
 
-  /// Starts reading ahead if it is time. `rest` is what the reader still wants. May block on the disk.
+  /// Prefetches the next window if it is due. `rest` is the range that the reader has yet to read. May block on the
+  /// disk.
   package mutating func advance(in file: borrowing File, to rest: Range<Int>) {
     guard let wanted = window(before: rest), let status = try? file.status() else { return }
     let window = wanted.clamped(to: 0..<status.byteCount)
@@ -44,7 +46,7 @@ package struct ReadAhead: Sendable {
     }
   }
 
-  /// What to ask for now; nil if enough is on its way.
+  /// Returns the next window and records it as requested, or returns nil if enough has been requested already.
   mutating func window(before rest: Range<Int>) -> Range<Int>? {
     guard askedTo < min(rest.upperBound, rest.lowerBound + Self.marginBytes) else { return nil }
     let window = (max(askedTo, rest.lowerBound)..<rest.upperBound).prefix(Self.windowBytes)
@@ -53,17 +55,19 @@ package struct ReadAhead: Sendable {
   }
 }
 
-/// A rotating disk of which the kernel reads little ahead.
+/// The state shared by all readers of one rotating disk whose kernel read-ahead setting is small.
 private final class SeekingDisk: Sendable {
-  /// The kernel doubles the setting for a file that is read from front to back.
+  /// A `read_ahead_kb` that needs no extra prefetching. It is half a window, because the kernel doubles the setting for
+  /// sequential reads.
   private static let enoughKibibytes = ReadAhead.windowBytes / 2 / 1024
-  /// Nil for a device that is none.
+  /// The devices examined so far. The value is nil for a device that needs no prefetching.
   private static let known = Mutex<[dev_t: SeekingDisk?]>([:])
 
-  /// Held while a window is asked for. Otherwise the pieces of several readers would reach the disk in turns.
+  /// Held while a window is being requested, so that the requests of several readers do not interleave on the disk.
   let asking = Mutex(())
 
-  /// Virtual disks claim to rotate. One that was too fast for that is left alone for a while.
+  /// The time until which prefetching is suspended. Virtual disks claim to rotate, so a disk that reads a window faster
+  /// than a rotating disk could is left to the kernel for a while.
   private let fastUntil = Mutex(Instant(nanoseconds: 0))
 
   func noteSpeed(at now: Instant) { fastUntil.withLock { $0 = now.advanced(by: .seconds(10)) } }
@@ -83,7 +87,7 @@ private final class SeekingDisk: Sendable {
     }
   }
 
-  /// A partition has the settings of the disk above it.
+  /// Reads a queue setting of the device from sysfs. A partition uses the settings of its parent disk.
   private static func setting(_ name: String, of device: dev_t) -> Int? {
     for queue in ["queue", "../queue"] {
       let path = "/sys/dev/block/\(clinux_major(device)):\(clinux_minor(device))/\(queue)/\(name)"

@@ -1,29 +1,31 @@
 import CLinux
 import Glibc
 
-/// What is needed to put a new file in the place of another.
+/// Operations for replacing a file with a newly written one.
 extension Directory {
-  /// Makes a file without a name, of which nothing is left if the process ends (O_TMPFILE, open(2)).
+  /// Creates an unnamed file, which disappears if the process exits before it is linked (O_TMPFILE, open(2)).
   package func createUnnamedFile() throws(SystemError) -> File {
     File(owning: FileDescriptor(owning: try systemCall("openat") { clinux_create_unnamed(descriptor.number) }))
   }
 
-  /// By a trial: ext4 no longer changes its mount flags when it stops writing after an error.
+  /// Whether the file system refuses writes. This is tested by creating a file, because ext4 no longer updates its
+  /// mount flags when it becomes read-only after an error.
   package var isOnReadOnlyFileSystem: Bool {
     do throws(SystemError) { _ = try createUnnamedFile() } catch { return error.isReadOnly }
     return false
   }
 
-  /// When a file was created, in nanoseconds since 1970; 0 if that is not known (statx(2)). No copy can keep this time.
+  /// Returns a file's creation time in nanoseconds since 1970, or 0 if it is unknown (statx(2)). Copying a file cannot
+  /// preserve this time.
   package func createdAtNanoseconds(of name: String) -> UInt64 { clinux_created_at(descriptor.number, name) }
 
-  /// Cuts a file off at its beginning, which frees its space although others have it open.
+  /// Truncates a file to zero length, which frees its space even if others have it open.
   package func emptyFile(_ name: String) throws(SystemError) {
     let flags = O_WRONLY | O_TRUNC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY
     _ = FileDescriptor(owning: try systemCall("openat") { clinux_open_at(descriptor.number, name, flags, 0) })
   }
 
-  /// Gives a file without a name one here (linkat(2)).
+  /// Links an unnamed file into this directory (linkat(2)).
   package func link(_ file: borrowing File, as name: String) throws(SystemError) {
     // AT_EMPTY_PATH would need a capability.
     let path = "/proc/self/fd/\(file.descriptor.number)"
@@ -32,10 +34,11 @@ extension Directory {
 }
 
 extension File {
-  /// The kernel's limit on an attribute, and on all names together (xattr(7)).
+  /// The kernel's limit on the size of one attribute, and on the size of the list of all names (xattr(7)).
   private static let attributeBytesMax = 64 << 10
 
-  /// The extended attributes that a file's owner can set, by their names: those of users, and the access list.
+  /// Returns the extended attributes that a file's owner can set, by name: the `user.` attributes and the access
+  /// control list.
   package func ownAttributes() throws(SystemError) -> [String: [UInt8]] {
     var names = [CChar](repeating: 0, count: Self.attributeBytesMax)
     let count = try systemCall("flistxattr") {
@@ -50,7 +53,7 @@ extension File {
     return attributes
   }
 
-  /// Takes over the mode and the times of another file, and its owner if this process is root's.
+  /// Copies the mode and times of `other` to this file, and also its owner if the process runs as root.
   package func copyStatus(of other: borrowing File) throws(SystemError) {
     var status = stat()
     _ = try systemCall("fstat") { fstat(other.descriptor.number, &status) }

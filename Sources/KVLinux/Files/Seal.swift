@@ -1,13 +1,14 @@
 import CCrypto
 import KVCore
 
-/// Authenticated encryption of a small message (AES-256-GCM; libcrypto). A sealed one is a nonce, the encrypted bytes and a tag.
+/// Authenticated encryption of small messages (AES-256-GCM; libcrypto). A sealed message consists of a nonce, the
+/// ciphertext and a tag.
 package struct Seal: Sendable {
   private static let (nonceBytes, tagBytes) = (12, 16)
 
   private let key: [UInt8]
 
-  /// The secret must be too long to be guessed.
+  /// Derives the encryption key from `secret`, which must be too long to be guessed.
   package init(secret: [UInt8]) { key = HMACSHA256.code(Array("kvnode seal".utf8), key: secret) }
 
   package func close(_ message: [UInt8]) -> [UInt8] {
@@ -19,7 +20,7 @@ package struct Seal: Sendable {
     return nonce + bytes + tag
   }
 
-  /// Nil if it was sealed with another secret, or changed.
+  /// Decrypts a sealed message. Returns nil if it was sealed with another secret or has been modified.
   package func open(_ sealed: [UInt8]) -> [UInt8]? {
     guard sealed.count >= Self.nonceBytes + Self.tagBytes else { return nil }
     var tag = Array(sealed.suffix(Self.tagBytes))

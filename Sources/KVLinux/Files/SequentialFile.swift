@@ -3,8 +3,7 @@ import Glibc
 import KVCore
 import KVHTTP
 
-/// Files, pipes and terminals that are read and written from front to back, at the place where the last call
-/// left off.
+/// Sequential reads and writes at the current file position, for files, pipes and terminals.
 extension File {
   /// This process's standard input.
   package static func standardInput() throws(SystemError) -> File { try duplicate(STDIN_FILENO) }
@@ -12,20 +11,21 @@ extension File {
   /// This process's standard output.
   package static func standardOutput() throws(SystemError) -> File { try duplicate(STDOUT_FILENO) }
 
-  /// Another descriptor of the same open file.
+  /// Returns a new descriptor for the same open file.
   package func duplicate() throws(SystemError) -> File { try Self.duplicate(descriptor.number) }
 
   private static func duplicate(_ number: CInt) throws(SystemError) -> File {
     File(owning: FileDescriptor(owning: try systemCall("fcntl") { clinux_duplicate(number) }))
   }
 
-  /// How many bytes lie before the place, or nil for a pipe or a terminal (lseek(2)).
+  /// Returns the current file position, or nil for a pipe or a terminal (lseek(2)).
   package func place() -> Int? {
     let offset = lseek(descriptor.number, 0, SEEK_CUR)
     return offset >= 0 ? Int(offset) : nil
   }
 
-  /// Reads the next bytes into the buffer, at most so many; 0 at the end. Blocks until some come.
+  /// Reads up to `bytesMax` bytes into the buffer, blocking until some are available. Returns their number, which is 0
+  /// at the end of the input.
   package func readNext(into bytes: inout MutableRawSpan, bytesMax: Int = .max) throws(SystemError) -> Int {
     try bytes.withUnsafeMutableBytes { buffer throws(SystemError) in
       try whenReady(POLLIN) { () throws(SystemError) in
@@ -34,7 +34,8 @@ extension File {
     }
   }
 
-  /// Reads a file or a pipe to its end, or standard input for `-`. If there is more than the limit, so is the result.
+  /// Reads a file or a pipe to its end, or standard input if `path` is `-`. If the input exceeds `bytesMax`, reading
+  /// stops early and the result is longer than `bytesMax`, so that the caller can detect it.
   package static func input(named path: String, bytesMax: Int) throws(SystemError) -> [UInt8] {
     let file = path == "-" ? try standardInput() : try File(path: path, waiting: true)
     var contents: [UInt8] = []
@@ -49,7 +50,7 @@ extension File {
     return contents
   }
 
-  /// Writes all the bytes. Blocks until there is room.
+  /// Writes all the bytes, blocking as long as necessary.
   package func writeNext(_ bytes: RawSpan) throws(SystemError) {
     try bytes.withUnsafeBytes { buffer throws(SystemError) in
       var written = 0
@@ -63,7 +64,8 @@ extension File {
     }
   }
 
-  /// A process that shares the descriptor with us may have made it non-blocking: then the blocking is done here.
+  /// Retries `call` after poll(2) whenever it fails with EAGAIN. Another process that shares the descriptor may have
+  /// made it non-blocking.
   private func whenReady(_ events: CInt, _ call: () throws(SystemError) -> Int) throws(SystemError) -> Int {
     while true {
       do throws(SystemError) {

@@ -1,21 +1,21 @@
 import CExpat
 import KVCore
 
-/// Documents of strangers, read by expat. A document with a type declaration is refused at its first byte, and with it all
-/// entities but those of XML itself, which could stand for more than memory holds, or for files.
+/// Parses untrusted XML with expat. A document type declaration is refused as soon as it starts. This rules out all but
+/// the predefined entities; custom entities could expand beyond the available memory, or refer to files.
 package enum XMLDocument {
   package static let bytesMax = 4 << 20
   package static let elementsMax = 50_000
   package static let depthMax = 16
 
-  /// The outermost element.
+  /// Parses a document and returns its root element.
   package static func parse(_ bytes: [UInt8]) throws(XMLError) -> XMLElement {
     guard bytes.count <= bytesMax else { throw XMLError("the document has more than \(bytesMax) bytes") }
     let tree = XMLTree()
     guard let parser = XML_ParserCreate(nil) else { preconditionFailure("no memory for a parser") }
     defer { XML_ParserFree(parser) }
     tree.parser = parser
-    // The tree lives until the parser is done with it.
+    // The reference can be unretained, because `tree` outlives the parsing.
     XML_SetUserData(parser, Unmanaged.passUnretained(tree).toOpaque())
     XML_SetStartDoctypeDeclHandler(parser) { tree, _, _, _, _ in
       XMLTree.of(tree).refuse("document types are not read")
@@ -35,13 +35,13 @@ package enum XMLDocument {
   }
 }
 
-/// Puts together what the parser finds.
+/// Builds the element tree from expat's callbacks.
 private final class XMLTree {
-  /// Nil once it must not be told anything.
+  /// The parser, which `refuse` stops.
   var parser: XML_Parser?
   private(set) var root: XMLElement?
   private(set) var refusal: XMLError?
-  /// The elements that have begun and not ended, and the text in each.
+  /// The stack of elements that have started but not ended, each with its text so far.
   private var open: [(element: XMLElement, text: [UInt8])] = []
   private var elementCount = 0
 
@@ -50,7 +50,7 @@ private final class XMLTree {
     return Unmanaged<XMLTree>.fromOpaque(pointer).takeUnretainedValue()
   }
 
-  /// Ends the parsing. The parser may still call a handler or two.
+  /// Stops parsing with an error. Expat may still call a few handlers afterwards.
   func refuse(_ reason: String) {
     guard refusal == nil else { return }
     refusal = XMLError(reason)

@@ -1,13 +1,13 @@
 import CZstd
 
-/// A compressor that makes one independent frame at a time (RFC 8878; libzstd). It belongs to one task.
+/// A Zstandard compressor that produces one independent frame at a time (RFC 8878; libzstd). Only one task may use it.
 package final class ZstdEncoder {
   private static let level: CInt = 3
 
   private let context: OpaquePointer
   private var output: [UInt8] = []
 
-  /// Its frames carry a checksum, so that a reader of a range notices damage too.
+  /// Creates an encoder whose frames carry a checksum, so that a reader of a byte range also detects damage.
   package init() {
     guard let context = ZSTD_createCCtx() else { preconditionFailure("out of memory") }
     self.context = context
@@ -17,7 +17,7 @@ package final class ZstdEncoder {
 
   deinit { ZSTD_freeCCtx(context) }
 
-  /// The frame that holds the bytes.
+  /// Compresses the bytes into one frame.
   package func frame(of bytes: RawSpan) -> ArraySlice<UInt8> {
     let capacity = ZSTD_compressBound(bytes.byteCount)
     if output.count < capacity { output = [UInt8](repeating: 0, count: capacity) }
@@ -27,13 +27,12 @@ package final class ZstdEncoder {
   }
 }
 
-/// A decompressor that holds the content of one frame at a time. It belongs to one task.
+/// A Zstandard decompressor that holds the content of one frame at a time. Only one task may use it.
 package final class ZstdDecoder {
   private let context: OpaquePointer
-  /// The content of the last frame.
+  /// The content of the most recently decoded frame.
   package private(set) var content: [UInt8] = []
 
-  /// It holds nothing yet.
   package init() {
     guard let context = ZSTD_createDCtx() else { preconditionFailure("out of memory") }
     self.context = context
@@ -41,9 +40,10 @@ package final class ZstdDecoder {
 
   deinit { ZSTD_freeDCtx(context) }
 
-  /// Reads the frame at those offsets of a file. False if it is damaged, or does not hold exactly so many bytes.
+  /// Decompresses the frame at `offsets` of the file into `content`. Returns false if the frame is damaged or does not
+  /// hold exactly `contentBytes` bytes.
   package func decode(_ file: borrowing File, _ offsets: Range<Int>, contentBytes: Int) throws(SystemError) -> Bool {
-    // Not kept: a slow client would hold it for as long as the content.
+    // The input buffer is not reused, because a slow client would then hold it for as long as it holds `content`.
     let input = UnsafeMutableRawBufferPointer.allocate(byteCount: offsets.count, alignment: 16)
     defer { input.deallocate() }
     var bytes = input.mutableBytes

@@ -1,29 +1,29 @@
 import CCrypto
 import KVCore
 
-/// A small authority that gives certificates to the hosts of a cluster (X.509, RFC 5280; libcrypto), with keys on the curve
-/// P-256, which every client knows.
+/// A minimal certificate authority that issues certificates to the hosts of a cluster (X.509, RFC 5280; libcrypto). Its
+/// keys use the curve P-256, which every client supports.
 package struct CertificateAuthority: ~Copyable {
-  /// A certificate and its key, in PEM.
+  /// A certificate and its private key, in PEM.
   package struct Pair: Sendable, Equatable {
     package let certificate: [UInt8]
     package let key: [UInt8]
 
-    /// The contents of the two files.
     package init(certificate: [UInt8], key: [UInt8]) { (self.certificate, self.key) = (certificate, key) }
   }
 
   private static let secondsPerDay = 86_400
-  /// So that a host whose clock is behind takes it too.
+  /// Certificates are backdated by this much, so that a host whose clock is behind also accepts them.
   private static let secondsBefore = 3600
 
   private let certificate: OpaquePointer
   private let key: OpaquePointer
 
-  /// The most characters that the name in a certificate has (ub-common-name of RFC 5280).
+  /// The maximum length of a certificate's common name (ub-common-name of RFC 5280).
   private static let nameCharactersMax = 64
 
-  /// A new one, good for so many days. Its name is for people, and cut where it is too long.
+  /// Creates a new authority that is valid for `days` days. Its name is only descriptive, and is truncated if it is too
+  /// long.
   package init(name: String, days: Int) throws(TLSError) {
     ERR_clear_error()
     let key = try Self.made("a key", ccrypto_make_key())
@@ -43,7 +43,7 @@ package struct CertificateAuthority: ~Copyable {
     (self.certificate, self.key) = (certificate, key)
   }
 
-  /// One that there is.
+  /// Loads an existing authority from its certificate and key.
   package init(_ pair: Pair) throws(TLSError) {
     ERR_clear_error()
     (certificate, key) = try Self.read(pair)
@@ -69,11 +69,11 @@ package struct CertificateAuthority: ~Copyable {
     EVP_PKEY_free(key)
   }
 
-  /// Both, to be kept.
+  /// The authority's certificate and key, for storing.
   package var pair: Pair { get throws(TLSError) { try Self.pair(certificate, key) } }
 
-  /// A certificate for a node of that name under those names and addresses, to be shown by it in both directions; without
-  /// any, for a client.
+  /// Issues a certificate with the common name `name`. With `hosts`, it is a node's certificate for those names and
+  /// addresses, valid for both server and client authentication. Without any, it is a client certificate.
   package func issue(name: String, hosts: [PeerAddress.Host], days: Int) throws(TLSError) -> Pair {
     ERR_clear_error()
     let hostKey = try Self.made("a key", ccrypto_make_key())
@@ -141,7 +141,7 @@ package struct CertificateAuthority: ~Copyable {
 }
 
 extension PeerAddress.Host {
-  /// Whether it is among a certificate's alternative names; the subject does not count (RFC 9525).
+  /// Returns whether this host is among the certificate's subject alternative names. The subject is ignored (RFC 9525).
   func isNamed(in certificate: OpaquePointer) -> Bool {
     switch self {
     case .name(let name):

@@ -2,27 +2,28 @@ import CCrypto
 import Glibc
 import KVCore
 
-/// The contents of a file in PEM: a certificate, those that follow it, and perhaps a key (X.509, RFC 5280; libcrypto).
+/// The contents of a PEM file: a leaf certificate, the certificates that follow it, and optionally a private key
+/// (X.509, RFC 5280; libcrypto).
 ///
-/// OpenSSL counts its owners and locks what it caches, and nothing here changes it: so it may be used on all threads.
+/// All threads may use a chain: it is immutable, and OpenSSL counts references and locks its own caches.
 package final class CertificateChain: @unchecked Sendable {
-  /// What a certificate is shown for.
+  /// The purpose for which a certificate is presented.
   package enum Role: String, Sendable, CaseIterable {
     case server = "ssl_server"
     case client = "ssl_client"
   }
 
-  /// When it becomes valid and when it expires, in seconds since 1970.
+  /// The start and the end of the leaf certificate's validity, in seconds since 1970.
   package let startSeconds: Int
   package let endSeconds: Int
-  /// Its alternative names, in lower case.
+  /// The leaf certificate's subject alternative names, in lower case.
   package let hosts: [PeerAddress.Host]
   private let subject: String
   private let first: OpaquePointer
   private let others: OpaquePointer
   private let key: OpaquePointer?
 
-  /// `subject` names the contents in errors.
+  /// Parses PEM text. `subject` identifies the text in error messages.
   package init(_ contents: [UInt8], named subject: String) throws(TLSError) {
     defer { ERR_clear_error() }
     let all = PEM.read(contents) { memory in Array(sequence(state: memory) { PEM_read_bio_X509($0, nil, nil, nil) }) }
@@ -46,7 +47,7 @@ package final class CertificateChain: @unchecked Sendable {
     EVP_PKEY_free(key)
   }
 
-  /// Those of a file in which each is followed by its key.
+  /// Reads all chains from a file in which each chain is followed by its private key.
   package static func all(inFile path: String) throws(TLSError) -> [CertificateChain] {
     var (chains, part) = ([CertificateChain](), [UInt8]())
     let contents = try PEM.contents(of: path)
@@ -64,7 +65,7 @@ package final class CertificateChain: @unchecked Sendable {
     return chains
   }
 
-  /// Fails unless it has the certificate's key, and TLS can use both.
+  /// Fails unless the chain includes the leaf certificate's private key and TLS can use both.
   package func checkKey() throws(TLSError) {
     defer { ERR_clear_error() }
     guard let key else { throw TLSError(subject: subject, reason: "expected a key in PEM, without a pass phrase") }
@@ -76,7 +77,7 @@ package final class CertificateChain: @unchecked Sendable {
     guard SSL_CTX_use_cert_and_key(trial, first, key, others, 1) == 1 else { throw .last(subject) }
   }
 
-  /// The certificates and then the key, without any other text.
+  /// The certificates and then the key in PEM, without any other text.
   package var text: [UInt8] {
     get throws(TLSError) {
       var text: [UInt8] = []
@@ -88,8 +89,8 @@ package final class CertificateChain: @unchecked Sendable {
 
   package func isFor(_ host: PeerAddress.Host) -> Bool { host.isNamed(in: first) }
 
-  /// Fails unless one of the authorities vouches for it in that role, whatever the time. Returns when the first of the
-  /// certificates expires that lead there.
+  /// Verifies the chain against `authorities` for the given role, ignoring validity periods. Returns the earliest
+  /// expiry among the issuing certificates, in seconds since 1970.
   @discardableResult
   package func verify(by authorities: CertificateChain, as role: Role = .server) throws(TLSError) -> Int {
     defer { ERR_clear_error() }
@@ -111,9 +112,9 @@ package final class CertificateChain: @unchecked Sendable {
     return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.end).min() ?? endSeconds
   }
 
-  /// Has a handshake show it in the place of its context's certificate.
+  /// Makes a TLS handshake present this chain instead of its context's certificate. Returns false on failure.
   func show(in session: OpaquePointer) -> Bool {
-    // Otherwise a certificate with another kind of key would stay, and could be chosen.
+    // Without this, a certificate with a different key type would remain installed and could be selected.
     SSL_certs_clear(session)
     return SSL_use_cert_and_key(session, first, key, others, 1) == 1
   }
@@ -137,7 +138,7 @@ package final class CertificateChain: @unchecked Sendable {
       let bytes = buffer.prefix(count)
       if isAddress == 1, count == 4 { hosts.append(.address(.v4(bytes.reduce(0) { $0 << 8 | UInt32($1) }))) }
       if isAddress == 1, count == 16 { hosts.append(.address(.v6(bytes.reduce(0) { $0 << 8 | UInt128($1) }))) }
-      // Names go into files, terminals and further certificates.
+      // Only plain names are kept, because they are written to files, terminals and other certificates.
       let name = String(decoding: bytes, as: UTF8.self).lowercased()
       let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "*.-_".contains($0)) }
       if isAddress == 0, count > 0, isPlain { hosts.append(.name(name)) }
@@ -146,7 +147,7 @@ package final class CertificateChain: @unchecked Sendable {
   }
 }
 
-/// The text form of certificates and keys (RFC 7468).
+/// Reads and writes PEM, the text form of certificates and keys (RFC 7468).
 enum PEM {
   static func contents(of path: String) throws(TLSError) -> [UInt8] {
     do throws(SystemError) { return try File(path: path).contents(bytesMax: 4 << 20) } catch {
@@ -162,7 +163,8 @@ enum PEM {
     }
   }
 
-  /// No user is there to be asked for a pass phrase.
+  /// Returns the private key in the text, or nil if there is none or it is encrypted. It never prompts for a pass
+  /// phrase.
   static func key(in bytes: [UInt8]) -> OpaquePointer? {
     read(bytes) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
   }

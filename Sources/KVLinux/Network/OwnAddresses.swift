@@ -1,9 +1,9 @@
 import Glibc
 import KVCore
 
-/// How this machine is known in the network.
+/// The network addresses and name of this machine.
 extension Process {
-  /// The addresses of its interfaces (getifaddrs(3)).
+  /// The IP addresses of this machine's interfaces (getifaddrs(3)).
   package static var addresses: [IPAddress] {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard getifaddrs(&first) == 0, let first else { return [] }
@@ -18,7 +18,7 @@ extension Process {
     }
   }
 
-  /// Its name with its domain, as `hostname --fqdn` prints it; nil if that cannot be found. May block on DNS.
+  /// The fully qualified host name, as `hostname --fqdn` prints it, or nil if it cannot be resolved. May block on DNS.
   package static var fullHostName: String? {
     var (hints, first) = (addrinfo(), UnsafeMutablePointer<addrinfo>?.none)
     hints.ai_flags = AI_CANONNAME

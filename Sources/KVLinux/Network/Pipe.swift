@@ -1,26 +1,26 @@
 import CLinux
 import Glibc
 
-/// A pipe through which bytes go from one socket to another without being copied (pipe(7), splice(2)).
+/// A pipe through which bytes move from one socket to another without being copied (pipe(7), splice(2)).
 ///
-/// It is filled only when empty. So a fill that would block says that the socket has nothing: a pipe that holds
-/// bytes can be full long before its size is reached, since what arrives takes a slot a fragment.
+/// The pipe is filled only when it is empty, so a fill that would block always means that the socket has no data. A
+/// non-empty pipe can be full long before its capacity is reached, because each received fragment occupies a whole pipe
+/// buffer.
 package struct Pipe: ~Copyable, Sendable {
-  /// What is asked for. More gains nothing, as measured, and an unprivileged user may not set more
-  /// (/proc/sys/fs/pipe-max-size).
+  /// The capacity to request. Larger pipes were no faster in measurements, and an unprivileged user may not exceed this
+  /// size (/proc/sys/fs/pipe-max-size).
   package static let wantedBytes = 1 << 20
-  /// Below this, splicing costs more than copying does.
+  /// With a capacity below this, splicing costs more than copying.
   package static let usefulBytes = 512 << 10
 
-  /// How many bytes it holds now.
+  /// The number of bytes currently in the pipe.
   package private(set) var byteCount = 0
-  /// How many it could hold.
   package let capacityBytes: Int
   private let readEnd: FileDescriptor
   private let writeEnd: FileDescriptor
 
-  /// A pipe of a useful size, or nil if the user's pipes have used up what they may
-  /// (/proc/sys/fs/pipe-user-pages-soft).
+  /// Creates a pipe with a capacity of at least `usefulBytes`. Returns nil if the user's limit on pipe memory is
+  /// reached (/proc/sys/fs/pipe-user-pages-soft).
   package static func make() throws(SystemError) -> Pipe? {
     var ends: (CInt, CInt) = (-1, -1)
     _ = try systemCall("pipe2") {
@@ -39,7 +39,7 @@ package struct Pipe: ~Copyable, Sendable {
     self.writeEnd = writeEnd
   }
 
-  /// Moves what has arrived on the socket, at most so many bytes, into the empty pipe.
+  /// Moves up to `bytesMax` received bytes from the socket into the pipe, which must be empty.
   package mutating func fill(from socket: borrowing Socket, bytesMax: Int) throws(SystemError) -> TransferResult {
     precondition(byteCount == 0, "a pipe is filled only when it is empty")
     let result = try transferCall("splice") {
@@ -49,7 +49,7 @@ package struct Pipe: ~Copyable, Sendable {
     return result
   }
 
-  /// Moves bytes from the pipe to the socket; `more` says that others follow at once.
+  /// Moves bytes from the pipe to the socket. Set `more` if further bytes follow immediately.
   package mutating func drain(to socket: borrowing Socket, more: Bool) throws(SystemError) -> TransferResult {
     let result = try transferCall("splice") {
       clinux_splice(readEnd.number, socket.descriptor.number, byteCount, more ? 1 : 0)
@@ -58,8 +58,8 @@ package struct Pipe: ~Copyable, Sendable {
     return result
   }
 
-  /// Puts what another pipe holds into this empty one too, without copying (tee(2)); false if it does not all fit, and
-  /// then there is no use for what this one holds.
+  /// Duplicates the contents of `other` into this empty pipe without copying (tee(2)). Returns false if they do not all
+  /// fit; this pipe's contents must then be discarded.
   package mutating func duplicate(_ other: borrowing Pipe) throws(SystemError) -> Bool {
     precondition(byteCount == 0, "a pipe is filled only when it is empty")
     let result = try transferCall("tee") {
@@ -69,14 +69,14 @@ package struct Pipe: ~Copyable, Sendable {
     return byteCount == other.byteCount
   }
 
-  /// Moves all bytes out of the pipe into the buffer, which has room for them, and returns how many those are.
+  /// Moves all bytes from the pipe into the buffer, which must be large enough, and returns their number.
   package mutating func empty(into bytes: inout MutableRawSpan) throws(SystemError) -> Int {
     let held = byteCount
     precondition(held <= bytes.byteCount, "a pipe holds more than the buffer has room for")
     let result = try bytes.withUnsafeMutableBytes { buffer throws(SystemError) in
       try transferCall("read") { read(readEnd.number, buffer.baseAddress, held) }
     }
-    // A pipe gives all that it holds at once (pipe(7)).
+    // A single read returns everything that the pipe holds (pipe(7)).
     precondition(result == .moved(held), "a pipe holds less than was put into it")
     byteCount = 0
     return held

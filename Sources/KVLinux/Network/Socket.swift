@@ -1,16 +1,17 @@
 import CLinux
 import Glibc
 
-/// A stream socket that never blocks (tcp(7)). Each method is one system call; `Stream` waits.
+/// A non-blocking stream socket (tcp(7)). Each transfer method makes one system call; `Stream` adds the waiting.
 package struct Socket: ~Copyable, Sendable {
   package let descriptor: FileDescriptor
 
-  /// Becomes the owner of a connected or listening socket.
+  /// Takes ownership of a connected or listening socket.
   package init(owning descriptor: consuming FileDescriptor) {
     self.descriptor = descriptor
   }
 
-  /// A socket bound to the address and listening. IPv6 sockets on "any" take IPv4 too, as systemd's do.
+  /// Returns a socket that listens on the address. On the IPv6 wildcard address it also accepts IPv4, as systemd's
+  /// sockets do.
   package static func listening(on address: SocketAddress, backlog: Int32) throws(SystemError) -> Socket {
     let socket = try Socket(family: address.family)
     try socket.set(SOL_SOCKET, SO_REUSEADDR, 1)
@@ -20,7 +21,7 @@ package struct Socket: ~Copyable, Sendable {
     return socket
   }
 
-  /// A socket on its way to the address; it is writable once the connection stands or has failed.
+  /// Starts connecting to the address. The socket becomes writable once the connection is established or has failed.
   package static func connecting(to address: SocketAddress) throws(SystemError) -> Socket {
     let socket = try Socket(family: address.family)
     try socket.set(CInt(IPPROTO_TCP), TCP_NODELAY, 1)
@@ -31,7 +32,7 @@ package struct Socket: ~Copyable, Sendable {
     return socket
   }
 
-  /// Makes two sockets that are connected with each other (socketpair(2)), and gives them to the code that uses them.
+  /// Creates two connected sockets (socketpair(2)) and passes them to `use`.
   package static func pair<Result>(
     _ use: (consuming Socket, consuming Socket) -> Result
   ) throws(SystemError) -> Result {
@@ -47,14 +48,14 @@ package struct Socket: ~Copyable, Sendable {
       owning: try systemCall("socket") { clinux_stream_socket(family) })
   }
 
-  /// Whether the kernel can encrypt what sockets send (its module `tls`). It would load that for root alone.
+  /// Whether kernel TLS (the module `tls`) is available. The kernel loads the module on demand only for root.
   package static var kernelEncrypts: Bool {
     guard let socket = try? Socket(family: AF_INET) else { return false }
-    // Where there is none, that is said first; else that there is no connection yet.
+    // A missing module is reported first, so ENOTCONN from this unconnected socket means that the module is present.
     return setsockopt(socket.descriptor.number, CInt(IPPROTO_TCP), TCP_ULP, "tls", 3) < 0 && errno == ENOTCONN
   }
 
-  /// How the attempt to connect ended.
+  /// Returns the error with which the connection attempt failed, or nil if it succeeded.
   package func connectionError() throws(SystemError) -> SystemError? {
     var code: CInt = 0
     var byteCount = socklen_t(MemoryLayout<CInt>.size)
@@ -62,7 +63,7 @@ package struct Socket: ~Copyable, Sendable {
     return code == 0 ? nil : SystemError(call: "connect", code: code)
   }
 
-  /// The next connection, or nil if none waits.
+  /// Accepts the next connection, or returns nil if none is pending.
   package func accept() throws(SystemError) -> Socket? {
     do throws(SystemError) {
       let number = try systemCall("accept4") { clinux_accept(descriptor.number) }
@@ -79,30 +80,30 @@ package struct Socket: ~Copyable, Sendable {
     await IOExecutor.current.wait(for: .readable(descriptor), until: nil, interruptible: true)
   }
 
-  /// Moves bytes that have arrived into the buffer, at most so many (recv(2)).
+  /// Moves up to `bytesMax` received bytes into the buffer (recv(2)).
   package func receive(into bytes: inout MutableRawSpan, bytesMax: Int) throws(SystemError) -> TransferResult {
     try bytes.withUnsafeMutableBytes { buffer throws(SystemError) in
       try transferCall("recv") { recv(descriptor.number, buffer.baseAddress, min(buffer.count, bytesMax), 0) }
     }
   }
 
-  /// Drops up to so many bytes that have arrived, without copying them (MSG_TRUNC, tcp(7)).
+  /// Discards up to `bytesMax` received bytes without copying them (MSG_TRUNC, tcp(7)).
   package func discard(bytesMax: Int) throws(SystemError) -> TransferResult {
     try transferCall("recv") { recv(descriptor.number, nil, bytesMax, CInt(MSG_TRUNC)) }
   }
 
-  /// Whether the other side has closed or reset the connection, or sent something, without taking any byte.
+  /// Checks whether the other side has sent data, or closed or reset the connection, without consuming any bytes.
   package func peek() throws(SystemError) -> TransferResult { try firstByte().0 }
 
-  /// The first byte that has arrived, if one has, without taking it.
+  /// Peeks at the first received byte without consuming it. The byte is valid only if the result is `.moved`.
   package func firstByte() throws(SystemError) -> (TransferResult, UInt8) {
     var byte: UInt8 = 0
     let result = try transferCall("recv") { recv(descriptor.number, &byte, 1, CInt(MSG_PEEK)) }
     return (result, byte)
   }
 
-  /// Gives bytes to the kernel to send (send(2)); `more` says that others follow at once, so that both may
-  /// share a segment.
+  /// Passes bytes to the kernel for sending (send(2)). Set `more` if further bytes follow immediately, so that both can
+  /// share a TCP segment.
   package func send(_ bytes: RawSpan, more: Bool = false) throws(SystemError) -> TransferResult {
     let flags = CInt(MSG_NOSIGNAL) | (more ? CInt(MSG_MORE) : 0)
     return try bytes.withUnsafeBytes { buffer throws(SystemError) in
@@ -110,7 +111,7 @@ package struct Socket: ~Copyable, Sendable {
     }
   }
 
-  /// Gives two pieces to the kernel as if they were one (sendmsg(2)).
+  /// Sends two buffers with one system call (sendmsg(2)).
   package func send(_ head: RawSpan, _ body: RawSpan) throws(SystemError) -> TransferResult {
     try head.withUnsafeBytes { head throws(SystemError) in
       try body.withUnsafeBytes { body throws(SystemError) in
@@ -121,7 +122,7 @@ package struct Socket: ~Copyable, Sendable {
     }
   }
 
-  /// Sends bytes of a file straight from the page cache (sendfile(2)) and moves the offset past them.
+  /// Sends bytes of a file directly from the page cache (sendfile(2)), and advances `offset` past them.
   package func send(
     file: borrowing File, at offset: inout Int, bytesMax: Int
   ) throws(SystemError) -> TransferResult {
@@ -133,48 +134,49 @@ package struct Socket: ~Copyable, Sendable {
     return result
   }
 
-  /// Has the kernel send what it holds back until there is more, even while packets are to be filled: that is what switching
-  /// TCP_NODELAY on does, which is on already (tcp(7)). It fails only for what is no TCP socket.
+  /// Flushes the partial segment that the kernel is holding back, even while the socket is corked. Setting TCP_NODELAY
+  /// has this effect although the option is already on (tcp(7)). The call fails only on a socket that is not TCP.
   package func sendHeldBack() { try? set(CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
 
-  /// Has the kernel take at least so many bytes that are yet to be sent (SO_SNDBUF, socket(7)).
+  /// Enlarges the send buffer to `wanted` bytes if it is smaller (SO_SNDBUF, socket(7)).
   package func widenSending(toBytes wanted: CInt) {
-    // The kernel doubles it, for what it needs besides. Less than it has would only hold it up.
+    // The kernel doubles the value to allow for its overhead. Shrinking the buffer would only slow sending down.
     if get(SOL_SOCKET, SO_SNDBUF) < wanted { try? set(SOL_SOCKET, SO_SNDBUF, wanted / 2) }
   }
 
-  /// How many of the bytes that were sent the other side's system has yet to acknowledge (SIOCOUTQ, tcp(7)); none once the
+  /// The number of sent bytes that the other side's TCP has not acknowledged yet (SIOCOUTQ, tcp(7)). It is 0 once the
   /// connection is gone.
   package var unacknowledgedByteCount: Int {
     var count: CInt = 0
     return peer != nil && ioctl(descriptor.number, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
   }
 
-  /// Tells the other side that nothing more will come.
+  /// Closes the sending direction, so that the other side sees the end of the stream.
   package func shutdownSending() throws(SystemError) {
     _ = try systemCall("shutdown") { shutdown(descriptor.number, CInt(SHUT_WR)) }
   }
 
-  /// Whether the closing of this socket, by whatever closes it, is a reset: the other side then sees an error and
-  /// no clean end (SO_LINGER, socket(7)).
+  /// Sets whether closing this socket, for whatever reason, resets the connection. After a reset, the other side sees
+  /// an error instead of a clean end of stream (SO_LINGER, socket(7)).
   package func setResetOnClose(_ resets: Bool) {
     var linger = linger(l_onoff: resets ? 1 : 0, l_linger: 0)
-    // It fails only for a descriptor that is no socket.
+    // The call fails only if the descriptor is not a socket.
     setsockopt(descriptor.number, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout<Glibc.linger>.size))
   }
 
-  /// Whether bytes wait until they fill a packet (TCP_CORK, tcp(7)), for 200 ms at most, which makes large values cheaper to
-  /// send and to receive, and small answers late. What waits goes out when that ends.
+  /// Corks or uncorks the socket (TCP_CORK, tcp(7)). A corked socket holds bytes for up to 200 ms until they fill a
+  /// packet, which makes large values cheaper to send and receive but delays small responses. Uncorking flushes the
+  /// held bytes.
   package func setFillsPackets(_ fills: Bool) {
-    // It fails only for a descriptor that is no TCP socket.
+    // The call fails only if the descriptor is not a TCP socket.
     try? set(CInt(IPPROTO_TCP), TCP_CORK, fills ? 1 : 0)
   }
 
-  /// How long what was sent may stay unacknowledged before the connection is given up (TCP_USER_TIMEOUT, tcp(7)).
+  /// Sets how long sent data may stay unacknowledged before the kernel drops the connection (TCP_USER_TIMEOUT, tcp(7)).
   ///
-  /// It counts while the other side's window is closed too, so a short one is no good for a slow receiver.
+  /// The timer also runs while the receiver's window is closed, so a short timeout is unsuitable for a slow receiver.
   package func setAcknowledgementTimeout(_ timeout: Duration) {
-    // It fails only for a descriptor that is no TCP socket.
+    // The call fails only if the descriptor is not a TCP socket.
     try? set(CInt(IPPROTO_TCP), TCP_USER_TIMEOUT, CInt(clamping: Int(timeout.inSeconds * 1000)))
   }
 
@@ -195,7 +197,7 @@ package struct Socket: ~Copyable, Sendable {
     return result == 0 ? SocketAddress(storage: storage, byteCount: byteCount) : nil
   }
 
-  /// Zero where the socket has no such option.
+  /// Returns the value of a socket option, or 0 if the socket does not support it.
   private func get(_ level: CInt, _ option: CInt) -> CInt {
     var value: CInt = 0
     var byteCount = socklen_t(MemoryLayout<CInt>.size)

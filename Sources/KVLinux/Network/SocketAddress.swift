@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import KVCore
 
-/// An IPv4 or IPv6 address with a port, as the kernel takes it (ip(7), ipv6(7)).
+/// An IPv4 or IPv6 address with a port, in the kernel's representation (ip(7), ipv6(7)).
 package struct SocketAddress: Sendable, CustomStringConvertible {
   var storage: sockaddr_storage
   let byteCount: socklen_t
@@ -14,7 +14,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     self.byteCount = byteCount
   }
 
-  /// The address of a `Listen=`.
+  /// Converts the value of a `Listen=` setting. A bare port means the IPv6 wildcard address.
   package init(_ address: ListenAddress) {
     switch address {
     case .port(let port): self.init(.v6(0), port: port)
@@ -22,7 +22,6 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     }
   }
 
-  /// An address with a port.
   package init(_ address: IPAddress, port: UInt16) {
     switch address {
     case .v4(let bits):
@@ -40,7 +39,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     }
   }
 
-  /// The address without its port; IPv4 that came in over IPv6 is IPv4. Nil for another family.
+  /// The address without its port, or nil for a family other than IP. An IPv4-mapped IPv6 address is returned as IPv4.
   package var address: IPAddress? {
     withUnsafeBytes(of: storage) { bytes in
       switch family {
@@ -53,7 +52,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     }
   }
 
-  /// The addresses a host name or a literal address stands for (getaddrinfo(3)). May block on DNS.
+  /// Resolves a host name or a literal address (getaddrinfo(3)). May block on DNS.
   package static func resolve(host: String, port: UInt16) throws(ResolveError) -> [SocketAddress] {
     var hints = addrinfo()
     hints.ai_socktype = CInt(CLINUX_STREAM)
@@ -86,7 +85,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     }
   }
 
-  /// `192.0.2.1:7776` or `[2001:db8::1]:7776`; an IPv4 address that came in over IPv6 is written as IPv4.
+  /// `192.0.2.1:7776` or `[2001:db8::1]:7776`. An IPv4-mapped IPv6 address is written as IPv4.
   package var description: String {
     var host = [CChar](repeating: 0, count: Int(NI_MAXHOST))
     var service = [CChar](repeating: 0, count: Int(NI_MAXSERV))
@@ -109,19 +108,17 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
   }
 }
 
-/// A host name that stands for no address.
+/// The failure to resolve a host name.
 package struct ResolveError: Error, Sendable, CustomStringConvertible {
   /// The name that was looked up.
   package let host: String
-  /// What the resolver said.
+  /// The resolver's error message.
   package let reason: String
 
-  /// Says why a name stands for nothing.
   package init(host: String, reason: String) {
     self.host = host
     self.reason = reason
   }
 
-  /// One line that names the host.
   package var description: String { "cannot resolve '\(host)': \(reason)" }
 }

@@ -1,18 +1,19 @@
 import CCrypto
 
-/// The role that a certificate gives: its name identifies the holder, and its authority says how far that is trusted.
+/// The roles that a certificate grants. The certificate's name identifies the holder, and the issuing authority
+/// determines the roles.
 package struct TLSTrust: OptionSet, Sendable {
   package let rawValue: UInt8
 
   package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-  /// A node, if its certificate is for one.
+  /// The holder is accepted as a node of the cluster, provided that the certificate names a node.
   package static let peer = TLSTrust(rawValue: 1)
-  /// A client who is known by the name in it.
+  /// The holder is accepted as a client, identified by the name in the certificate.
   package static let client = TLSTrust(rawValue: 2)
 }
 
-/// What goes along in a session's ticket, which only this host can read or write.
+/// Stores the roles in a TLS session ticket, which only this host can read or write.
 extension TLSTrust {
   init?(in session: OpaquePointer) {
     var bytes: UnsafeMutableRawPointer?
@@ -27,7 +28,7 @@ extension TLSTrust {
   }
 }
 
-/// The authorities of one file, and what those are taken for who show a certificate from one of them.
+/// The certificate authorities of one file, and the roles that their certificates grant.
 final class TLSAuthorities {
   let trust: TLSTrust
   private let file: String
@@ -42,16 +43,17 @@ final class TLSAuthorities {
 
   deinit { X509_STORE_free(store) }
 
-  /// Lets those connect who are asked for a certificate and show one from one of these, among others.
+  /// Adds these authorities to those whose client certificates `context` accepts.
   func admit(to context: OpaquePointer) throws(TLSError) {
     guard SSL_CTX_load_verify_file(context, file) == 1 else { throw .last(reading: file) }
-    // A client that has several certificates chooses by these names (RFC 8446 section 4.2.4).
+    // A client that has several certificates selects one by these authority names (RFC 8446 section 4.2.4).
     let names = SSL_CTX_get_client_CA_list(context).flatMap(SSL_dup_CA_list) ?? ccrypto_no_names()
     guard let names, SSL_add_file_cert_subjects_to_stack(names, file) == 1 else { throw .last(reading: file) }
     SSL_CTX_set_client_CA_list(context, names)
   }
 
-  /// Whether the certificate comes from one of these, by way of those in the chain.
+  /// Returns whether one of these authorities issued the client certificate, directly or through the intermediates in
+  /// `chain`.
   func vouch(for certificate: OpaquePointer, _ chain: OpaquePointer?) -> Bool {
     defer { ERR_clear_error() }
     guard let verification = X509_STORE_CTX_new() else { return false }
