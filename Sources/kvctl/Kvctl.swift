@@ -16,16 +16,32 @@ struct Kvctl: ParsableCommand {
       configuration; 130 stopped by a signal, such as Ctrl-C. If several values fail for different reasons, it is 1.
       """,
     version: Version.current,
-    subcommands: [
-      Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self, DiskUsage.self,
-      Versions.self, Undelete.self, Undo.self, Purge.self, Where.self, Status.self, InitCommand.self, JoinCommand.self,
-      HostCommand.self, ResetCommand.self, LayoutCommand.self,
-      DiskCommand.self, BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self,
-      Check.self,
-      Adopt.self, Follow.self, Unfollow.self, FollowerCommand.self,
-      Compress.self, BackupCommand.self, VerifyBackupCommand.self, RestoreCommand.self, SnapshotCommand.self,
-      Bench.self, CompleteKeys.self,
-      BackupStepCommand.self,
+    groupedSubcommands: [
+      CommandGroup(
+        name: "Value",
+        subcommands: [
+          Put.self, Get.self, Cat.self, Sync.self, Copy.self, Move.self, Delete.self, Stat.self, List.self,
+          DiskUsage.self, CompleteKeys.self,
+        ]),
+      CommandGroup(name: "Version", subcommands: [Versions.self, Undelete.self, Undo.self]),
+      CommandGroup(
+        name: "Access and rule",
+        subcommands: [BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self]),
+      CommandGroup(name: "Monitoring", subcommands: [Status.self, Where.self, Bench.self]),
+      CommandGroup(
+        name: "Host and disk",
+        subcommands: [
+          InitCommand.self, JoinCommand.self, HostCommand.self, DiskCommand.self, LayoutCommand.self, ResetCommand.self,
+        ]),
+      CommandGroup(name: "Maintenance", subcommands: [Check.self, Purge.self, Compress.self]),
+      CommandGroup(
+        name: "Backup",
+        subcommands: [
+          BackupCommand.self, VerifyBackupCommand.self, RestoreCommand.self, SnapshotCommand.self,
+          BackupStepCommand.self,
+        ]),
+      CommandGroup(
+        name: "Import and second site", subcommands: [Follow.self, Unfollow.self, Adopt.self, FollowerCommand.self]),
     ])
 
   @OptionGroup var nodeOptions: NodeOptions

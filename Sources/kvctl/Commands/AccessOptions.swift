@@ -14,8 +14,8 @@ struct TokenOption: ParsableArguments {
     name: .customLong("token-file"),
     help: ArgumentHelp(
       """
-      Read the token from FILE, which must be private to its owner (default: KVNODE_TOKEN_FILE, else the token in \
-      KVNODE_TOKEN, else for root on a host of the cluster /etc/kvnode/root.token).
+      Read the secret of the access key from FILE, which must be private to its owner (default: KVNODE_TOKEN_FILE, \
+      else the secret in KVNODE_TOKEN, else /etc/kvnode/root.token for root on a host of the cluster).
       """,
       valueName: "file"),
     completion: .file())
@@ -89,7 +89,7 @@ struct MannerOptions: ParsableArguments {
     name: .customLong("cert"),
     help: ArgumentHelp(
       """
-      Use TLS, and authenticate with the client certificate in this PEM file instead of a token (default: \
+      Use TLS, and authenticate with the client certificate in this PEM file instead of an access key (default: \
       KVNODE_CERT).
       """,
       valueName: "file"),

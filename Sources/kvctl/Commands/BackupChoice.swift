@@ -7,7 +7,7 @@ struct BackupChoice: ParsableArguments {
   @Argument(help: "The target of kvctl backup: a directory, or HOST:PATH.", completion: .directory)
   var source: String
 
-  @Option(help: ArgumentHelp("The backup, by the name of its directory (default: the latest).", valueName: "time"))
+  @Option(help: ArgumentHelp("The name of the backup's directory (default: the latest).", valueName: "time"))
   var from: String?
 
   /// Nil for the latest.

@@ -6,12 +6,13 @@ import KVStore
 /// `kvctl backup`.
 struct BackupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backup", abstract: "Back up this host, or with --ssh all hosts, while they serve.",
+    commandName: "backup", abstract: "Back up this host, or with --ssh all hosts, without downtime.",
     discussion: """
-      Run it as root. It copies a snapshot of all disks and the data directory, and /etc/kvnode*, to TARGET/HOST/TIME/. \
-      Unchanged values are hard links to the backup before. It fails unless the copy has all files and \
-      attributes; earlier backups then stay as they are. Each host reaches the target by itself, with rsync. The last \
-      backup before a tenth of its values were deleted or overwritten is held until you release it.
+      Run this command as root. It copies a snapshot of all disks and the data directory, and /etc/kvnode*, to \
+      TARGET/HOST/TIME/. Each host connects to the target itself, with rsync. Unchanged values are stored as hard \
+      links to the previous backup. If the copy lacks any file or attribute, the command fails and leaves earlier \
+      backups unchanged. If a tenth of a backup's values have been deleted or overwritten by the next backup, the \
+      earlier backup is held until you release it with --release.
       """)
 
   @Argument(help: "A directory, or HOST:PATH as for rsync.", completion: .directory)
@@ -19,18 +20,21 @@ struct BackupCommand: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Keep the last so many backups of each host (default: 2). Given alone, it removes all older ones but a held one.",
+      """
+      Keep the last COUNT backups of each host (default: 2). Without --keep-daily or --keep-weekly, all older \
+      backups are removed unless they are held.
+      """,
       valueName: "count"))
   var keep: Int?
 
-  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last so many days.", valueName: "count"))
+  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last COUNT days.", valueName: "count"))
   var keepDaily: Int?
 
-  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last so many weeks.", valueName: "count"))
+  @Option(help: ArgumentHelp("Also keep the latest backup of each of the last COUNT weeks.", valueName: "count"))
   var keepWeekly: Int?
 
   @Option(
-    help: ArgumentHelp("Stop holding the backup of that name, so that it is removed like any other.", valueName: "time")
+    help: ArgumentHelp("Release the held backup with this name, so that it can be removed.", valueName: "time")
   )
   var release: String?
 
@@ -136,7 +140,7 @@ struct BackupCommand: ParsableCommand {
 /// `kvctl backup-step`, which `kvctl backup` and `kvctl restore` run on the other hosts.
 struct BackupStepCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backup-step", abstract: "Take the step of a backup or a restore that standard input names.",
+    commandName: "backup-step", abstract: "Run one step of a backup or a restore, read from standard input.",
     shouldDisplay: false)
 
   @OptionGroup var configurationOption: ConfigurationOption

@@ -8,8 +8,8 @@ struct Bench: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Measure throughput and latency.",
     discussion: """
-      It stores and fetches test values whose keys begin with kvctl-bench-, and verifies every checksum. The first \
-      error or Ctrl-C stops it. The test values are deleted at the end, also after an error or Ctrl-C.
+      The command stores and fetches test values whose keys begin with kvctl-bench-, and verifies every checksum. The \
+      first error or Ctrl-C stops it. The test values are deleted at the end, also after an error or Ctrl-C.
       """)
 
   @Option(

@@ -40,7 +40,7 @@ struct BucketCommand: ParsableCommand {
   /// `kvctl bucket remove`.
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Remove an empty bucket, with its expiry, public access and origins.")
+      abstract: "Remove an empty bucket, and its rules for expiry, public access and origins.")
 
     @OptionGroup var arguments: Arguments
 

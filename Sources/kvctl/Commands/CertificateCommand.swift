@@ -5,7 +5,7 @@ import KVLinux
 /// `kvctl cert`.
 struct CertificateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cert", abstract: "Add a public certificate, or create and renew those of hosts and clients.",
+    commandName: "cert", abstract: "Manage the TLS certificates of hosts and clients.",
     subcommands: [Add.self, Remove.self, List.self, Renew.self, Init.self, Client.self])
 
   /// `kvctl cert init`.
@@ -13,9 +13,9 @@ struct CertificateCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Create a certificate authority, and a certificate for each host in [Peers].",
       discussion: """
-        It writes authority.pem, authority.key, and NAME.pem and NAME.key for each host. Hosts and clients must trust \
-        authority.pem; keep authority.key secret. Existing files are kept, so you can run it again after adding a \
-        host.
+        The command writes authority.pem, authority.key, and NAME.pem and NAME.key for each host. Hosts and clients \
+        must trust authority.pem; keep authority.key secret. Existing files are kept, so you can run it again after \
+        adding a host.
         """)
 
     @OptionGroup var making: MakingOptions
@@ -38,10 +38,10 @@ struct CertificateCommand: ParsableCommand {
   /// `kvctl cert renew`.
   struct Renew: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Give this host a new certificate while it serves, and with --ssh all hosts.",
+      abstract: "Renew the certificate of this host, or with --ssh of all hosts, without downtime.",
       discussion: """
-        It is for a cluster that kvctl init has made. The authority stays the same, so clients notice nothing. Further \
-        names are kept in /etc/kvnode/names.
+        This command requires a cluster that was created by kvctl init. The certificate authority does not change, so \
+        clients are not affected. Additional DNS names and addresses are stored in /etc/kvnode/names.
         """)
 
     @OptionGroup var sshOptions: SSHOptions
@@ -50,12 +50,22 @@ struct CertificateCommand: ParsableCommand {
 
     @Flag(
       name: .customLong("new-authority"),
-      help: "Also replace the authority and root's token, as after a theft. Clients then need the new authority.pem.")
+      help:
+        """
+        Also replace the certificate authority and root's access key, for example after they were stolen. Clients \
+        then need the new authority.pem.
+        """
+    )
     var replacesAuthority = false
 
     @Flag(
       name: .customLong("if-due"),
-      help: "Renew only this host's, and only if half of its time is over, as the package's timer does.")
+      help:
+        """
+        Renew only this host's certificate, and only if half of its lifetime has passed. The package's timer uses \
+        this option.
+        """
+    )
     var isOnlyIfDue = false
 
     @OptionGroup var ownHost: OwnHostOptions
@@ -123,16 +133,16 @@ struct CertificateCommand: ParsableCommand {
   /// `kvctl cert client`.
   struct Client: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Create client certificates, which clients use instead of tokens.",
+      abstract: "Create client certificates, which clients use instead of access keys.",
       discussion: """
-        It writes clients.pem, clients.key, and NAME.pem and NAME.key for each client. Name clients.pem in \
+        The command writes clients.pem, clients.key, and NAME.pem and NAME.key for each client. Name clients.pem in \
         ClientAuthorities= on every host; keep clients.key secret. Existing files are kept. A certificate has the \
-        permissions of the token with the same name.
+        permissions of the access key with the same name.
         """)
 
     @OptionGroup var making: MakingOptions
 
-    @Argument(help: "The name of a token. May be repeated.", transform: { try parse($0) })
+    @Argument(help: "The name of an access key. May be repeated.", transform: { try parse($0) })
     var names: [String]
 
     @OptionGroup(visibility: .private) var configurationOption: ConfigurationOption

@@ -10,7 +10,7 @@ struct CompleteKeys: ParsableCommand {
     commandName: "complete-keys", abstract: "List a few keys that begin with a word, for completion.",
     shouldDisplay: false)
 
-  @Argument(help: "What the keys begin with.")
+  @Argument(help: "The prefix of the keys.")
   var word = ""
 
   @OptionGroup var nodeOptions: NodeOptions

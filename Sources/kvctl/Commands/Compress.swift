@@ -8,10 +8,10 @@ struct Compress: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Compress older values on this host's disk with zstd.",
     discussion: """
-      Run it on the node's host, as root or as the node's user; the node may be running. A value is packed (compressed \
-      in place) if that saves at least an eighth of its size. Clients and other hosts still get the original bytes. It \
-      is safe to interrupt. The exit status is 3 if a value is damaged, and 1 if a value was skipped for lack of space \
-      or because of an error.
+      Run it on the node's host, as root or as the node's user; the node may be running. A value is compressed in \
+      place if that saves at least an eighth of its size. Clients and other hosts still get the original bytes. The \
+      command is safe to interrupt. The exit status is 3 if a value is damaged, and 1 if a value was skipped for lack \
+      of free space or because of an error.
       """)
 
   private static let ageDefault = Duration.seconds(86_400)
@@ -19,12 +19,12 @@ struct Compress: ParsableCommand {
   @Flag(help: "Estimate the savings for each prefix from samples; change nothing.")
   var dryRun = false
 
-  @Flag(help: "Unpack packed values.")
+  @Flag(help: "Decompress the compressed values.")
   var undo = false
 
   @Option(
     help: ArgumentHelp(
-      "Pack only values older than this, such as 30d (default: 1d).", valueName: "time"),
+      "Compress only values older than this, such as 30d (default: 1d).", valueName: "time"),
     transform: { try TimeSpan(parsing: $0) })
   var olderThan: TimeSpan?
 

@@ -18,8 +18,8 @@ struct Move: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "mv", abstract: "Move a value to another key.",
     discussion: """
-      It copies the value and then deletes the old key. If the old key was overwritten in the meantime, both keys are \
-      kept and the exit status is 5.
+      The command copies the value and then deletes the old key. If the old key was overwritten in the meantime, both \
+      keys are kept and the exit status is 5.
       """)
 
   @OptionGroup var arguments: CopyArguments

@@ -15,11 +15,12 @@ struct Delete: ParsableCommand {
       kvctl del -r [<options>] --all
       """,
     discussion: """
-      With -r, it deletes all values whose keys begin with the prefix and a slash. It first shows how many there are \
-      and asks for confirmation; if standard input is not a terminal, --yes is required. An empty prefix is refused: \
-      use --all to delete every value in the cluster.
+      With -r, the command deletes all values whose keys begin with the prefix and a slash. It first shows how many \
+      there are and asks for confirmation; if standard input is not a terminal, --yes is required. An empty prefix is \
+      refused: use --all to delete every value in the cluster.
 
-      With --version, it removes that version for good, whatever rule keeps it. This needs the permission purge.
+      With --version, the command permanently removes that version, even if a rule keeps it. This requires the purge \
+      permission.
       """,
     aliases: ["rm", "delete"])
 

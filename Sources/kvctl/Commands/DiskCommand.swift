@@ -7,14 +7,15 @@ import KVStore
 /// `kvctl disk`.
 struct DiskCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "disk", abstract: "List the hosts' disks, and add, remove or replace one of this host.",
+    commandName: "disk", abstract: "List all disks, or add, remove or replace a disk of this host.",
     subcommands: [List.self, Add.self, Remove.self, Replace.self], defaultSubcommand: List.self)
 
   private static let diskHelp = "The disk: its name such as node1/2, its number, or its mount point."
 
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show each disk of the hosts that use Disks=: its state, room, sync time, errors and serial number.",
+      abstract:
+        "Show each disk of the hosts that use Disks=: its state, free space, sync time, errors and serial number.",
       discussion: "The exit status is 4 if a host does not answer.")
 
     @OptionGroup var nodeOptions: NodeOptions
@@ -37,9 +38,12 @@ struct DiskCommand: ParsableCommand {
 
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Use an empty file system of this host, or one that was removed.",
+      abstract: "Add an empty file system, or a disk that was removed earlier, to this host.",
       discussion:
-        "Run it on the disk's host, as root. Disks= must name the mount point. Values then move to the disk. At the mount point of a failed disk, it replaces that disk."
+        """
+        Run it on the disk's host, as root. Disks= must name the mount point. Values then move to the disk. If the \
+        mount point belongs to a failed disk, the new disk replaces it.
+        """
     )
 
     @Argument(help: "The mount point.", completion: .directory) var path: String
@@ -61,13 +65,14 @@ struct DiskCommand: ParsableCommand {
 
   struct Replace: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Put an empty file system in the place of a failed disk.",
-      discussion: "Run it on the disk's host, as root, after mounting the new disk. It is filled from the other copies."
+      abstract: "Replace a failed disk with an empty file system.",
+      discussion:
+        "Run it on the disk's host, as root, after mounting the new disk. The disk is rebuilt from the other copies."
     )
 
     @Argument(help: ArgumentHelp(diskHelp), completion: .directory) var disk: String
     @Argument(
-      help: "The mount point of the new disk; needed unless the first argument is that.", completion: .directory)
+      help: "The mount point of the new disk; required unless it is the first argument.", completion: .directory)
     var path: String?
     @OptionGroup var options: OrderOptions
 

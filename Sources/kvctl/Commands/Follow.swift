@@ -10,54 +10,59 @@ struct Follow: ParsableCommand {
   static let keepDaysDefault = 30
   static let configuration = CommandConfiguration(
     abstract:
-      "Keep a second site of another store's buckets, or import them, with their times, ETags, versions and locks.",
+      "Replicate another store's buckets as a second site, or import them.",
     usage: """
       kvctl follow [<options>] <prefix> --from <url> [--once]
       kvctl follow [<options>] --all --from <url> [--once]
       """,
     discussion: """
-      It first shows its plan and asks for confirmation; if standard input is not a terminal, --yes is required. Then it \
-      starts a service on this host, which only reads the other store, and keeps what that replaces or deletes. Other \
-      clients cannot write below the prefix until kvctl unfollow.
+      Modification times, ETags, versions and locks are preserved. The command first shows its plan and asks for \
+      confirmation; if standard input is not a terminal, --yes is required. It then starts a service on this host, the \
+      follower, which only reads from the source. Values that the source overwrites or deletes are kept here as old \
+      versions. Other clients cannot write below the prefix until you run kvctl unfollow.
 
-      With --once it imports, and other clients can write when it has ended. Run again, it copies only differences, and \
-      deletes what it has imported and the source no longer has. What clients have written here stays. The status is 0 \
-      only if a last comparison finds everything here.
+      With --once, the command imports the values and ends; other clients can then write again. A second run copies \
+      only the differences, and deletes imported values that the source no longer has. Values that clients have \
+      written here are kept. The exit status is 0 only if a final comparison finds that nothing is missing here.
       """)
 
   @Argument(help: "A bucket, such as photos/, or a prefix in one. It gets the same name here.")
   var prefix: String?
 
-  @Flag(help: "Take every bucket that the other store has now.")
+  @Flag(help: "Copy every bucket that the source currently has.")
   var all = false
 
-  @Flag(help: "Import: end when all is here.")
+  @Flag(help: "Import once: end when everything has been copied.")
   var once = false
 
   @Option(
     help: ArgumentHelp(
-      "Keep what the other store replaces or deletes for this long (default: as a rule says, else \(keepDaysDefault)d).",
+      """
+      Keep values that the source overwrites or deletes for this long (default: the existing keep rule, else \
+      \(keepDaysDefault)d).
+      """,
       valueName: "time"))
   var keep: String?
 
   @Option(
     help: ArgumentHelp(
-      "Start no service; put the files for kvctl follower into this directory.", valueName: "directory"),
+      "Do not start a service; write the files for 'kvctl follower DIRECTORY' to this directory.",
+      valueName: "directory"),
     completion: .directory)
   var directory: String?
 
-  @Flag(help: "The other store's many deletions were meant: remove old versions in their time again.")
+  @Flag(help: "Confirm that a mass deletion at the source was intended, so that old versions expire again.")
   var acceptDeletions = false
 
   @Flag(
     name: .customLong("no-deletion-check"),
-    help: "Remove old versions in their time even after the other store has deleted many keys.")
+    help: "Let old versions expire even after a mass deletion at the source.")
   var trustsDeletions = false
 
   @OptionGroup var sourceOptions: SourceOptions
 
   @Flag(
-    help: "With --once, also read all bytes, metadata, tags and locks again, and bring changed tags and locks here.")
+    help: "With --once, also read all bytes, metadata, tags and locks again, and copy changed tags and locks.")
   var verify = false
 
   @Flag(

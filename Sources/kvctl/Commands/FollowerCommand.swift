@@ -5,10 +5,11 @@ import KVLinux
 /// `kvctl follower`.
 struct FollowerCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "follower", abstract: "Follow as kvctl follow has prepared it; kvnode-follow@.service runs this.",
-    discussion: "It goes on after every failure, and ends with the status 0 after kvctl unfollow.")
+    commandName: "follower", abstract: "Run a follower that kvctl follow has prepared, as kvnode-follow@.service does.",
+    discussion: "The follower retries after every failure, and exits with status 0 after kvctl unfollow.",
+    shouldDisplay: false)
 
-  @Argument(help: "The directory that kvctl follow has named.", completion: .directory)
+  @Argument(help: "The directory that kvctl follow has prepared.", completion: .directory)
   var directory: String
 
   @OptionGroup var nodeOptions: NodeOptions

@@ -7,12 +7,13 @@ enum HelpText {
       .joined(separator: "\n")
   }
 
-  /// For a command with subcommands: what it is, its usage, the subcommands, the options, and the discussion last. Nil for any
-  /// other text.
+  /// Reorders the help of a command with subcommands: overview, usage, all groups of subcommands, options, discussion.
+  /// Returns nil for any other text.
   static func commandsFirst(_ text: String) -> String? {
     let paragraphs = text.split(separator: "\n\n").map { $0.hasSuffix("\n") ? $0.dropLast() : $0 }
     guard let usage = paragraphs.firstIndex(where: { $0.hasPrefix("USAGE:") }), usage > 0,
-      let commands = paragraphs.firstIndex(where: { $0.hasPrefix("SUBCOMMANDS:") }), commands > usage
+      let commands = paragraphs.firstIndex(where: { $0.prefix { $0 != "\n" }.hasSuffix("SUBCOMMANDS:") }),
+      commands > usage
     else { return nil }
     let ordered = [0, usage] + Array(commands..<paragraphs.count) + Array(usage + 1..<commands) + Array(1..<usage)
     return ordered.map { paragraphs[$0] }.joined(separator: "\n\n")

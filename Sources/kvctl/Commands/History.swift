@@ -5,7 +5,8 @@ import KVCore
 struct History: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Show the latest changes of access keys and rules, and who made them.",
-    discussion: "The cluster keeps up to \(SettingsHistory.entriesMax) of them. The journal of every host has all.")
+    discussion:
+      "The cluster keeps up to \(SettingsHistory.entriesMax) changes. Every host's journal records all changes.")
 
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup(visibility: .private) var progress: ProgressOption

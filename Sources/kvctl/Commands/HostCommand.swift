@@ -5,10 +5,11 @@ import KVHTTP
 /// `kvctl host`.
 struct HostCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "host", abstract: "Add, remove, replace or move a host of a cluster that kvctl init has made.",
+    commandName: "host", abstract: "Add, remove, replace or move a host of a cluster created by kvctl init.",
     discussion: """
-      Run it as root on a host that stays. It shows the plan, asks, changes the files of all hosts, and waits until the \
-      values have moved. Without --ssh it writes a bundle for each other host, for kvctl join.
+      Run this command as root on a host that remains in the cluster. It shows the plan, asks for confirmation, \
+      updates the configuration of all hosts, and waits until the values have moved. Without --ssh, it writes a bundle \
+      for each other host, which you install there with kvctl join.
       """,
     subcommands: [Add.self, Remove.self, Replace.self, Move.self, CatchUp.self])
 
@@ -16,7 +17,11 @@ struct HostCommand: ParsableCommand {
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Add a host that has the packages installed.",
-      discussion: "It gets the cluster's settings and a certificate. Without --disks it has Disks= as this host has it."
+      discussion:
+        """
+        The new host receives the cluster's settings and a certificate. Without --disks, it uses the same Disks= \
+        setting as this host.
+        """
     )
 
     @Argument(help: ArgumentHelp("The new host, such as node4=192.0.2.14.", valueName: "name=address"))
@@ -40,7 +45,11 @@ struct HostCommand: ParsableCommand {
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Move a host's values to the others, and take it out of the cluster.",
-      discussion: "At the end its node is stopped and the cluster's keys are deleted there. It may also be a lost host."
+      discussion:
+        """
+        Afterwards, the host's node is stopped and the cluster's secrets are deleted from the host. A lost host can \
+        be removed too.
+        """
     )
 
     @Argument(help: ArgumentHelp("The host's name. May be repeated.", valueName: "name"))
@@ -60,16 +69,16 @@ struct HostCommand: ParsableCommand {
   /// `kvctl host replace`.
   struct Replace: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Put a newly installed machine in the place of a host, and fill it.",
+      abstract: "Replace a host with a newly installed machine, and rebuild its copies there.",
       discussion: """
-        With one argument, the machine has the name and the address of the lost host. A host that still runs needs a \
-        successor with another name.
+        With one argument, the new machine must have the name and the address of the lost host. To replace a host that \
+        is still running, give the new machine a different name.
         """)
 
     @Argument(help: "The old host's name.")
     var name: String
 
-    @Argument(help: ArgumentHelp("The new host, if its name or address is another.", valueName: "name=address"))
+    @Argument(help: ArgumentHelp("The new host, if its name or address differs.", valueName: "name=address"))
     var successor: String?
 
     @OptionGroup var disks: DisksOption
@@ -101,10 +110,10 @@ struct HostCommand: ParsableCommand {
   /// `kvctl host move`.
   struct Move: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Tell the cluster that hosts have new addresses.",
+      abstract: "Change the addresses of hosts.",
       discussion: """
-        Give the machines their new addresses first, then run this on any of them. It may name all hosts at once. They keep \
-        their names and their values, and get certificates for the new addresses.
+        Give the machines their new addresses first, then run this on any of them. You can name all hosts at once. The \
+        hosts keep their names and their values, and get certificates for the new addresses.
         """)
 
     @Argument(
@@ -137,7 +146,7 @@ struct HostCommand: ParsableCommand {
   struct CatchUp: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Fetch the changes of hosts, names and certificates that this host has missed.",
-      discussion: "The package's timer runs it every five minutes. It needs no ssh.")
+      discussion: "The package's timer runs this command every five minutes. It does not need ssh.")
 
     @OptionGroup var ownHost: OwnHostOptions
 

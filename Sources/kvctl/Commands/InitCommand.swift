@@ -5,11 +5,11 @@ import KVLinux
 /// `kvctl init`.
 struct InitCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "init", abstract: "Make a new cluster of these hosts, closed and with three copies.",
+    commandName: "init", abstract: "Create a cluster with three copies, TLS and access keys.",
     discussion: """
-      Run it as root on one of the hosts, once all have the packages. The hosts encrypt what they send each other, and \
-      clients need an access key. Without --ssh it writes a bundle for each other host, for kvctl join. It is safe to \
-      run it again.
+      Run this command as root on one of the hosts, after installing the packages on all of them. Traffic between the \
+      hosts is encrypted, and clients need an access key. Without --ssh, the command writes a bundle for each other \
+      host, which you install there with kvctl join. It is safe to run the command again.
       """)
 
   @Argument(help: ArgumentHelp("A host, such as node1=192.0.2.11.", valueName: "name=address"))
@@ -23,22 +23,25 @@ struct InitCommand: ParsableCommand {
   @Flag(name: .customLong("require-tls"), help: "Refuse clients that do not use TLS.")
   var requiresTLS = false
 
-  @Flag(name: .customLong("open"), help: "Use no keys and no TLS: every machine that reaches a host may do everything.")
+  @Flag(
+    name: .customLong("open"), help: "Use no access keys and no TLS: any machine that can reach a host has full access."
+  )
   var isOpen = false
 
   @Flag(
     name: .customLong("take-back"),
-    help: "Use disks that hold an earlier cluster of these hosts, with its values and keys.")
+    help: "Reuse the disks of an earlier cluster of these hosts, with its values and access keys.")
   var takesBack = false
 
   @Flag(
     name: .customLong("take-over"),
-    help: "Take over this host's cluster, which was set up by hand, while it serves. Its keys stay.")
+    help: "Take over a running cluster that was set up by hand. Its access keys remain valid.")
   var takesOver = false
 
   @Option(
     help: ArgumentHelp(
-      "With --take-over: keep the authority that kvctl cert init has made there.", valueName: "directory"),
+      "With --take-over: keep the certificate authority that kvctl cert init created in this directory.",
+      valueName: "directory"),
     completion: .directory)
   var authority: String?
 

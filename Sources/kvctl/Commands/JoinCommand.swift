@@ -7,7 +7,10 @@ struct JoinCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "join", abstract: "Install a bundle that kvctl init or kvctl host wrote for this host.",
     discussion:
-      "Run it as root. It writes this host's files, restarts or reloads kvnode, and removes the cluster's keys from the bundle."
+      """
+      Run it as root. It writes this host's files, restarts or reloads kvnode, and removes the cluster's secrets \
+      from the bundle.
+      """
   )
 
   @Argument(help: "The bundle, or - for standard input.", completion: .file())

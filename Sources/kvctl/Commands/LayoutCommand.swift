@@ -37,8 +37,8 @@ struct LayoutCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Show how much data would move if all hosts had this configuration file.",
       discussion: """
-        It lists all keys in the cluster and changes nothing. Only [Peers] and [Cluster] of FILE and FILE.d/*.conf are \
-        used.
+        The command lists all keys in the cluster and changes nothing. Only [Peers] and [Cluster] of FILE and \
+        FILE.d/*.conf are used.
         """)
 
     @Argument(help: "The planned configuration file.", completion: .file())
@@ -111,7 +111,7 @@ struct LayoutCommand: ParsableCommand {
   /// `kvctl layout force`.
   struct Force: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Give up hosts that are permanently lost, and the values that only they stored.",
+      abstract: "Remove permanently lost hosts, accepting the loss of values that only they stored.",
       discussion: """
         Run it on a surviving host after a disk or a whole host is permanently lost. It shows what will be lost and \
         asks for confirmation. Never start a host that was given up with its old data.

@@ -10,9 +10,9 @@ struct List: ParsableCommand {
     commandName: "ls",
     abstract: "List the keys in the cluster, in byte order.",
     discussion: """
-      On a terminal it lists one level, and shows common prefixes with a trailing slash. With -r, or in a pipe, it \
-      lists all keys. Control characters, backslashes and bytes that are not UTF-8 are printed as \\xNN; in scripts, \
-      use --null or --encoded.
+      On a terminal, the command lists one level, and shows common prefixes with a trailing slash. With -r, or in a \
+      pipe, it lists all keys. Control characters, backslashes and bytes that are not UTF-8 are printed as \\xNN; in \
+      scripts, use --null or --encoded.
       """,
     helpNames: .long, aliases: ["list"])
 

@@ -8,13 +8,14 @@ struct NewToken: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "new", abstract: "Create an access key, and print its secret once.",
     discussion: """
-      With ClusterTokens=yes in [Access], as kvctl init sets it, the key is kept in the cluster and works on all hosts at \
-      once. Otherwise it is added to this host's tokens file: copy the new line to every host and reload kvnode there.
+      With ClusterTokens=yes in [Access], as kvctl init sets it, the access key is stored in the cluster and works on \
+      all hosts at once. Otherwise it is added to this host's tokens file: copy the new line to every host and reload \
+      kvnode there.
       """)
 
   private static let usualPermissions = "read,write,delete,list"
 
-  @Argument(help: "The key's name: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
+  @Argument(help: "The access key's name: 1 to \(NodeName.bytesMax) letters, digits, '.', '_' or '-'.")
   var name: String
 
   @Option(
@@ -28,33 +29,36 @@ struct NewToken: ParsableCommand {
   @Option(
     name: .customLong("bucket"),
     help: ArgumentHelp(
-      "Limit the key to this bucket, and make it an S3 access key. May be repeated.", valueName: "name"))
+      "Limit the access key to this bucket, and enable it for S3. May be repeated.", valueName: "name"))
   var buckets: [String] = []
 
   @Option(
     name: .customLong("prefix"),
     help: ArgumentHelp(
-      "Limit the token to keys with this prefix, percent-encoded as in a URL. May be repeated.", valueName: "prefix"))
+      "Limit the access key to keys with this prefix, percent-encoded as in a URL. May be repeated.",
+      valueName: "prefix"))
   var prefixes: [String] = []
 
-  @Option(help: ArgumentHelp("The last day (UTC) on which the token is valid, such as 2027-06-30.", valueName: "day"))
+  @Option(
+    help: ArgumentHelp("The last day (UTC) on which the access key is valid, such as 2027-06-30.", valueName: "day"))
   var until: String?
 
-  @Option(help: ArgumentHelp("Add it to this tokens file, and not to the cluster or Tokens=.", valueName: "file"))
+  @Option(
+    help: ArgumentHelp("Add the access key to this tokens file instead of the cluster or Tokens=.", valueName: "file"))
   var file: String?
 
   @Flag(
     name: .customLong("s3"),
     help:
       """
-      Make it an S3 access key too: the name is the key ID, and the token is the secret. The hosts then keep the secret \
-      itself.
+      Enable the access key for S3, with its name as the access key ID. The hosts then store the secret itself, and \
+      not only its hash.
       """)
   var signsS3 = false
 
   @Option(
     help: ArgumentHelp(
-      "Bring an S3 key along from another store: read its secret from FILE, or from standard input with -.",
+      "Import an S3 access key from another store: read its secret from FILE, or from standard input with -.",
       valueName: "file"),
     completion: .file())
   var secretFile: String?

@@ -9,9 +9,9 @@ struct Purge: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "purge", abstract: "Free the space used by unfinished uploads and by parts of old values.",
     discussion: """
-      It aborts idle uploads and deletes the parts of values that were overwritten or deleted. Downloads of those old \
-      values that are still running will fail. Current values and old versions are not affected. It first shows how \
-      much it would free and asks for confirmation; if standard input is not a terminal, --yes is required.
+      The command aborts idle uploads and deletes the parts of values that were overwritten or deleted. Downloads of \
+      those old values that are still running will fail. Current values and old versions are not affected. It first \
+      shows how much it would free and asks for confirmation; if standard input is not a terminal, --yes is required.
       """)
 
   @OptionGroup var prefix: PrefixArgument

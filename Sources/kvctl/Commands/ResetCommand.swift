@@ -5,10 +5,11 @@ import KVLinux
 /// `kvctl reset`.
 struct ResetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "reset", abstract: "Erase this host's values, keys and the files of kvctl init, to start over.",
+    commandName: "reset", abstract: "Erase this host's values, secrets and cluster setup, to start over.",
     discussion: """
-      Run it as root. It shows what goes, and asks for the host's name; a script gives that on standard input. Disks \
-      that the configuration does not name are erased only if --disks does.
+      Run this command as root. It shows what will be erased, and asks you to confirm by typing the host's name; a \
+      script supplies the name on standard input. Disks that are not in the configuration are erased only if you name \
+      them with --disks.
       """)
 
   @OptionGroup var disks: DisksOption

@@ -6,11 +6,12 @@ import KVStore
 /// `kvctl restore`.
 struct RestoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "restore", abstract: "Put this host, or with --ssh all hosts, back to a backup.",
+    commandName: "restore", abstract: "Restore this host, or with --ssh all hosts, from a backup.",
     discussion: """
-      Run it as root. A new machine needs the packages, mounted disks, and the old address or --address. It checks the backup, \
-      shows its plan and asks. Then it stops kvnode, replaces all values and /etc/kvnode*, and starts kvnode. All that \
-      was stored since the backup is lost. If it breaks off, run it again. For single values, see undelete and undo.
+      Run this command as root. A new machine needs the packages, mounted disks, and either the old address or \
+      --address. The command checks the backup, shows its plan and asks for confirmation. It then stops kvnode, \
+      replaces all values and /etc/kvnode*, and starts kvnode. Everything stored since the backup is lost. If the \
+      command is interrupted, run it again. To restore single values, see kvctl undelete and kvctl undo.
       """)
   private static let lossOfAttributes =
     "Where attributes are lost, deleted keys come back as empty values, and values lose their checksums, headers, "
@@ -19,7 +20,9 @@ struct RestoreCommand: ParsableCommand {
 
   @OptionGroup var choice: BackupChoice
 
-  @Option(help: ArgumentHelp("Which host this machine is (default: by its name or address).", valueName: "name"))
+  @Option(
+    help: ArgumentHelp(
+      "The host to restore on this machine (default: the host with its name or address).", valueName: "name"))
   var host: String?
 
   @Option(

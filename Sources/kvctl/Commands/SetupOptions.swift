@@ -46,7 +46,7 @@ struct DisksOption: ParsableArguments {
   @Option(
     name: .customLong("disks"),
     help: ArgumentHelp(
-      "Store the values on the file systems mounted there, such as '/mnt/disk*'; '' for none. May be repeated.",
+      "Store the values on the file systems at these mount points, such as '/mnt/disk*'; '' for none. May be repeated.",
       valueName: "pattern"))
   var texts: [String] = []
 
@@ -64,7 +64,7 @@ struct DisksOption: ParsableArguments {
 /// The option that says how many copies there are.
 struct CopiesOption: ParsableArguments {
   @Option(
-    name: .customLong("copies"), help: ArgumentHelp("Keep so many copies of each value, 1 to 7.", valueName: "count"))
+    name: .customLong("copies"), help: ArgumentHelp("The number of copies of each value, 1 to 7.", valueName: "count"))
   var count: Int?
 
   func validate() throws {
@@ -77,7 +77,10 @@ struct NamesOption: ParsableArguments {
   @Option(
     name: .customLong("name"),
     help: ArgumentHelp(
-      "A further DNS name or IP address for the certificates of all hosts, or as HOST=NAME of one. May be repeated.",
+      """
+      An additional DNS name or IP address for the certificates of all hosts; HOST=NAME applies to one host. May be \
+      repeated.
+      """,
       valueName: "name"),
     transform: { try CertificateName(parsing: $0) })
   var names: [CertificateName] = []

@@ -7,17 +7,17 @@ extension CertificateCommand {
   /// `kvctl cert add`.
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show a certificate of your own, such as certbot's, to the clients that ask for one of its names.",
+      abstract: "Add your own certificate, such as certbot's, for clients that request one of its names.",
       discussion: """
-        It is for a cluster that kvctl init has made, and replaces the certificates whose names it covers. Without \
-        arguments it serves as certbot's deploy hook, which only renews certificates that were added before. The other \
-        hosts fetch it within minutes, or get it at once with --ssh.
+        This command requires a cluster that was created by kvctl init. The certificate replaces those whose names it \
+        covers. Without arguments, the command acts as certbot's deploy hook, and only renews certificates that were \
+        added before. The other hosts fetch the certificate within minutes, or receive it immediately with --ssh.
         """)
 
     @Argument(help: "The certificate with its chain, in PEM.", completion: .file())
     var certificate: String?
 
-    @Argument(help: "Its private key, unless the first file has it.", completion: .file())
+    @Argument(help: "The private key, unless the first file contains it.", completion: .file())
     var key: String?
 
     @OptionGroup var options: SiteOptions
@@ -70,7 +70,8 @@ extension CertificateCommand {
     static let configuration = CommandConfiguration(abstract: "Remove a certificate that kvctl cert add has added.")
 
     @Argument(
-      help: ArgumentHelp("A DNS name in it. If several certificates have that name, give more.", valueName: "name"))
+      help: ArgumentHelp(
+        "A DNS name in the certificate. If several certificates have that name, give more names.", valueName: "name"))
     var names: [String]
 
     @OptionGroup var options: SiteOptions

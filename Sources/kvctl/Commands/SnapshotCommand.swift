@@ -11,8 +11,8 @@ struct SnapshotCommand: ParsableCommand {
     discussion: """
       Run it on the node's host, as root or as the node's user; the node may be running. First run begin on every \
       host. When it has completed on all of them, run finish on every host. The snapshot is then snapshot/ in the data \
-      directory, and consists of hard links to the values. Copy it with its extended attributes, then remove it. \
-      With Disks=, each disk has a snapshot too: copy all that finish names. kvctl backup does all of this.
+      directory, and consists of hard links to the values. Copy it with its extended attributes, then remove it. With \
+      Disks=, each disk has a snapshot too: copy every directory that finish prints. kvctl backup does all of this.
       """)
 
   /// The two steps, and the removal of what they have left.

@@ -13,13 +13,17 @@ struct SourceOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "Read the other store's access key from FILE, which is like AWS's credentials and private to its owner.",
+      """
+      Read the other store's access key from FILE, which has the format of an AWS credentials file and must be \
+      private to its owner.
+      """,
       valueName: "file"),
     completion: .file())
   var keyFile: String?
 
   @Option(
-    help: ArgumentHelp("Use this profile of --key-file (default: its only one, else default).", valueName: "name"))
+    help: ArgumentHelp(
+      "Use this profile of --key-file (default: the file's only profile, else 'default').", valueName: "name"))
   var profile: String?
 
   @Option(
@@ -28,12 +32,12 @@ struct SourceOptions: ParsableArguments {
     completion: .file())
   var sourceAuthorities: String?
 
-  @Flag(help: "Do without the settings, versions, tags and locks that the access key may not read.")
+  @Flag(help: "Skip the settings, versions, tags and locks that the access key may not read.")
   var skipDenied = false
 
   @Option(
     help: ArgumentHelp(
-      "How many times to retry if either store is unavailable; 8 take about a minute.", valueName: "count"))
+      "How many times to retry if either store is unavailable; 8 retries take about a minute.", valueName: "count"))
   var retries = 8
 
   func validate() throws {

@@ -11,9 +11,9 @@ struct Sync: ParsableCommand {
       kvctl sync [<options>] kv:<prefix> <directory>
       """,
     discussion: """
-      It makes the target match the source. The file a/b in the directory corresponds to the key prefix/a/b. Files and \
-      values with the same size and checksum are skipped. Only the bytes are compared and copied, not the metadata. If \
-      the name of the directory begins with kv:, write it as ./kv:….
+      The command makes the target match the source. The file a/b in the directory corresponds to the key prefix/a/b. \
+      Files and values with the same size and checksum are skipped. Only the bytes are compared and copied, not the \
+      metadata. If the name of the directory begins with kv:, write it as ./kv:….
       """)
 
   @Argument(help: "The source: a directory, or kv:PREFIX.", completion: .directory)

@@ -2,17 +2,17 @@ import ArgumentParser
 import KVCore
 import KVLinux
 
-/// `kvctl token`.
+/// `kvctl access-key`. Its released name `kvctl token` remains as an alias.
 struct TokenCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "token", abstract: "Create, list and revoke access keys.",
-    subcommands: [NewToken.self, List.self, Revoke.self])
+    commandName: "access-key", abstract: "Create, list and revoke access keys.",
+    subcommands: [NewToken.self, List.self, Revoke.self], aliases: ["token"])
 
-  /// `kvctl token list`.
+  /// `kvctl access-key list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "List the access keys, with their permissions, their makers and when each was last used.",
-      discussion: "Those of a tokens file are shown as the host that is asked has them.")
+      abstract: "List the access keys, with their permissions, who created them and when each was last used.",
+      discussion: "The list includes the access keys in the tokens file of the host that answers.")
 
     @OptionGroup var nodeOptions: NodeOptions
     @OptionGroup(visibility: .private) var progress: ProgressOption
@@ -42,13 +42,13 @@ struct TokenCommand: ParsableCommand {
     }
   }
 
-  /// `kvctl token revoke`.
+  /// `kvctl access-key revoke`.
   struct Revoke: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Revoke an access key on all hosts.",
-      discussion: "To revoke a token of a tokens file, remove its line on every host and reload.")
+      discussion: "To revoke an access key in a tokens file, remove its line on every host and reload.")
 
-    @Argument(help: "The key's name.")
+    @Argument(help: "The access key's name.")
     var name: String
 
     @OptionGroup var nodeOptions: NodeOptions

@@ -6,19 +6,20 @@ import KVLinux
 /// `kvctl undelete`.
 struct Undelete: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Bring back the last value of a deleted key.",
+    abstract: "Restore the last value of a deleted key.",
     usage: """
       kvctl undelete [<options>] <key>
       kvctl undelete -r [<options>] <prefix>
       """,
     discussion: """
-      It needs old versions: see kvctl rule set --keep. It never replaces a value. With -r, it brings back all deleted \
-      keys that begin with the prefix and a slash, whenever they were deleted; kvctl undo goes back to a certain time.
+      This command requires old versions: see kvctl rule set --keep. It never overwrites a value. With -r, it restores \
+      all deleted keys that begin with the prefix and a slash, regardless of when they were deleted. To return to a \
+      particular time, use kvctl undo.
       """)
 
   @OptionGroup var keyArgument: KeyArgument
 
-  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Bring back all deleted keys below a prefix.")
+  @Flag(name: [.customShort("r"), .customLong("recursive")], help: "Restore all deleted keys below a prefix.")
   var isRecursive = false
 
   @Flag(help: "Show what would be restored; change nothing.")

@@ -6,16 +6,16 @@ import KVLinux
 /// `kvctl undo`.
 struct Undo: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Put keys back to what they were at an earlier time.",
+    abstract: "Restore keys to their state at an earlier time.",
     usage: """
       kvctl undo [<options>] <prefix> --since <time>
       kvctl undo [<options>] [<prefix>] --token <name> --since <time>
       """,
     discussion: """
-      It needs old versions: see kvctl rule set --keep. It first shows its plan and asks for confirmation; if standard \
-      input is not a terminal, --yes is required. It only adds versions, so it can be undone too. After a break, run it \
-      again with the time that it has printed. A key whose earlier state is no longer known stays as it is, and makes \
-      the command fail.
+      This command requires old versions: see kvctl rule set --keep. It first shows its plan and asks for \
+      confirmation; if standard input is not a terminal, --yes is required. It only adds versions, so it can be undone \
+      too. If the command is interrupted, run it again with the time that it printed. A key whose earlier state is no \
+      longer known is left unchanged, and the command fails.
       """)
 
   /// How many lines of the plan are shown before the question.
@@ -34,7 +34,10 @@ struct Undo: ParsableCommand {
 
   @Option(
     help: ArgumentHelp(
-      "Undo only the changes of the access key with this name. Keys that others have written since stay.",
+      """
+      Undo only the changes of the access key with this name. Keys that other clients have written since are left \
+      unchanged.
+      """,
       valueName: "name"))
   var token: String?
 

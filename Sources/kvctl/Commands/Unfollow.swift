@@ -6,18 +6,22 @@ import KVLinux
 /// `kvctl unfollow`.
 struct Unfollow: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Take over from the first site, or give up an import, so that clients can write here.",
+    abstract: "Stop following or importing, so that clients can write here.",
     usage: """
       kvctl unfollow [<options>] <prefix>
       kvctl unfollow [<options>] --all
       """,
     discussion:
-      "It needs no answer of the other store. The follower ends by itself. Values, versions and the keep rule stay.")
+      """
+      Use this command to fail over from the first site or to abandon an import. The source need not be reachable. \
+      The follower stops automatically. Values, versions and the keep rule are kept.
+      """
+  )
 
-  @Argument(help: "What kvctl follow was given, such as photos/.")
+  @Argument(help: "The prefix that was given to kvctl follow, such as photos/.")
   var prefix: String?
 
-  @Flag(help: "Take every prefix that follows another store.")
+  @Flag(help: "Apply to every prefix that follows another store.")
   var all = false
 
   @OptionGroup var nodeOptions: NodeOptions

@@ -7,8 +7,9 @@ struct VerifyBackupCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "verify-backup", abstract: "Read a whole backup and verify every checksum, without restoring it.",
     discussion: """
-      It reads the latest backup of each host in the target, on any machine that can read them. The exit status is 3 if \
-      a backup is damaged. A backup on another host passes through TMPDIR or /var/tmp, about 1 GiB at a time.
+      The command reads the latest backup of each host in the target. You can run it on any machine that can read the \
+      backups. The exit status is 3 if a backup is damaged. A backup on another host passes through TMPDIR or \
+      /var/tmp, about 1 GiB at a time.
       """)
 
   @OptionGroup var choice: BackupChoice

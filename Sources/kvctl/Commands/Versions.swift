@@ -18,7 +18,7 @@ struct Versions: ParsableCommand {
       """,
     helpNames: .long)
 
-  @Argument(help: "The key; with -r, what the keys begin with.", completion: .keys)
+  @Argument(help: "The key; with -r, the prefix.", completion: .keys)
   var key = ""
 
   @Flag(name: [.customShort("e"), .customLong("encoded")], help: "Read and print keys percent-encoded, as in a URL.")

@@ -223,7 +223,8 @@ utf16() { iconv --to-code UTF-16; }
   local words
   for words in --help -h help '' 'layout --help'; do
     # shellcheck disable=SC2086 # Several words, or none.
-    assert_equal 'OVERVIEW USAGE SUBCOMMANDS OPTIONS' "$("$KVCTL" $words | grep -oE '^[A-Z]+:' | tr -d : | xargs)"
+    assert_equal 'OVERVIEW USAGE SUBCOMMANDS OPTIONS' \
+      "$("$KVCTL" $words | grep -oE '^[A-Z][A-Z ]+:' | grep -oE '[A-Z]+:' | uniq | tr -d : | xargs)"
   done
   "$KVCTL" --help | head -n 8 | grep -q '^  put'
 }

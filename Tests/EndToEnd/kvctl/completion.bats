@@ -43,7 +43,8 @@ completes() {
       'kvctl get \~r<TAB>' '~root' "kvctl get \\'<TAB>" "'first" 'kvctl get pair/a\(<TAB>' 'pair/a(c' \
       'kvctl get -e per<TAB>' 'per%2541' 'kvctl get -e docs/c%20<TAB>' 'docs/c%20it%27s' \
       'kvctl backu<TAB>' backup 'kvctl restore --fr<TAB>' --from 'kvctl backup vau<TAB>x' vault/x \
-      'kvctl put key loc<TAB>' 'local file' 'kvctl wher<TAB>' where 'kvctl get --outp<TAB>' --output
+      'kvctl put key loc<TAB>' 'local file' 'kvctl wher<TAB>' where 'kvctl get --outp<TAB>' --output \
+      'kvctl acce<TAB>' access-key 'kvctl access-key rev<TAB>' revoke
   } >cases
   /usr/bin/python3 "$HELPERS/clients/shell.py" "$1" "$PWD/scripts/_kvctl" cases
   [[ ! -e marker ]]
