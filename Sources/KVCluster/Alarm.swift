@@ -1,32 +1,36 @@
 import KVCore
 
-/// Equal problems of any number of hosts, in words: what is wrong, its effect, and what to do.
+/// Problems of one kind, merged across hosts and worded for an administrator: what is wrong, its effect, and what to
+/// do.
 package struct Alarm: Sendable {
-  /// The first of the problems. All have its code and severity.
+  /// The first of the merged problems. All of them have the same code and severity.
   package let problem: Problem
   package private(set) var hosts: [String] = []
   private var lines: [(text: String, hosts: [String])] = []
-  /// What clients notice of all hosts that are away or accept no uploads, if this is about such a host.
+  /// The effect on clients of all hosts that are absent or accept no uploads; nil unless the alarm is about such a
+  /// host.
   package let effect: String?
   package private(set) var remedy: Remedy
 
-  /// What follows the names of the hosts.
+  /// The description of the problem, which follows the host names in `sentence`.
   package var text: String { hosts.count > 1 ? problem.wording.many : problem.wording.one }
 
-  /// Each once, after the names of its hosts unless it holds for all.
+  /// The distinct details. A detail is prefixed with the names of its hosts unless it applies to all of `hosts`.
   package var details: [String] {
     lines.map { $0.hosts.count < hosts.count ? "\($0.hosts.listed): \($0.text)" : $0.text }
   }
 
   package var sentence: String { hosts.isEmpty ? "\(text)." : "\(hosts.listed) \(text)." }
 
-  /// The alarms of a cluster, the worst first. `statuses` are those of the hosts that answered.
+  /// Merges a cluster's problems into alarms, the most severe first. `statuses` are from the hosts that responded.
   package static func all(_ problems: [Problem], _ statuses: [NodeStatus], _ availability: Availability?) -> [Alarm] {
-    // Hosts that had values before they had a layout serve them.
+    // A cluster is new only if it has no values, because a host that stored values before the first layout still serves
+    // them.
     let isNew = problems.contains(where: \.isFounding) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
-    // Missing hosts cause much of the rest, so they come first. In a new cluster they are the reason why it does not serve.
+    // Absent hosts cause many of the other problems, so they are listed first. In a new cluster they are reported as
+    // the reason why it does not serve yet.
     let absences = isNew ? [] : problems.filter(\.isAbsence)
-    // If no host answers, the remedies are those for the usual kind of cluster.
+    // If no host responds, assume a managed cluster, which is the usual kind.
     let isManaged = statuses.isEmpty || statuses.contains(where: \.isManaged)
     let isRestoring = problems.contains { $0.code == .commandUnfinished && $0.figures["restore"] == 1 }
     var alarms: [Alarm] = []
@@ -54,7 +58,7 @@ package struct Alarm: Sendable {
     if let index { lines[index].hosts += names } else { lines.append((detail, names)) }
   }
 
-  /// An entry of `problems` in the answer to `GET /?cluster`.
+  /// The alarm as an entry of `problems` in the response to `GET /?cluster`.
   package var json: JSONObject {
     var object = JSONObject()
     object.add("code", problem.name)
@@ -72,7 +76,8 @@ package struct Alarm: Sendable {
 extension Problem {
   package var isAbsence: Bool { code == .hostDown || code == .hostSilent }
 
-  /// What is about the cluster, and no single host: mostly what should be the same on all hosts but is not. `fingerprint` is that of a client's own configuration.
+  /// Returns the problems of the cluster as a whole, most of which are settings that should be equal on all hosts but
+  /// differ. `fingerprint` identifies the host list in the client's own configuration.
   package static func differences(of hosts: [(name: String, status: NodeStatus)], fingerprint: String? = nil)
     -> [Problem]
   {
@@ -91,14 +96,17 @@ extension Problem {
         Problem(.settingsDiffer, "\(setting.name)= is \($0.reason)", severity: setting.isAboutSecurity ? nil : .note)
       }
     }
-    // Each host counts the whole cluster.
+    // Each host reports quota usage for the whole cluster, so one report is enough.
     let nearlyFull = hosts.compactMap(\.status.nearlyFull).prefix(1).map { Problem(.prefixNearlyFull, $0) }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
       + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status)) + nearlyFull
       + Set(hosts.compactMap(\.status.publicAccess)).sorted().map { Problem(.publicValues, $0) }
   }
 
-  /// A host that gives no status is a problem of its own, and one that has just started may not have been greeted yet.
+  /// Returns a problem for each running host that another host cannot reach.
+  ///
+  /// Hosts without a status are skipped because they are reported separately. So are hosts that have just started,
+  /// which may not have received a heartbeat yet.
   package static func brokenLinks(between statuses: [NodeStatus]) -> [Problem] {
     let running = Set(statuses.filter { $0.uptimeSeconds >= 5 }.map(\.node))
     return statuses.flatMap { status in
@@ -110,7 +118,7 @@ extension Problem {
 }
 
 extension [Problem] {
-  /// The state of a host with these problems, by the worst of them; nil without any.
+  /// The state of a host with these problems, as determined by the most severe one; nil if there are none.
   package var state: String? {
     Problem.Severity.allCases.compactMap { severity in first { $0.severity == severity } }.first?.wording.state
   }
@@ -135,7 +143,8 @@ extension Availability {
     return "\(reads) of all values cannot be read, and \(writes) of uploads fail."
   }
 
-  /// Never 0 % of something, nor all of it if a part is left.
+  /// Formats a number of slots as a percentage. A small share is never rounded down to 0 %, nor a partial share up to
+  /// 100 %.
   private static func share(_ slotCount: Int) -> String {
     if slotCount * 100 < Slot.count { return "less than 1 %" }
     return "\(slotCount == Slot.count ? 100 : min((slotCount * 100 + Slot.count / 2) / Slot.count, 99)) %"

@@ -1,40 +1,42 @@
 import KVCore
 
-/// The rules for completing an upload, each of which a simulation can leave out to show that it is needed. A node keeps all.
+/// The safety rules for completing an upload. A node applies all of them; a simulation can disable one to show that it
+/// is needed.
 package struct CompletionRules: OptionSet, Hashable, Sendable {
   package let rawValue: UInt8
 
   package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-  /// All of them.
   package static let all = CompletionRules(rawValue: .max)
 
-  /// That the key has changed is no proof that the value was stored.
+  /// A change of the key is no proof that the upload's value was stored.
   package static let provesSuccess = CompletionRules(rawValue: 1 << 0)
-  /// While an attempt is open, further ones write only over the version that the first has found.
+  /// While an attempt is open, later attempts may only overwrite the version that the first attempt found.
   package static let keepsFence = CompletionRules(rawValue: 1 << 1)
-  /// An attempt that has stored nothing withdraws itself, and no other.
+  /// An attempt that has stored nothing removes only itself from the record.
   package static let withdrawsOnlyItself = CompletionRules(rawValue: 1 << 2)
-  /// While an attempt without a fence is open, no other can write.
+  /// While an attempt without a fence is open, no other attempt can write.
   package static let excludesOthers = CompletionRules(rawValue: 1 << 3)
   /// An attempt whose outcome is unknown stays open.
   package static let keepsUnknown = CompletionRules(rawValue: 1 << 4)
-  /// A fence names a version, so that the same bytes stored again are another state.
+  /// A fence names a version, so storing the same bytes again counts as a change of the key.
   package static let comparesVersions = CompletionRules(rawValue: 1 << 5)
 }
 
-/// One request to complete an upload of any kind. It stores the value at most once, and reports success only with proof.
+/// The state machine for one request to complete an S3 multipart upload or a resumable upload. It stores the value at
+/// most once, and reports success only with proof.
 ///
-/// The value and the upload's record are two keys, and a node may die between them. So an attempt enters itself in the record before it
-/// writes, with a *fence*: the condition that the key still holds the version that it has found. The driver carries out `step`, and
-/// reports the result.
+/// The value and the upload's record are two keys, and a node may crash between writing them. So an attempt registers
+/// itself in the record before it writes, together with a *fence*: the condition that the key still holds the version
+/// that the attempt found. The driver performs `step` and reports the result.
 package struct Completion: Sendable {
+  /// The action that the driver must perform next.
   package enum Step: Equatable, Sendable {
-    /// Read the key from a majority.
+    /// Read the key from a quorum.
     case look
-    /// Change the record, if it is still the one that was last read or written.
+    /// Store these attempts in the record, provided that it has not changed since it was last read or written.
     case save(CompletionAttempts)
-    /// Store the value under that condition, and with the upload's idempotency key.
+    /// Store the value under these conditions, with the upload's idempotency key.
     case write(Preconditions)
     case end(Outcome)
   }
@@ -42,36 +44,37 @@ package struct Completion: Sendable {
   package enum Outcome: Equatable, Sendable {
     /// This request or an earlier one has stored the value.
     case stored
-    /// The write has failed, or the client's conditions do not hold: its error is the answer.
+    /// The write failed, or the client's conditions do not hold. The client receives the write's error.
     case failed
-    /// Another attempt may have stored the value, and it is not in force now.
+    /// Another attempt may have stored the value, but it is not the key's current value.
     case inDoubt
-    /// The record is gone, or other requests keep changing it.
+    /// The record no longer exists, or other requests keep changing it.
     case overtaken
   }
 
-  /// What the key holds.
+  /// The result of reading the key.
   package enum Finding: Sendable {
-    /// The value of this upload.
+    /// The key holds this upload's value.
     case result
-    /// Anything else. `fence` names it; nil if nothing can, or if the client's `conditions` do not hold for it.
+    /// The key holds another value or none. `fence` is a condition that matches exactly this state; it is nil if no
+    /// condition can, or if the state fails the client's `conditions`.
     case other(fence: Preconditions?, conditions: Preconditions)
   }
 
-  /// The record after a `save`.
+  /// The state of the upload's record after a `save` step.
   package enum Record: Sendable {
-    /// As it was saved, or as another request has left it.
+    /// The upload is unfinished. The attempts are those just saved, or those that a concurrent request has saved.
     case open(CompletionAttempts)
     case complete
     case gone
   }
 
-  /// The result of a `write`.
+  /// The result of a `write` step.
   package enum Written: Sendable {
     case stored
-    /// Its condition does not hold.
+    /// The write's condition does not hold.
     case refused
-    /// It has stored nothing, and never will.
+    /// The write has stored nothing, and cannot take effect later.
     case failed
     case unknown
   }
@@ -83,13 +86,14 @@ package struct Completion: Sendable {
   private let restates: Bool
   private let rules: CompletionRules
   private var attempts: CompletionAttempts
-  /// What follows once the record is as it should be.
+  /// The step to perform once the record has been saved successfully.
   private var afterSave = Step.look
   private var isFenced = true
   private var wasRefused = false
   private var saveCount = 0
 
-  /// A request with a unique name that is not 0. If it `restates` conditions of its own, these decide in place of an earlier fence.
+  /// Starts an attempt. `name` must be unique and not 0. If `restates` is true, the request has conditions of its own,
+  /// which apply instead of an earlier attempt's fence.
   package init(name: UInt64, after attempts: CompletionAttempts, restates: Bool, rules: CompletionRules = .all) {
     (self.name, self.attempts, self.restates, self.rules) = (name, attempts, restates, rules)
   }
@@ -103,7 +107,7 @@ package struct Completion: Sendable {
     } else if let fence, !wasRefused {
       save(attempts.adding(name, fence: attempts.isEmpty ? fence : attempts.fence), then: .write(fence))
     } else {
-      // Under a fence, a large value would never be stored at a key that other clients keep writing.
+      // Write without a fence, or a large value could never be stored at a key that other clients keep writing.
       isFenced = false
       let forOthers = rules.contains(.excludesOthers) ? .never : fence ?? conditions
       save(attempts.adding(name, fence: forOthers), then: .write(conditions))

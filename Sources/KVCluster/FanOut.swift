@@ -1,19 +1,20 @@
 import KVCore
 
-/// What a host with a cache tells the first owner of a key that answers, before and after it reads a version.
+/// A report that a host with a cache sends before and after it reads a version of a key. It goes to the first owner
+/// that responds, which records it in a `FanOut`.
 package struct TransferNote: Hashable, Sendable {
   package enum Event: UInt8, Sendable {
-    /// A client wants the version, and the host does not have it.
+    /// A client has requested the version, and the host does not have it.
     case wanted = 1
-    /// The host has passed the version on without keeping it.
+    /// The host has relayed the version without caching it.
     case relayed
-    /// The host has all of it.
+    /// The host has cached the whole version.
     case kept
-    /// The host was to keep it and does not have it.
+    /// The host was to cache the version, but has not.
     case abandoned
-    /// The host's source has failed, and it goes on at an owner.
+    /// The host's source has failed, and the transfer continues from an owner.
     case sourceFailed
-    /// The bytes had another checksum. Their source is told too.
+    /// The received bytes had a wrong checksum. Their source is notified too.
     case damaged
   }
 
@@ -42,41 +43,44 @@ package struct TransferNote: Hashable, Sendable {
 /// The host from which a cache is to be filled.
 package struct TransferSource: Hashable, Sendable {
   package let host: String
-  /// Through how many caches the bytes come that are still being filled themselves.
+  /// The number of caches upstream that are themselves still being filled.
   package let depth: UInt8
 
   package init(host: String, depth: UInt8) { (self.host, self.depth) = (host, depth) }
 }
 
-/// An owner's record of which hosts read one version, and from where. It only spreads the load: what is forgotten or out of date
-/// costs time, and never makes a read wrong.
+/// An owner's record of which hosts are reading one version, and from which source. It is used only to spread the load:
+/// missing or stale entries cost time, but never make a read wrong.
 package struct FanOut: Sendable {
-  /// How many transfers a host sends at once while another host could.
+  /// The number of concurrent transfers that an owner serves before caches are used as sources too.
   private static let sendingMax = 2
-  /// A version is kept from the second request within this time on.
+  /// A version is cached only if it is requested a second time within this period.
   private static let memory = Duration.seconds(3600)
 
   private struct Transfer {
     var source: TransferSource
-    /// When it is taken for over, since its host may have died.
+    /// The time after which the transfer is assumed to have ended, since its host may have crashed.
     let expiry: Instant
   }
 
+  /// The state of one host that has requested the version.
   private struct Reader {
     var askedAt: Instant?
-    /// A transfer that only passes through the host, and one that fills its cache.
+    /// The transfer that the host only relays to a client. `fill` is the transfer that fills its cache.
     var relay: Transfer?
     var fill: Transfer?
     var isSource = false
   }
 
-  /// By the names of hosts, of which the list has a limited number.
+  /// The readers by host name. The number of hosts in the cluster bounds its size.
   private var readers: [String: Reader] = [:]
 
   package init() {}
 
-  /// Where a host is to fill its cache from; nil if it is only to relay, as the version has not been wanted twice. That it has if
-  /// this host has asked within an hour, or another one is reading it now. `owners` has at least one.
+  /// Returns the source from which `host` should fill its cache, or nil if it should only relay the version.
+  ///
+  /// A version is cached if `host` has already requested it within the last hour, or if another transfer is in flight.
+  /// `owners` must not be empty.
   package mutating func source(for host: String, owners: [String], valueBytes: Int, at now: Instant) -> TransferSource?
   {
     expire(at: now)
@@ -84,7 +88,7 @@ package struct FanOut: Sendable {
     var reader = Reader(askedAt: now, relay: readers[host]?.relay)
     readers[host] = reader
     defer { readers[host] = reader }
-    // As long as it takes at 1 MiB a second.
+    // Allow 10 seconds plus the duration of the transfer at 1 MiB per second.
     let expiry = now.advanced(by: .seconds(10 + valueBytes >> 20))
     guard isRepeated || !transfers.isEmpty else {
       reader.relay = Transfer(source: TransferSource(host: owners[0], depth: 0), expiry: expiry)
@@ -95,7 +99,7 @@ package struct FanOut: Sendable {
     return source
   }
 
-  /// Takes note of how a host's transfer has gone. `owner` is where it goes on if its source has failed.
+  /// Records the outcome of a host's transfer. `owner` is the new source if the previous source has failed.
   package mutating func note(_ event: TransferNote.Event, at host: String, owner: String) {
     if event == .sourceFailed || event == .damaged, let source = readers[host]?.fill?.source.host {
       readers[source]?.isSource = false
@@ -119,7 +123,8 @@ package struct FanOut: Sendable {
     }
   }
 
-  /// An owner while one sends fewer than two; else the host that sends least, so that chains form.
+  /// Returns the least busy source. Caches are considered only once every owner serves `sendingMax` transfers, so that
+  /// chains form under load.
   private func leastBusy(_ owners: [String], for host: String) -> TransferSource {
     let loads = Dictionary(transfers.map { ($0.source.host, 1) }, uniquingKeysWith: +)
     let rank = { (source: TransferSource) in (loads[source.host] ?? 0, source.depth) }
@@ -132,7 +137,8 @@ package struct FanOut: Sendable {
     return sources.min { rank($0) < rank($1) } ?? sources[0]
   }
 
-  /// Nil if the source gets its bytes by way of that host, which would wait for itself.
+  /// Returns the number of unfinished cache fills upstream of and including `source`. Returns nil if the chain passes
+  /// through `host`, which would then wait for itself.
   private func depth(of source: String, avoiding host: String) -> UInt8? {
     var upstream = source
     for depth in 0...UInt8.max {

@@ -1,19 +1,22 @@
 import KVCore
 
-/// Which hosts are greeted in a round. A greeting informs both hosts, so in a large cluster most pairs can leave most rounds out.
+/// Selects the hosts that are sent a heartbeat in each round. One exchange informs both hosts, so in a large cluster
+/// most pairs of hosts can skip most rounds.
 package struct GreetingTurns: Sendable {
-  /// A host that has reported within this time need not be greeted. Its report counts for more than twice as long.
+  /// A host that has reported within this period needs no heartbeat. Its report stays valid for more than twice as
+  /// long.
   package static let reportAgeMax = Duration.seconds(2)
 
   private let turnCount: Int
   private var position: Int
 
-  /// Each round greets `turnCount` hosts in turn, however well they are known: a host that calls may still be unreachable.
+  /// Each round includes `turnCount` hosts in rotation even if their reports are fresh, because a host that sends
+  /// heartbeats may still be unreachable from here.
   package init(turnCount: Int = Geometry.greetingsPerRound, position: Int) {
     (self.turnCount, self.position) = (turnCount, position)
   }
 
-  /// Divides the hosts for the next round.
+  /// Splits `hosts` into those that are sent a heartbeat in the next round, and those that are skipped.
   package mutating func next<Host>(of hosts: [Host], isUpToDate: (Host) -> Bool) -> (due: [Host], spared: [Host]) {
     guard !hosts.isEmpty else { return ([], []) }
     position = (position + turnCount) % hosts.count

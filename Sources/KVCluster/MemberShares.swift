@@ -1,19 +1,20 @@
 import KVCore
 
-/// How much of all copies each member is to hold: in proportion to its weight as far as the rule lets it.
+/// The share of all copies that each member should hold: proportional to its weight, as far as the placement rule
+/// allows.
 ///
-/// Two things stand against proportion: no member holds two copies of a slot, and zones take turns. With as many zones as
-/// copies the smallest zone gets a copy of everything, however few members it has.
+/// Two constraints prevent exact proportions: no member holds two copies of a slot, and copies are spread over the
+/// zones in turn. With as many zones as copies, even the smallest zone gets a copy of everything.
 package struct MemberShares: Sendable {
-  /// A copy of every slot.
+  /// The share that stands for one copy of every slot.
   package static let whole: UInt64 = 1 << 32
 
-  /// What the member would hold by its weight alone, in units of 2^−32 of a copy of every slot.
+  /// Each member's share by its weight alone, in units of 2^−32 of `whole`.
   package let wished: [UInt64]
-  /// What it will hold once weights are fitted; never above `whole`.
+  /// Each member's share once the weights are fitted; never above `whole`.
   package let attainable: [UInt64]
 
-  /// The shares of members with those weights, of which slots get so many copies.
+  /// Computes the shares of `members` if each slot has `copies` copies.
   package init(members: [RendezvousMember], copies: Int) {
     precondition(!members.isEmpty && RendezvousPlacement.copyCounts.contains(copies), "nothing to share out")
     let copyCount = min(copies, members.count)
@@ -25,16 +26,16 @@ package struct MemberShares: Sendable {
     attainable = Self.attainable(weights: weights, zones: MemberZones(members), copyCount: copyCount)
   }
 
-  /// How much more (above 1) or less each member will hold than its weight asks for.
+  /// For each member, the ratio of its attainable share to the share that its weight asks for.
   package var lopsidedness: [Double] { zip(attainable, wished).map { Double($0) / Double($1) } }
 
-  /// Which part of all copies each member will hold, such as `33.3 %`.
+  /// Each member's percentage of all copies, such as `33.3 %`.
   package var percentages: [String] {
     let sum = attainable.reduce(0, +)
     return attainable.map { "\(Self.decimal(Double($0) * 100 / Double(sum), digits: 1)) %" }
   }
 
-  /// A line for each member that will hold a tenth more or less than its weight asks for.
+  /// Returns a warning for each member whose share differs by more than a tenth from what its weight asks for.
   package func lopsided(names: [String]) -> [String] {
     names.indices.filter { !Self.accepted.contains(lopsidedness[$0]) }.map { index in
       let factor = Self.decimal(lopsidedness[index], digits: 2)
@@ -54,20 +55,21 @@ package struct MemberShares: Sendable {
 }
 
 extension MemberShares {
-  /// The members of one zone, and between what bounds the number of a slot's owners among them lies.
+  /// The weights of one zone's members, and the bounds on the total share of the zone.
   private struct Zone {
     var weights: [UInt64] = []
     var atLeast: UInt64 = 0
     var atMost: UInt64 = 0
 
-    /// What the members get by weight at that rate, none more than the whole.
+    /// Returns the sum of the members' shares at `rate`, each limited to `whole`.
     func sum(rate: UInt64) -> UInt64 { weights.reduce(0) { $0 + share($1, rate: rate) } }
 
-    /// The same within the bounds.
+    /// Returns the sum of the members' shares, clamped to the zone's bounds.
     func boundedSum(rate: UInt64) -> UInt64 { min(max(sum(rate: rate), atLeast), atMost) }
   }
 
-  /// The least rate, in units of 2^−48 of the whole for a weight of 1, at which the sum is reached.
+  /// Returns the lowest rate at which `sumAt` reaches `sum`. A rate is the share for a weight of 1, in units of 2^−48
+  /// of `whole`.
   private static func rate(reaching sum: UInt64, by sumAt: (UInt64) -> UInt64) -> UInt64 {
     var (low, high): (UInt64, UInt64) = (0, 1 << 48)
     while low < high {
@@ -77,7 +79,7 @@ extension MemberShares {
     return low
   }
 
-  /// What a weight gets at that rate.
+  /// Returns the share of a member with `weight` at `rate`, limited to `whole`.
   private static func share(_ weight: UInt64, rate: UInt64) -> UInt64 {
     let product = weight.multipliedFullWidth(by: rate)
     return min(product.high << 48 | product.low >> 16, whole)
@@ -87,7 +89,7 @@ extension MemberShares {
     var parts = Array(repeating: Zone(), count: zones.count)
     for (number, weight) in zip(zones.numbers, weights) { parts[number].weights.append(weight) }
     let sizes = parts.map(\.weights.count)
-    // So many times each zone that has members left gives one before owners run out.
+    // The number of complete rounds in which every zone that has members left provides one owner.
     let rounds = (0...copyCount).last { round in sizes.reduce(0) { $0 + min($1, round) } <= copyCount } ?? 0
     for number in parts.indices {
       parts[number].atLeast = UInt64(min(sizes[number], rounds)) * whole

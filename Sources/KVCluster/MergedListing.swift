@@ -1,29 +1,30 @@
 import KVCore
 
-/// Merges what the owners of keys list, where values have several copies.
+/// Merges the listings of several owners into one, if values have several copies.
 ///
-/// What was acknowledged is on a majority of a key's owners, and any two majorities have one in common. So where a
-/// majority lists the same of a key, or all of a majority lack it, nothing that was acknowledged before they were asked
-/// says otherwise. Where none does, the key's register has to be asked. What is being written meanwhile may be listed
-/// although it comes to nothing.
+/// An acknowledged write is on a majority of the key's owners, and any two majorities overlap. So if a majority lists
+/// the same value, or a majority lacks the key, no write that was acknowledged before the listing contradicts it.
+/// Otherwise the key's register must be read. A concurrent write may be listed even though it later fails.
 ///
-/// A group is an entry wherever one owner has a key of it, so that none is left out; it may be told although all its keys
-/// were deleted, while an owner that missed this is not repaired.
+/// A common prefix is listed if any owner has a key below it, so that none is omitted. It may therefore appear after
+/// all its keys were deleted, until an owner that missed the deletions is repaired.
 package struct MergedListing: Sendable {
+  /// The result of merging the owners' entries for one name.
   package enum Finding: Equatable, Sendable {
-    /// This is listed.
+    /// An entry of the merged listing.
     case entry(ListEntry)
-    /// The owners differ; this is what they list.
+    /// The owners disagree, so the key must be read. `listed` has the values that they list.
     case unsure(Key, listed: [ListedValue])
 
     package var isUnsure: Bool { if case .unsure = self { true } else { false } }
   }
 
+  /// A cursor over one member's page.
   private struct Part {
     let member: Member
     let entries: [ListEntry]
     private var index = 0
-    /// That of the next entry; nil after the last.
+    /// The name of the next entry; nil after the last.
     private(set) var name: [UInt8]?
 
     init(member: Member, entries: [ListEntry]) {
@@ -37,14 +38,14 @@ package struct MergedListing: Sendable {
     }
   }
 
-  /// The first name that not all have told of, if there is one: nothing can be said from there on.
+  /// The first name that is beyond some member's page, if any. The merged listing ends before this name.
   private let end: [UInt8]?
   private let layout: Layout
   private let slot: @Sendable (Key) -> Slot
   private var parts: [Part]
 
-  /// The pages of the hosts that answered and have not been given up, in the order of their names each. Where less than a majority
-  /// of a key's owners is among them, what they have is taken for all that there is.
+  /// `pages` are the sorted pages of the members that responded and are not given up. If they include less than a
+  /// majority of a key's owners, their entries are taken to be all that exists.
   package init(
     _ pages: [Member: ListPage], _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot
   ) {
@@ -53,7 +54,8 @@ package struct MergedListing: Sendable {
     end = pages.values.compactMap(\.next).min { $0.lexicographicallyPrecedes($1) }
   }
 
-  /// The next findings in order: at most so many, and of those that are unsure. None where all have been told.
+  /// Returns the next findings in order: at most `countMax`, of which at most `unsureMax` are unsure. Returns an empty
+  /// array at the end.
   package mutating func next(_ countMax: Int, unsureMax: Int) -> [Finding] {
     var findings: [Finding] = []
     var unsureCount = 0
@@ -64,7 +66,7 @@ package struct MergedListing: Sendable {
     return findings
   }
 
-  /// The name up to which everything has been told: the first of what is left, or the end; nil if nothing is left.
+  /// The name at which the listing continues: the first unmerged name, or `end`; nil if nothing is left.
   package var place: [UInt8]? {
     var first = end
     for index in parts.indices {
@@ -87,7 +89,7 @@ package struct MergedListing: Sendable {
     return taken
   }
 
-  /// Nil if there is nothing to list.
+  /// Merges the members' entries for one name. Returns nil if there is nothing to list.
   private func finding(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
     if let entry = told.first?.entry, told.dropFirst().allSatisfy({ $0.entry == entry }), let key = try? Key(entry.name)
     {
@@ -104,7 +106,8 @@ package struct MergedListing: Sendable {
       values.append((member, value))
     }
     guard let name = values.first?.value.key, let key = try? Key(name) else { return nil }
-    // While a group moves, its present owners have all that was acknowledged; those to be are still fetching it.
+    // While a group moves, its current owners have every acknowledged write, whereas the next owners are still
+    // fetching.
     let view = layout.view(of: slot(key))
     let owners = view.owners
     let isMajority = { (count: Int) in count >= view.quorumCount }
@@ -114,28 +117,31 @@ package struct MergedListing: Sendable {
       return Self.newest(values.map(\.value)).map { .entry(.value($0)) }
     }
     for (_, value) in listed where isMajority(listed.count { $0.value == value }) { return .entry(.value(value)) }
-    // A marker that is replaced gets another name, and may have a majority under neither.
+    // A delete marker gets another name when it is replaced, so it may have a majority under neither name.
     let isMarker = key.versionOf.map { $0.number == nil } == true && !listed.isEmpty
     return isMajority(answeredCount - listed.count) && !isMarker ? nil : .unsure(key, listed: listed.map(\.value))
   }
 
-  /// Of what is listed of a key, the value that was written last.
+  /// Returns the most recently written of the values that are listed for a key.
   package static func newest(_ values: [ListedValue]) -> ListedValue? {
     values.max { $0.modifiedAt.secondsSince1970 < $1.modifiedAt.secondsSince1970 }
   }
 }
 
 extension Layout {
-  /// Whether there are copies, and most of each value's are left without these members: then none of these need be given up.
+  /// Returns whether values have copies, and the cluster keeps a majority of each value's copies and a quorum for the
+  /// layout without `gone`. If so, none of those members needs to be given up.
   package func outlives(_ gone: Set<Member>) -> Bool {
-    // Of two hosts, one may have a single copy of everything, and still be needed to decide a layout.
+    // Of two hosts, one may hold only a single copy of each value and still be needed to decide a layout.
     let canDecide = !current.hasDisks || isQuorum(Set(members.filter { !gone.contains($0.member) }.map(\.disk)))
     return hasCopies && hasMajorities(without: gone) && canDecide
   }
 
-  /// Whether a majority of the owners of each key is left without these members. Of what moves, also of the owners to be:
-  /// once a majority of them uses a later layout, its first owners may no longer know what is decided. If no host is
-  /// missing but who was given up, the hosts that are left are all that there is.
+  /// Returns whether a majority of each key's owners remains without the `missing` members.
+  ///
+  /// During a move this must hold for the next owners too: once a majority of them uses a later layout, the previous
+  /// owners may no longer know what is decided. The result is true if only members that were given up are missing,
+  /// since the remaining ones have all that exists.
   package func hasMajorities(without missing: Set<Member>) -> Bool {
     if missing.isSubset(of: lost) { return true }
     return lists.allSatisfy { $0.keepsMajorities(without: missing) }

@@ -1,10 +1,12 @@
 import KVCore
 
 extension SlotsAnswer {
-  /// A cluster's answer from those of its disks, among which is a majority of each slot's owners.
+  /// Merges the responses of individual disks, which must include a majority of each slot's owners, into the cluster's
+  /// response.
   ///
-  /// Every acknowledged write has changed such a majority, so it has changed the group's digest. Where a majority has the same digest
-  /// for a slot, what one of them lists is decided. Otherwise only the names of the keys are told, by all owners.
+  /// Every acknowledged write has changed such a majority, and therefore the group's digest. If a majority has the same
+  /// digest for a slot, the listing of any one of them is used. Otherwise the result has only the names of the keys,
+  /// collected from all owners.
   package init(merging parts: [Member: SlotsAnswer], to request: SlotsRequest, _ layout: Layout) {
     self.init()
     let ordered = parts.sorted { $0.key.number < $1.key.number }

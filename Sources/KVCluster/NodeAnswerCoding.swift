@@ -1,11 +1,11 @@
 import KVCore
 import KVHTTP
 
-/// How the answers of nodes to each other are written.
+/// The wire encoding of responses between nodes. docs/internals/peer-protocol.md specifies it.
 extension NodeAnswer {
-  /// No answer is longer.
+  /// The maximum size of an encoded response.
   package static let writtenBytesMax = 4 << 20
-  /// How many keys a page of what is held has at most, so that it is no longer.
+  /// The maximum number of keys in a page of `held` or `states`, which keeps the response below `writtenBytesMax`.
   package static let heldMax = 2000
 
   package var bytes: [UInt8] {

@@ -1,60 +1,63 @@
 import KVCore
 import KVHTTP
 
-/// What one node asks another about the layout and about keys, beside what clients ask too.
+/// A request that only nodes send to each other, as opposed to a client's request that is relayed.
+/// docs/internals/peer-protocol.md specifies the messages.
 package enum NodeQuestion: Hashable, Sendable {
-  /// How do you do? This is how I do.
+  /// Heartbeat: exchanges the state of both hosts and their disks.
   case greeting(HostGreeting)
-  /// The same to and from a release that knows one disk a host.
+  /// The heartbeat of releases that support only one disk per host.
   case hello(Hello)
   case prepareLayout(Ballot)
-  /// The same between two disks that were restored from backups. Any other disk refuses it.
+  /// A `prepareLayout` between two disks that were restored from backups. Any other disk refuses it.
   case renewLayout(RenewalQuestion)
   case acceptLayout(Ballot, Layout)
-  /// This was decided.
+  /// Announces a decided layout.
   case learnLayout(Layout)
   case register(RegisterQuestion)
-  /// What do you hold of the group, behind that key?
+  /// Requests a page of the keys that the receiver holds in a moving group.
   case held(HeldQuestion)
-  /// Decide about this write, which is asked once.
+  /// Asks the receiver to coordinate a write. The request must be sent only once.
   case write(WriteOrder)
-  /// What do you hold of the group's slots, in short?
+  /// Requests a digest of each slot in the group.
   case digests(GroupQuestion)
-  /// What do you hold of the slots that we share by this layout, in a number for each group? Answered by `sharedDigests`.
+  /// Requests one digest per group of the slots that two members share in this layout version. The response is
+  /// `sharedDigests`.
   case sharedDigests(version: UInt64, of: Member, with: Member)
-  /// What do you hold of these slots, behind that key?
+  /// Requests a page of the states of the keys in these slots, starting after `behind`.
   case states(GroupQuestion, SlotSet, behind: Key?)
-  /// You hold something of the key that the other owners do not.
+  /// Asks the receiver to repair a key, because it holds a version that the other owners lack.
   case look(Key)
-  /// What do you hold of these keys?
+  /// Requests the register states of a batch of keys.
   case reads([ReadQuestion])
-  /// What are the values of these keys?
+  /// Requests the values of a batch of keys.
   case values([ReadQuestion])
-  /// Where shall I read this version for my cache? Or: this came of it.
+  /// Asks from which host to fill a cache, or reports the outcome of such a transfer.
   case transfer(TransferNote)
-  /// Which checksums and fields do your copies of these keys have? Answered by `values` without bytes, and without a vote.
+  /// Requests the checksums and metadata of the receiver's copies of these keys, without a vote. The response is
+  /// `values`, without the bytes.
   case fields([Key])
-  /// Delete these keys, as a client would one by one. Answered by `noted` once all are gone.
+  /// Deletes these keys, as a client would one by one. The response is `noted`, once all are deleted.
   case delete([Key])
-  /// Which of these uploads of yours is a request still at work on?
+  /// Asks which of these uploads of the receiver are still in flight.
   case uploads([VersionID])
-  /// Vote on each of these. Answered by `reads`.
+  /// Requests a vote on each key of a batch. The response is `reads`.
   case registers([RegisterQuestion])
-  /// You are much slower than the other hosts. Answered by `backlog`.
+  /// Notifies the receiver that it is much slower than the other hosts. The response is `backlog`.
   case slow(SlownessNote)
-  /// These are my access keys and rules. Do you have later ones?
+  /// Compares the two hosts' revisions of the access keys and rules, and transfers the later one.
   case settings(SettingsNote)
-  /// When were tokens last used at your host?
+  /// Requests the times at which access keys were last used at the receiver.
   case tokenUses
-  /// Have these disks of yours vote.
+  /// Requests votes from several disks of the receiving host.
   case disks([DiskQuestion])
-  /// How many bytes do these prefixes have on your disk?
+  /// Requests the number of bytes that the receiver's disk stores below each prefix.
   case sizes(SizeQuestion)
 }
 
-/// A question about what is held of a key, which changes nothing: such are put together.
+/// A request to read one key. It changes nothing, so several can be sent as a batch.
 package struct ReadQuestion: Hashable, Sendable {
-  /// How many are put together at most.
+  /// The maximum number of requests in a batch.
   package static let countMax = 64
 
   /// The epoch of the key's group.
@@ -64,23 +67,24 @@ package struct ReadQuestion: Hashable, Sendable {
   package init(epoch: UInt64, key: Key) { (self.epoch, self.key) = (epoch, key) }
 }
 
-/// The answer to one of them.
+/// The response for one key of a batch of reads or votes.
 package enum ReadAnswer: Hashable, Sendable {
   case register(RegisterAnswer, Member)
-  /// The peer uses another layout, of that version.
+  /// The peer uses a different layout, which has this version.
   case otherLayout(UInt64)
-  /// Another request is at the key: it is to be asked about alone.
+  /// Another request is working on the key. The request must be sent again on its own.
   case busy
 }
 
-/// The answer to a question for a key's value.
+/// The response for one key of a `values` or `fields` request.
 package enum ValueAnswer: Hashable, Sendable {
   case value(SmallValue)
-  /// It is to be asked for alone: it is large, or lies on the disk, or there is none, or it has several owners.
+  /// The value must be fetched on its own, because it is large, is not in memory, does not exist, or has several
+  /// owners.
   case alone
 }
 
-/// A small value, and what is told of it.
+/// A small value with its metadata, as sent in a batched response.
 package struct SmallValue: Hashable, Sendable {
   package let content: SmallContent
   package let checksum: ValueChecksum?
@@ -91,7 +95,7 @@ package struct SmallValue: Hashable, Sendable {
     (checksum, committedAtSeconds) = (head.checksum, Int64(head.modifiedAt.secondsSince1970))
   }
 
-  /// What is told of it.
+  /// The value's metadata.
   package var head: ValueHead {
     ValueHead(
       byteCount: content.bytes.count, checksum: checksum,
@@ -100,18 +104,19 @@ package struct SmallValue: Hashable, Sendable {
   }
 }
 
-/// A request about a key, with the sender's version of the layout.
+/// A request to a key's register, with the sender's version of the layout.
 package struct RegisterQuestion: Hashable, Sendable {
   package let version: UInt64
   /// The epoch of the key's group.
   package let epoch: UInt64
   package let key: Key
   package let request: RegisterRequest
-  /// The member that has the bytes, where the request is about some.
+  /// The member from which the value's bytes can be fetched, if the request is about a value.
   package let source: Member?
-  /// The bytes themselves, where they are few.
+  /// The value's bytes, if they are small enough to be sent inline.
   package let content: SmallContent?
-  /// Whether an owner that has no room for the bytes may record the version without them. Such a question is never in a batch.
+  /// Whether an owner without free space for the bytes may record the version without them. Such a request is never
+  /// batched.
   package var mayLackBytes = false
 
   package init(
@@ -121,19 +126,19 @@ package struct RegisterQuestion: Hashable, Sendable {
     (self.source, self.content) = (source, content)
   }
 
-  /// Whether it is about a value whose bytes do not come with it. The owner has them staged, or must fetch them.
+  /// Whether the request is about a value whose bytes are not inline. The owner has them staged, or must fetch them.
   package var lacksContent: Bool { request.descriptor?.kind == .value && content == nil }
 
-  /// The content would take long, and tell no more.
+  /// Hashes only the key. Hashing the content would be slow and would not distinguish requests any better.
   package func hash(into hasher: inout Hasher) { hasher.combine(key) }
 }
 
-/// A value that is so small that it goes along with what is asked about it.
+/// A value that is small enough to be sent inline in a message.
 package struct SmallContent: Hashable, Sendable {
   package static let bytesMax = 64 << 10
 
   package let bytes: [UInt8]
-  /// What is kept beside them, as the attribute has it.
+  /// The value's metadata, encoded as in its extended attribute.
   package let fields: [UInt8]
 
   package init(bytes: [UInt8], fields: ValueFields) {
@@ -142,14 +147,15 @@ package struct SmallContent: Hashable, Sendable {
   }
 }
 
+/// A next owner's request for a page of the keys that a current owner holds in a moving group.
 package struct HeldQuestion: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64
   package let group: UInt8
   package let behind: Key?
-  /// Who asks: what it is to own is what it wants to know of.
+  /// The requesting member. Only the keys that it is to own are listed.
   package let member: Member
-  /// The member that is asked. Another disk may have its host's name or address by now.
+  /// The member that the request is meant for. Another disk may have taken over its host's name or address.
   package let source: Member
 
   package init(version: UInt64, epoch: UInt64, group: UInt8, behind: Key?, member: Member, source: Member) {
@@ -158,11 +164,13 @@ package struct HeldQuestion: Hashable, Sendable {
   }
 }
 
+/// The response to a `NodeQuestion`.
 package enum NodeAnswer: Hashable, Sendable {
-  /// How the other does; the layout that is in force where the caller uses an older one; and what is remembered
-  /// of the asker's disk where that had come further than it has now.
+  /// The receiver's state; the layout in force, if the sender uses an older one; and the remembered counters of the
+  /// sender's disk, if they are ahead of those that it has just reported.
   case hello(Hello, Layout?, DiskHistory?)
-  /// The same for all disks of both hosts. The histories are in the order of the caller's greeting.
+  /// Like `hello`, but for all disks of both hosts. The counters are in the order of the disks in the sender's
+  /// heartbeat.
   case greeting(HostGreeting, Layout?, [DiskHistory?])
   case layout(LayoutAnswer, DiskID)
   case noted
@@ -172,23 +180,24 @@ package enum NodeAnswer: Hashable, Sendable {
   case digests(GroupDigest)
   case sharedDigests([UInt64])
   case states([KeyState], isLast: Bool)
-  /// As many as were asked, in their order.
+  /// One response for each key, in the order of the request.
   case reads([ReadAnswer])
-  /// The same.
+  /// One value for each key, in the order of the request.
   case values([ValueAnswer])
-  /// Where to fill a cache from.
+  /// The host from which to fill a cache.
   case source(TransferSource)
-  /// Those of the uploads that are in progress.
+  /// The requested uploads that are still in flight.
   case uploads([VersionID])
-  /// How many keys wait for repair here.
+  /// The number of keys that wait for repair at the receiver.
   case backlog(UInt32)
-  /// What the caller has sent is durable here.
+  /// The receiver's revision of the access keys and rules. Any later record that the sender included is now durable
+  /// there.
   case settings(SettingsNote)
   case tokenUses(TokenUses)
-  /// In the order of the questions.
+  /// One response for each disk, in the order of the request.
   case disks([DiskAnswer])
-  /// In the order of the prefixes; nil for one that the disk cannot count now.
+  /// The sums in the order of the requested prefixes; nil for a prefix that the disk cannot count now.
   case sizes([OwnerSums?])
-  /// The peer uses another layout, of that version.
+  /// The peer uses a different layout, which has this version.
   case otherLayout(UInt64)
 }

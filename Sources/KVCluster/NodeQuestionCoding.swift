@@ -1,9 +1,9 @@
 import KVCore
 import KVHTTP
 
-/// How the questions of nodes to each other are written.
+/// The wire encoding of requests between nodes. docs/internals/peer-protocol.md specifies it.
 extension NodeQuestion {
-  /// No question is longer.
+  /// The maximum size of an encoded request.
   package static let writtenBytesMax = 2 * Layout.writtenBytesMax
 
   package var bytes: [UInt8] {
@@ -142,7 +142,7 @@ extension NodeQuestion {
 }
 
 extension VersionID {
-  /// How many a message has at most.
+  /// The maximum number of ids in one message.
   package static let listedMax = 4096
 
   static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [VersionID] {

@@ -1,46 +1,48 @@
 import KVCore
 
-/// The rules for removing parts, each of which a simulation can leave out to show that it is needed. A node keeps all.
+/// The safety rules for removing parts. A node applies all of them; a simulation can disable one to show that it is
+/// needed.
 package struct PartRules: OptionSet, Hashable, Sendable {
   package let rawValue: UInt8
 
   package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-  /// All of them.
   package static let all = PartRules(rawValue: .max)
 
   /// The parts of an upload stay as long as its record says that it is unfinished.
   package static let keepsUnfinishedUploads = PartRules(rawValue: 1 << 0)
   /// The record is read before the key: in the other order, an upload that ends between the two reads is found in neither.
   package static let asksRecordFirst = PartRules(rawValue: 1 << 1)
-  /// A question without an answer keeps the parts.
+  /// If a read gets no response, the parts stay.
   package static let keepsWhenUnsure = PartRules(rawValue: 1 << 2)
-  /// A part goes only when it has not been needed for the time that readers get.
+  /// A part is deleted only after it has been unreferenced for `PartRetention=`, which protects readers.
   package static let waitsForReaders = PartRules(rawValue: 1 << 3)
-  /// That time begins anew whenever the part turns out to be needed, as after a commit that took effect late.
+  /// The retention period starts again whenever the part is found to be referenced, for example after a commit that
+  /// took effect late.
   package static let forgetsWhenNeeded = PartRules(rawValue: 1 << 4)
-  /// An upload that is given up takes its parts along only if their list cannot be in force.
+  /// The parts of an abandoned upload are deleted without retention only if no part list can name them.
   package static let sparesListedParts = PartRules(rawValue: 1 << 5)
-  /// The list names each part that counts: others of the same upload, left by attempts that failed, go.
+  /// A part that the list does not name is deleted, even if it belongs to the same upload. Failed attempts leave such
+  /// parts.
   package static let comparesNames = PartRules(rawValue: 1 << 6)
 }
 
 extension UploadRecord {
-  /// Whether a list of the upload's parts may be in force, may have been, or may yet be.
+  /// Returns whether a list of the upload's parts may be, may have been, or may yet become the key's value.
   package func mayBeListed(rules: PartRules = .all) -> Bool {
     (phase == .listing || phase == .complete && parts.isEmpty) && rules.contains(.sparesListedParts)
   }
 
-  /// The parts that can go at once when this very record has ended its upload.
+  /// Returns the parts that can be deleted immediately once this record has ended its upload.
   package func disposableParts(rules: PartRules = .all) -> [ValuePart] { mayBeListed(rules: rules) ? [] : parts }
 }
 
-/// The questions by which a host finds out which parts of one upload are still needed.
+/// The sequence of reads by which a host determines which parts of one upload are still needed.
 package struct PartInquiry: Sendable {
-  /// What is read, each from a majority of its owners.
+  /// The item to read from a quorum of its owners: the upload's record, or the key that it writes.
   package enum Question: Sendable { case record, key }
 
-  /// What a read has found.
+  /// The result of a read.
   package enum Reply: Sendable {
     case record(UploadRecord?)
     /// The parts that the key's versions name.
@@ -53,19 +55,20 @@ package struct PartInquiry: Sendable {
   private var questions: [Question]
   private var needsAll = false
   private var listed: Set<PartName> = []
-  /// Whether a part that is not needed may have been in a list. Otherwise it can go at once.
+  /// Whether an unneeded part may once have been in a list, and so may still have readers. If not, it can be deleted
+  /// immediately.
   package private(set) var mayHaveReaders: Bool
 
-  /// Nothing has been asked yet. No list ever names the parts of S3's uploads.
+  /// Starts an inquiry. Pass false as `mayBeListed` for S3 multipart uploads, whose parts no list ever names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
     questions = !mayBeListed ? [.record] : rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
   }
 
-  /// What to ask once the last question has its reply; nil if it is decided.
+  /// The next read to perform; nil once the inquiry is complete.
   package var question: Question? { needsAll ? nil : questions.first }
 
-  /// Takes the reply to `question`.
+  /// Records the result of the read that `question` names.
   package mutating func take(_ reply: Reply) {
     questions.removeFirst()
     switch reply {
@@ -79,29 +82,30 @@ package struct PartInquiry: Sendable {
     }
   }
 
-  /// Whether a part must stay. One of S3's has no name.
+  /// Returns whether a part must stay. Pass nil for a part of an S3 multipart upload, which has no name.
   package func needs(_ part: PartName?) -> Bool { question != nil || needsAll || part.map(listed.contains) == true }
 }
 
-/// Since when a host's parts have not been needed. It is in memory and by the monotonic clock, so a restart only keeps them longer.
+/// Tracks since when each of a host's parts has been unreferenced. The times are kept in memory and use the monotonic
+/// clock, so a restart only delays the removal.
 package struct UnneededParts: Sendable {
-  /// How many are waited for at a time. Further ones have their turn later.
+  /// The maximum number of parts that are tracked at a time. Further parts are handled by later sweeps.
   private static let countMax = 200_000
 
   private let rules: PartRules
   private var since: [PartName: Instant] = [:]
   private var sinceLastSweep: [PartName: Instant] = [:]
 
-  /// None yet.
   package init(rules: PartRules = .all) { self.rules = rules }
 
-  /// Begins to go through the parts anew. One that the last sweep has not found unneeded is forgotten.
+  /// Starts a new sweep over the parts. Parts that the previous sweep did not find unneeded are forgotten.
   package mutating func beginSweep() {
     sinceLastSweep = since
     if rules.contains(.forgetsWhenNeeded) { since = [:] }
   }
 
-  /// Notes that an inquiry which has just ended does not need the part. True if the part is to be removed now.
+  /// Records that an inquiry has just found the part unneeded. Returns true if its retention is over and it should be
+  /// removed now.
   package mutating func isDue(_ part: PartName, at now: Instant, after retention: Duration) -> Bool {
     let first = sinceLastSweep[part] ?? now
     if since.count < Self.countMax { since[part] = first }

@@ -1,33 +1,32 @@
 import KVCore
 
-/// Which of the other nodes are to be looked at, because nothing has been heard of them for a while: of a node that no request
-/// asks for anything it would otherwise not be known that it is down.
+/// Schedules probes of the peers that have been silent for a while. Without probes, a peer that receives no requests
+/// could be down unnoticed.
 package struct PeerLookout: Sendable {
-  /// How long after the last word of a node it is looked at. Not all are looked at together, nor by all at once: each time
-  /// it is somewhere between the two.
+  /// The lower bound on the time between the last contact with a peer and its probe. Each pause is random between
+  /// `pauseMin` and `pauseMax`, so that probes are not synchronised across peers or hosts.
   package static let pauseMin = Duration.seconds(8)
   package static let pauseMax = Duration.seconds(12)
 
   private struct Entry {
-    /// When something was last heard, or asked.
+    /// The time of the last contact or probe.
     var since: Instant
     var pause: Duration
   }
 
   private var entries: [PeerAddress: Entry] = [:]
 
-  /// No node has been looked at.
   package init() {}
 
-  /// Those of the peers that are due, which count as looked at from now on. `heardAt` says when a node last told by a
-  /// request how it fares, and `chance` is from 0 to 1, anew each time.
+  /// Returns the peers that are due for a probe, and records them as probed. `heardAt` returns when a request last
+  /// showed a peer's state. `chance` must return a new random number from 0 to 1 on each call.
   package mutating func due(
     among peers: [Peer], at now: Instant, heardAt: (Peer) -> Instant?, chance: () -> Double
   ) -> [Peer] {
     var due: [Peer] = []
     var next: [PeerAddress: Entry] = [:]
     for peer in peers {
-      // One that is new is looked at soon, but at some time of its own.
+      // A new peer is probed soon, but at a random time.
       var entry = entries[peer.address] ?? Entry(since: now, pause: Self.pauseMin * chance())
       if let heard = heardAt(peer), heard > entry.since { entry = Entry(since: heard, pause: Self.pause(chance())) }
       if now.since(entry.since) >= entry.pause {

@@ -1,29 +1,29 @@
 import KVCore
 
-/// Which node owns a slot. The one type that knows the rule.
+/// The placement rule `ranges`: assigns each node one contiguous range of slots.
 package struct Placement: Sendable, Equatable {
-  /// How many nodes share the slots, at least 1.
+  /// The number of nodes that share the slots; at least 1.
   package let nodeCount: Int
   private let slotsPerNode: Int
 
-  /// Shares the slots among nodes numbered from 0 in the order of the peer list.
+  /// Divides the slots among nodes that are numbered from 0 in the order of the peer list.
   package init(nodeCount: Int) {
     precondition((1...Slot.count).contains(nodeCount), "a placement needs 1 to \(Slot.count) nodes")
     self.nodeCount = nodeCount
     slotsPerNode = Slot.count / nodeCount
   }
 
-  /// The index of the slot's owner in the peer list.
+  /// Returns the index of the slot's owner in the peer list.
   ///
-  /// Counting nodes from 1, node i owns the slots from (i−1)·split to i·split, both included, and the first
-  /// such node wins: so slot i·split is node i's, and slot 0 is the only one that node 1 has below its range.
-  /// Slots past the last range, left over by the integer division, are the first node's.
+  /// Counting nodes from 1, node i owns the slots from (i−1)·split to i·split inclusive, and the first matching node
+  /// wins. So slot i·split belongs to node i, and only node 1 owns the lower bound of its range, slot 0. The slots
+  /// after the last range, which the integer division leaves over, belong to the first node.
   package func owner(of slot: Slot) -> Int {
     let index = max(slot.number - 1, 0) / slotsPerNode
     return index < nodeCount ? index : 0
   }
 
-  /// The first slot behind the range in which this one is.
+  /// Returns the first slot after the range that contains `slot`; nil if that range is the last.
   func rangeEnd(of slot: Slot) -> Slot? {
     let range = min(max(slot.number - 1, 0) / slotsPerNode, nodeCount)
     let end = (range + 1) * slotsPerNode + 1

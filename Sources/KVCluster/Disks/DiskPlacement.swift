@@ -1,12 +1,14 @@
 import KVCore
 
-/// The second step of placement: which disks own a slot, once its hosts are chosen. docs/internals/placement.md has the rule.
+/// The second step of placement: chooses the disks that own a slot, once its hosts are chosen.
+/// docs/internals/placement.md specifies the rule.
 struct DiskPlacement: Sendable {
+  /// A disk that stores values, with its parameters for rendezvous hashing.
   private struct Candidate {
     let seed: UInt64
     let mebibytes: Int
     var weight: UInt64
-    /// Its place among the members.
+    /// The disk's index in the member list.
     let index: UInt16
   }
 
@@ -16,12 +18,12 @@ struct DiskPlacement: Sendable {
   private let memberCount: Int
   private let copies: Int
 
-  /// Each host's data directory comes first, and its disks follow it.
+  /// In `members`, each host's data directory must come first, followed by that host's disks.
   init(_ members: [LayoutMember], copies: Int) {
     for (index, member) in members.enumerated() {
       if member.diskNumber == 0 { candidates.append([]) }
       guard let size = member.size, size.mebibytes > 0 else { continue }
-      // By the name, so that a disk that replaces another gets the same slots.
+      // The seed depends only on the name, so a replacement disk gets its predecessor's slots.
       let seed = member.name.utf8.reduce(0) { RendezvousDraw.mix($0 &+ UInt64($1)) }
       candidates[candidates.count - 1].append(
         Candidate(seed: seed, mebibytes: size.mebibytes, weight: UInt64(size.weight), index: UInt16(index)))
@@ -30,7 +32,8 @@ struct DiskPlacement: Sendable {
     (memberCount, self.copies) = (members.count, copies)
   }
 
-  /// The owners of all slots, from their hosts. Both tables list them slot by slot.
+  /// Returns the table of the disks that own each slot, given the table of their hosts. Both tables are ordered by
+  /// slot.
   func table(hostTable: [UInt16]) -> [UInt16] {
     let width = hostTable.count / Slot.count
     var owners: [UInt16] = []
@@ -41,7 +44,8 @@ struct DiskPlacement: Sendable {
     return owners
   }
 
-  /// Appends a slot's owners: the best disk of each host, and then, if hosts are fewer than copies, further disks.
+  /// Appends a slot's owners to `owners`: the best-scoring disk of each host, and then further disks if there are fewer
+  /// hosts than copies.
   func choose(for slot: Slot, on hosts: ArraySlice<UInt16>, into owners: inout [UInt16]) {
     let start = owners.count
     for host in hosts {
@@ -63,6 +67,7 @@ struct DiskPlacement: Sendable {
     }
   }
 
+  /// A disk's rendezvous score for one slot, `weight / draw`, kept as a fraction so that it can be compared exactly.
   private struct Score {
     let index: UInt16
     let weight: UInt64
@@ -82,15 +87,18 @@ struct DiskPlacement: Sendable {
   }
 }
 
-/// Weights by size alone would not fill disks evenly. Among a thousand disks each has so few slots that chance gives some a quarter
-/// more, and small disks get too many of a host's second copies. So the weights are corrected, as `EffectiveWeights` does for hosts.
+/// Weight correction, as `EffectiveWeights` performs it for hosts.
+///
+/// Weights proportional to size would not fill disks evenly. Among a thousand disks, each has so few slots that some
+/// get a quarter more by chance, and small disks get too many of a host's second copies.
 extension DiskPlacement {
   private static let stepsMax = 24
   private static let tolerance = 0.01
-  /// The weight of the largest disk before any correction. It leaves room for corrections upwards.
+  /// The weight of the largest disk before any correction. It is low enough to allow upward corrections.
   private static let firstWeightMax = 1 << 18
 
-  /// A weight for each member. While no host has two copies, a host's weights depend on nothing but its own disks and slots.
+  /// Returns a weight for each member that makes it hold its share. Unless a host stores two copies of a slot, its
+  /// weights depend only on its own disks and slots.
   func fittedWeights(toShares shares: [Double], hostTable: [UInt16]) -> [Int] {
     var placement = self
     let rivals = candidates.count < copies ? [candidates.indices] : candidates.indices.map { $0..<$0 + 1 }
@@ -108,7 +116,7 @@ extension DiskPlacement {
     return weights
   }
 
-  /// False if the disks of these hosts need no correction.
+  /// Adjusts the weights of these hosts' disks towards their shares. Returns false if no correction was needed.
   private mutating func correct(_ hosts: Range<Int>, held: [Double], shares: [Double]) -> Bool {
     let indices = candidates[hosts].joined().map { Int($0.index) }
     let scale = indices.reduce(0) { $0 + held[$1] } / max(indices.reduce(0) { $0 + shares[$1] }, 1e-12)

@@ -1,24 +1,24 @@
 import KVCore
 
-/// What a disk says of itself, from the moment that a host takes it.
+/// The identity that a host stores on a disk when it adopts the disk.
 package struct DiskLabel: Equatable, Sendable {
-  /// A `MemberName`.
+  /// The disk's `MemberName`.
   package let name: String
-  /// Tells it from other disks that have had that name.
+  /// Distinguishes the disk from others that have had the same name.
   package let id: String
 
   package init(name: String, id: String) { (self.name, self.id) = (name, id) }
 }
 
-/// What is found on a file system that `Disks=` names.
+/// The contents found on a file system that `Disks=` names.
 package enum DiskContent: Equatable, Sendable {
   case empty
-  /// It was taken, and has never belonged to a cluster: it is as good as empty.
+  /// The disk has a label but has never belonged to a cluster, so it counts as empty.
   case labelled(DiskLabel)
   case store(DiskLabel)
   case otherFiles
 
-  /// Whether it can become a new disk.
+  /// Whether the file system can become a new disk.
   package var isEmpty: Bool {
     switch self {
     case .empty, .labelled: true
@@ -34,19 +34,20 @@ package enum DiskContent: Equatable, Sendable {
   }
 }
 
-/// The disks that a host has taken, by number, and what is to become of them. It knows them also while they are missing.
+/// A host's record of its disks and their roles, by disk number. A disk stays in the table while it is missing.
 package struct DiskTable: Equatable, Sendable {
+  /// Whether a disk is in use, is being drained, or has been removed.
   package enum Role: UInt8, Sendable {
     case storing, leaving, removed
   }
 
   package struct Entry: Equatable, Sendable {
     package var role = Role.storing
-    /// Whether it leaves, or has left, without the administrator's word.
+    /// Whether the disk is leaving, or has left, because it failed and not because an administrator removed it.
     package var isGivenUp = false
-    /// That of its label. Empty for the data directory, and for a disk that is known only from the layout.
+    /// The id in the disk's label. Empty for the data directory, and for a disk that is known only from the layout.
     package var id = ""
-    /// Where and what it was when it was last seen.
+    /// The disk's path, device and serial number when it was last seen.
     package var path = ""
     package var device = ""
     package var serialNumber = ""
@@ -54,21 +55,22 @@ package struct DiskTable: Equatable, Sendable {
     package init(_ role: Role = .storing, id: String = "") { (self.role, self.id) = (role, id) }
   }
 
-  /// What the administrator wants of a file system.
+  /// The action that the administrator has requested for a file system.
   package enum Intent: Equatable, Sendable {
     case none
-    /// Only to be opened again, if it is one of the host's disks.
+    /// Reopen the file system if it is one of the host's disks, but do not add it.
     case retry
     case takeIfEmpty
-    /// Also if it was removed.
+    /// Add the file system, even if it is a disk that was removed earlier.
     case add
     case replace(Int)
   }
 
+  /// How the host is to treat a file system.
   package enum Claim: Equatable, Sendable {
-    /// It has that disk's label.
+    /// The file system already has the label of the disk with this number.
     case known(Int)
-    /// It is to get that disk's label.
+    /// The file system is to be labelled as the disk with this number.
     case new(Int)
     case removed(Int)
     case unused(reason: String)
@@ -78,8 +80,8 @@ package struct DiskTable: Equatable, Sendable {
 
   package init() {}
 
-  /// What a file system is to this host. `isMember` says that the layout names its store. `hasOnlyCopies` says that it
-  /// has served this cluster with one copy.
+  /// Decides how this host treats a file system. `isMember` is true if the layout names the file system's store.
+  /// `hasOnlyCopies` is true if the store has served this cluster while values had a single copy.
   package func claim(
     _ content: DiskContent, _ intent: Intent, host: String, isMember: Bool = false, hasOnlyCopies: Bool = false
   ) -> Claim {
@@ -94,7 +96,7 @@ package struct DiskTable: Equatable, Sendable {
         return .unused(reason: "is \(label.name), a disk of another host")
       }
       if isMember, intent == .add { return .known(number) }
-      // The table is lost with the system's disk.
+      // Trust the label if the table has no id for the disk, because the table is lost with the system disk.
       if entries[number]?.id.isEmpty ?? true { return .known(number) }
       if hasOnlyCopies, intent == .add { return newDisk }
       let hint =
@@ -113,8 +115,8 @@ package struct DiskTable: Equatable, Sendable {
     return free.map(Claim.new) ?? .unused(reason: "is one too many: a host has at most \(numbers.count) disks")
   }
 
-  /// Follows what the cluster has decided. `working` are the disks in service, and `busy` those that still have something to do
-  /// before they can go.
+  /// Updates the disks' roles to match the layout. `working` are the disks in service, `busy` those that have work to
+  /// finish before they can be removed, and `overdue` those that have failed for `DiskGrace=`.
   package mutating func follow(
     _ layout: Layout, host: String, working: [Int: DiskID], busy: Set<Int>, overdue: Set<Int>
   ) {
@@ -128,7 +130,7 @@ package struct DiskTable: Equatable, Sendable {
       let isLost = own.contains {
         $0.diskNumber == number && layout.lost.contains($0.member) && $0.disk == working[number] ?? $0.disk
       }
-      // A disk that fails again and again must not have its values moved back each time.
+      // A disk that was given up stays out, so that values are not moved back each time a flapping disk recovers.
       if entry.role == .storing, isLost || overdue.contains(number), !staying.contains(number) {
         (entry.role, entry.isGivenUp) = (.leaving, true)
       }
@@ -139,12 +141,12 @@ package struct DiskTable: Equatable, Sendable {
     }
   }
 
-  /// The disks that were last seen at a path, apart from those that an administrator has removed.
+  /// Returns the numbers of the disks that were last seen at `path`, except those that an administrator has removed.
   package func numbers(at path: String) -> [Int] {
     entries.filter { $1.path == path && ($1.role != .removed || $1.isGivenUp) && !path.isEmpty }.keys.sorted()
   }
 
-  /// The number of the disk that an administrator means: by its name, its number or its path.
+  /// Returns the number of the disk that `text` identifies by its name, number or path.
   package func number(of text: String, host: String) -> Int? {
     let ordered = entries.sorted { ($0.value.role.rawValue, $0.key) < ($1.value.role.rawValue, $1.key) }
     return ordered.first {

@@ -1,14 +1,15 @@
 import KVCore
 
-/// A question in a message for several disks of one host. Each may be asked twice.
+/// One request in a batch that is addressed to several disks of one host. Every such request is idempotent.
 package struct DiskQuestion: Hashable, Sendable {
+  /// The operation that the disk is to perform.
   package enum Vote: Equatable, Sendable {
     case read(ReadQuestion)
     case register(RegisterQuestion)
     case prepareLayout(Ballot)
     case acceptLayout(Ballot, Layout)
 
-    /// The same in a message of its own.
+    /// The equivalent request as a message of its own.
     package var alone: NodeQuestion {
       switch self {
       case .read(let question): .reads([question])
@@ -32,7 +33,8 @@ package struct DiskQuestion: Hashable, Sendable {
     }
   }
 
-  /// A question that equals the one before is written as a 0, so a layout is sent once for all disks.
+  /// Encodes a batch. A request that equals the previous one is written as a 0, so a layout is sent only once for all
+  /// disks.
   static func write(_ questions: [DiskQuestion], to writer: inout ByteWriter) {
     var last: Vote?
     writer.write(questions) { writer, question in
@@ -76,7 +78,7 @@ package struct DiskQuestion: Hashable, Sendable {
   }
 }
 
-/// The answer to a `DiskQuestion`.
+/// One disk's response to a `DiskQuestion`.
 package struct DiskAnswer: Hashable, Sendable {
   package enum Vote: Hashable, Sendable {
     /// The disk is out of service, or cannot vote.
@@ -84,12 +86,12 @@ package struct DiskAnswer: Hashable, Sendable {
     case key(ReadAnswer)
     case layout(LayoutAnswer, DiskID)
 
-    /// The disk takes longer than the others may wait, and is to be asked alone.
+    /// The disk took too long to hold up the rest of the batch. The request must be sent again on its own.
     package static let late = Vote.key(.busy)
   }
 
   package let vote: Vote
-  /// How long the disk has taken. Without it, all disks of a message would seem as slow as the slowest.
+  /// The time that this disk took. Without it, all disks in a batch would appear as slow as the slowest.
   package let microseconds: UInt32
 
   package init(_ vote: Vote, after duration: Duration = .zero) {
@@ -98,7 +100,8 @@ package struct DiskAnswer: Hashable, Sendable {
 
   private init(_ vote: Vote, microseconds: UInt32) { (self.vote, self.microseconds) = (vote, microseconds) }
 
-  /// Disks mostly have the same layout, which is then written once.
+  /// Encodes a batch. Disks usually report the same layout, so a layout response that equals the previous one is
+  /// omitted.
   static func write(_ answers: [DiskAnswer], to writer: inout ByteWriter) {
     var last: LayoutAnswer?
     writer.write(answers) { writer, answer in

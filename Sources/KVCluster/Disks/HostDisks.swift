@@ -1,6 +1,7 @@
 import KVCore
 
-/// What a host stores values on, in a list in which some host has several disks.
+/// The storage of one host: its data directory and its disks. Used only for member lists in which some host has
+/// `Disks=`.
 package struct HostDisks: Hashable, Sendable {
   /// One of the disks of `Disks=`.
   package struct Disk: Hashable, Sendable {
@@ -13,14 +14,15 @@ package struct HostDisks: Hashable, Sendable {
     }
   }
 
-  /// The size of the data directory's file system; 0 if it stores nothing, and only votes about the layout.
+  /// The size of the data directory's file system; 0 if the data directory stores no values and only votes on the
+  /// layout.
   package var ownMebibytes: Int
-  /// In the order of their numbers.
+  /// The disks, sorted by number.
   package var disks: [Disk]
 
   package init(ownMebibytes: Int, disks: [Disk] = []) { (self.ownMebibytes, self.disks) = (ownMebibytes, disks) }
 
-  /// The data directory's first.
+  /// The sizes in MiB of the data directory and then of each disk.
   var sizes: [Int] { [ownMebibytes] + disks.map(\.mebibytes) }
   var numbers: [Int] { [0] + disks.map(\.number) }
   var totalMebibytes: Int { sizes.reduce(0, +) }
@@ -32,13 +34,15 @@ package struct HostDisks: Hashable, Sendable {
 }
 
 extension DesiredMembers {
-  /// The hosts as they are drawn. Unless the list gives weights, each weighs as much as its disks are large.
+  /// Returns the hosts as input for rendezvous hashing. Unless the list specifies weights, a host's weight is
+  /// proportional to the total size of its disks.
   package func drawing(on hosts: [HostDisks]?, _ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
     guard let hosts, self.hosts.allSatisfy({ $0.weight == 1 }) else { return drawing(digest) }
     return zip(drawing(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.weighing($1) }
   }
 
-  /// Of which part of all values each member is to hold a copy: for each host its data directory, then its disks.
+  /// Returns, for each member, the fraction of all values of which it should hold a copy. The order is each host's data
+  /// directory, followed by its disks.
   func shares(on hosts: [HostDisks]) -> [Double] {
     let parts = { (members: [RendezvousMember]) in
       MemberShares(members: members, copies: copies).attainable.map { Double($0) / Double(MemberShares.whole) }
@@ -50,7 +54,7 @@ extension DesiredMembers {
         host.sizes.map { share * Double($0) / Double(host.totalMebibytes) }
       }
     }
-    // Hosts take turns, as zones do.
+    // With fewer hosts than copies, the copies are spread over the hosts in turn, so treat each host as a zone.
     let disks = zip(names, hosts).flatMap { name, host in host.sizes.filter { $0 > 0 }.map { (host: name, size: $0) } }
     var shares = parts(
       zip(disks, Self.weights(of: disks.map(\.size))).map {
@@ -67,7 +71,8 @@ extension DesiredMembers {
 }
 
 extension MemberList {
-  /// The same hosts with those disks, one entry for each. `number` gives each further disk its member's number.
+  /// Returns this list with the given disks added; `hosts` has one entry for each host. `number` assigns each added
+  /// disk its member number.
   package func adding(_ hosts: [HostDisks], copies: Int, number: (DiskID) -> Member) -> MemberList {
     var all: [LayoutMember] = []
     for (var first, host) in zip(members, hosts) {
@@ -83,7 +88,7 @@ extension MemberList {
     return MemberList(all, copies: copies, rule: rule)
   }
 
-  /// The disks of each host; nil if each has only its data directory.
+  /// The disks of each host; nil if every host has only its data directory.
   package var hostDisks: [HostDisks]? {
     guard hasDisks else { return nil }
     return members.reduce(into: []) { hosts, member in

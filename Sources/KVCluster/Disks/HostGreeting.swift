@@ -1,10 +1,10 @@
 import KVCore
 
-/// How large a disk is, and how full.
+/// The size and usage of a disk, as reported in heartbeats.
 package struct DiskSpace: Hashable, Sendable {
-  /// At least 1.
+  /// The size of the file system; at least 1.
   package let mebibytes: Int
-  /// What its values take, and what is left for more.
+  /// The space that the disk's values occupy. `roomBytes` is the free space for further values.
   package let usedBytes: Int
   package let roomBytes: Int
 
@@ -14,15 +14,15 @@ package struct DiskSpace: Hashable, Sendable {
   }
 }
 
-/// What a host tells of itself and of those of its disks that work, in one message.
+/// A heartbeat: the state of a host and of all its working disks, in one message.
 package struct HostGreeting: Hashable, Sendable {
   private static let levelMark = "level-"
 
   package let level: ProtocolLevel
-  /// That of the data directory.
+  /// The state of the host's data directory.
   package let host: Hello
   package let disks: [Hello]
-  /// Nil from a release that keeps no settings in the cluster.
+  /// The revision of the host's access keys and rules; nil from a release that does not store them in the cluster.
   package let settings: SettingsNote?
 
   package init(_ host: Hello, disks: [Hello] = [], settings: SettingsNote? = nil, level: ProtocolLevel = .current) {
@@ -39,7 +39,7 @@ package struct HostGreeting: Hashable, Sendable {
     Self.write(host, to: &writer, words: ["\(Self.levelMark)\(level.number)"])
     for numbers in [host.leaving, host.overdue] { writer.write(numbers.sorted()) { $0.write(UInt8($1)) } }
     writer.write(disks) { writer, disk in
-      // The host has said these for all.
+      // Omit the fields that the host's own entry already carries for all disks.
       var disk = disk
       (disk.wish, disk.addresses) = (DesiredMembers(hosts: [], copies: 1, rule: .ranges), [])
       Self.write(disk, to: &writer)

@@ -6,7 +6,8 @@ extension Layout {
     current.hasMajorityInOnePlace || next != nil && lists.contains(where: \.hasMajorityInOnePlace)
   }
 
-  /// The owners outside the zone, or else the host, that all holders share; none if they share neither.
+  /// If all `holders` are in one zone, returns the slot's owners in other zones; failing that, if they are on one host,
+  /// the owners on other hosts. Returns an empty array if the holders are already spread.
   package func owners(of slot: Slot, apartFrom holders: [Member]) -> [Member] {
     let voters = view(of: slot).voters
     let owners = members.filter { voters.contains($0.member) }
@@ -16,7 +17,9 @@ extension Layout {
     return others.contains(where: holders.contains) ? [] : others
   }
 
-  /// The other hosts that new values through this host would get a copy on, if none of them takes values. Otherwise empty.
+  /// Returns the hosts outside the zone (or, failing that, other than `host`) if none of them accepts values although
+  /// the remaining disks can still acknowledge writes. New values then have all their copies in one place. Otherwise
+  /// returns an empty array.
   package func hostsWithoutNewCopies(beside host: String, writable: Set<Member>) -> [String] {
     let storing = current.members.filter { $0.storesValues && !lost.contains($0.member) }
     guard let own = storing.first(where: { $0.host == host }), current.hasMajorityInOnePlace else { return [] }

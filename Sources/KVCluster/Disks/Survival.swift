@@ -1,7 +1,7 @@
 import KVCore
 
 extension MemberList {
-  /// What may fail while all values can still be read and written, in a sentence.
+  /// A sentence that says which failures leave all values readable and writable.
   package var survival: String {
     let spareCount = (copies - 1) / 2
     guard spareCount > 0 else {
@@ -19,13 +19,13 @@ extension MemberList {
     return "Survives the loss of \(parts.compactMap(\.self).joined(separator: " or "))\(limit)"
   }
 
-  /// Whether one of several hosts or zones may have most copies of a value.
+  /// Whether the list has several hosts or zones, and one of them may hold a majority of a value's copies.
   var findsMajorityInOnePlace: Bool {
     guard copies > 2, hosts.count > 1 else { return false }
     return 2 * copiesPerHostMax > copies || Set(hosts.map(\.zone)).count > 1 && 2 * copiesPerZoneMax > copies
   }
 
-  /// How many copies of a value one zone may have; all, if no zones are named.
+  /// The maximum number of a value's copies in one zone; `copies` if no zones are configured.
   private var copiesPerZoneMax: Int {
     let hosts = hosts
     guard hosts.contains(where: { $0.zone != nil }) else { return copies }
@@ -35,31 +35,35 @@ extension MemberList {
 
   private var copiesPerHostMax: Int { Self.copiesPerHostMax(of: copies, on: hostDisks) }
 
-  /// How many copies of a value one host may have.
+  /// Returns the maximum number of a value's copies on one host.
   fileprivate static func copiesPerHostMax(of copies: Int, on hosts: [HostDisks]?) -> Int {
     hosts.map { turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
   }
 
-  /// How often groups of these sizes must each give a member, as long as they have one.
+  /// Returns the number of rounds needed to pick `count` members from groups of the given sizes, if each round picks
+  /// one member from every group that has one left.
   private static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
     (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
   }
 
-  /// Whether most copies of every value are left without these members. Among many disks, most pairs share no slot.
+  /// Returns whether every value keeps a majority of its copies without the `missing` members. The actual placement is
+  /// checked, because among many disks most pairs share no slot.
   package func keepsMajorities(without missing: Set<Member>) -> Bool {
     if surelyKeepsMajorities(without: missing) { return true }
     return hasDisks
       && (0..<Slot.count).allSatisfy { 2 * owners(of: Slot(number: $0)).count(where: missing.contains) < copies }
   }
 
-  /// The same wherever the draws have put them.
+  /// Returns whether every value keeps a majority of its copies without the `missing` members, under any possible
+  /// placement.
   func surelyKeepsMajorities(without missing: Set<Member>) -> Bool {
     members.filter { $0.storesValues && missing.contains($0.member) }.areMinority(of: copies, on: hostDisks)
   }
 }
 
 extension [LayoutMember] {
-  /// Whether these disks have fewer than half of the copies of any value, on hosts with those disks.
+  /// Returns whether these disks together always hold fewer than half of a value's copies, given the disks of all
+  /// `hosts`.
   func areMinority(of copies: Int, on hosts: [HostDisks]?) -> Bool {
     let copiesPerHost = MemberList.copiesPerHostMax(of: copies, on: hosts)
     return 2 * Dictionary(grouping: self, by: \.host).values.reduce(0) { $0 + Swift.min($1.count, copiesPerHost) }

@@ -1,14 +1,14 @@
 import KVCore
 
-/// How many of the 65,536 slots of keys cannot be read or written while some hosts are down or take no more values.
+/// The number of the 65,536 slots that cannot be read or written while some hosts are down or accept no more values.
 package struct Availability: Equatable, Sendable {
   package private(set) var unreadable = 0
   package private(set) var unwritable = 0
 
   package init() {}
 
-  /// Asks for each of some slots whether a quorum of its owners is among those that answer, and among those that take values.
-  /// The latter are some of the former.
+  /// Adds the slots in `numbers` to the counts. A slot is readable if a quorum of its owners is in `answering`, and
+  /// writable if a quorum is in `writable`, which must be a subset of `answering`.
   package mutating func count(
     _ numbers: Range<Int>, of layout: Layout, answering: Set<Member>, writable: Set<Member>
   ) {

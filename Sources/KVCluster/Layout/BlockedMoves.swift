@@ -1,14 +1,15 @@
 import KVCore
 
-/// The groups that wait for room on a disk, and what follows from them for the order of the others.
+/// The groups whose move is blocked by a full disk, and the resulting order in which the other groups move.
 ///
-/// They are set back, since the keys of a moving group need the votes of their next owners. No further group moves to that disk
-/// while it reports its `RoomShortage`. Groups that take values away from it go first.
+/// Blocked groups are set back to their previous owners, because the keys of a moving group need the votes of their
+/// next owners. No further group moves to the full disk while it reports a `RoomShortage`. Groups that free space on
+/// that disk move first.
 struct BlockedMoves {
   private let layout: Layout
-  /// The groups that wait, by the member that they wait for.
+  /// The blocked groups, by the member that lacks free space for them.
   private let waiting: [Member: [Int]]
-  /// The members that cannot even complete what they keep. None of their groups may move.
+  /// The members that lack free space even for slots that they already own. No group that they are to own may move.
   private let incomplete: [Member]
 
   init(_ layout: Layout, _ hellos: [Hello]) {
@@ -25,12 +26,13 @@ struct BlockedMoves {
 
   var isEmpty: Bool { waiting.isEmpty }
 
-  /// The waiting groups that have not been set back.
+  /// The blocked groups that have not been set back yet.
   var moving: [Int] { Set(waiting.values.joined()).filter { layout.groups[$0].phase == .moving }.sorted() }
 
   var toSetBack: [Int] { moving.filter(layout.canSetBack) }
 
-  /// The names of the full hosts, if no other group is moving or may move.
+  /// The names of the full members if they block the whole change, because no other group is moving or may move.
+  /// Otherwise empty.
   var stoppingNames: [String] {
     guard !isEmpty, layout.groups.count(where: { $0.phase == .moving }) == moving.count,
       next(of: layout.groups.indices.filter { layout.groups[$0].phase == .old }, countMax: 1).isEmpty
@@ -38,7 +40,7 @@ struct BlockedMoves {
     return layout.members.filter { waiting[$0.member] != nil }.map(\.name)
   }
 
-  /// Up to so many of these groups to move next.
+  /// Returns up to `countMax` of the groups in `old` that should move next.
   func next(of old: [Int], countMax: Int) -> [Int] {
     guard !isEmpty else {
       return Array(old.lazy.filter { GroupChange(of: $0, layout).isMove }.prefix(countMax))

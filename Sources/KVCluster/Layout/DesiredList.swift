@@ -1,23 +1,24 @@
 import KVCore
 
-/// The member list that follows from what the hosts' files ask for, or why there is none.
+/// Derives the next member list from the hosts' configurations, or reports why that is not possible.
 extension LayoutPlan {
-  /// Why something that is wished does not happen.
+  /// The reason why a desired change of the layout cannot begin.
   struct Obstacle: Error {
     let text: String
     var cause = Problem.Code.changeBlocked
   }
 
-  /// What is wished, the wish of most first.
+  /// The distinct member lists that the hosts' configurations ask for, the most common first.
   var wishes: [DesiredMembers] {
     Dictionary(grouping: all.filter { $0.diskNumber == 0 }.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }
       .compactMap(\.first)
   }
 
-  /// The disks of a list that is yet to be drawn up, which takes much longer than to find them.
+  /// The hosts and disks of a prospective member list. A draft is much cheaper than the list itself, which needs fitted
+  /// weights.
   struct Draft {
     let wish: DesiredMembers
-    /// Each host's data directory.
+    /// The data directory of each host.
     let directories: [DiskID]
     let choice: DiskChoice
 
@@ -28,7 +29,8 @@ extension LayoutPlan {
     }
   }
 
-  /// What follows from a wish, if a majority of the members, and of the hosts that it names, have it.
+  /// Returns the draft for a desired member list. Throws unless a majority of the current members, and of the desired
+  /// hosts, is configured with that list.
   func draft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
     if let reason = replaced(layout) { throw Obstacle(text: reason) }
     let hosts = layout.current.hosts
@@ -54,14 +56,14 @@ extension LayoutPlan {
     return draft
   }
 
-  /// What follows from a wish, however few hosts have it.
+  /// Returns the draft for a desired member list, regardless of how many hosts are configured with it.
   func checkedDraft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
     let directories = try directories(of: wish, layout)
     let draft: Draft
     do throws(Obstacle) {
       draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
     } catch {
-      // A change that waits for room must not hold up the refill of a disk.
+      // A change that waits for free space must not delay the rebuild of a disk.
       guard error.cause == .moveBlocked, !layout.current.hosts.contains(where: { isGivenUp($0, layout) }),
         let present = try? draftOfPresentHosts(layout), !present.describes(layout.current)
       else { throw error }
@@ -74,7 +76,8 @@ extension LayoutPlan {
     return draft
   }
 
-  /// A host that has come back with another disk is a change of its own.
+  /// Returns the draft for the current hosts with the disks that they report now. A host that returns with another disk
+  /// is a change in itself.
   private func draftOfPresentHosts(_ layout: Layout) throws(Obstacle) -> Draft {
     let list = layout.current
     return Draft(
@@ -82,7 +85,8 @@ extension LayoutPlan {
       choice: try DiskChoice(self, list.wish, layout))
   }
 
-  /// A host may answer and still have no vote, if most of its members are gone.
+  /// Throws if the responding disks are not a quorum for a layout. A host may respond and still have no vote, if most
+  /// of its members are gone.
   private func checkVotes(_ layout: Layout) throws(Obstacle) {
     let answering = Set(all.filter { !$0.isReadOnly }.map(\.disk))
     guard layout.current.hasDisks, !layout.isQuorum(answering) else { return }
@@ -103,7 +107,7 @@ extension LayoutPlan {
     try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
   }
 
-  /// Which data directory a wished host has.
+  /// Returns the id of a desired host's data directory.
   private func disk(of name: String, _ layout: Layout) throws(Obstacle) -> DiskID {
     let member = layout.current.members.first { $0.name == name }
     guard let disk = hello(name)?.disk ?? member?.disk else {
@@ -121,7 +125,8 @@ extension LayoutPlan {
 
   func isGivenUp(_ member: LayoutMember, _ layout: Layout) -> Bool { layout.lost.contains(member.member) }
 
-  /// A host whose disk is another than before. With one copy, what it held is gone.
+  /// Returns an error message if values have a single copy and a member reports a different disk than the layout names,
+  /// since its values are then missing. Otherwise returns nil.
   func replaced(_ layout: Layout) -> String? {
     for member in layout.current.members where member.storesValues && !isGivenUp(member, layout) {
       guard let hello = hello(member.name), hello.disk != member.disk, layout.current.copies == 1 else { continue }
@@ -131,7 +136,8 @@ extension LayoutPlan {
     return nil
   }
 
-  /// Each disk keeps its number; a new one gets the next.
+  /// Builds the member list for a draft. Known disks keep their member numbers, and each new disk gets the next unused
+  /// number.
   func list(of draft: Draft, after layout: Layout?) -> MemberList {
     var last = layout?.lastMember.number ?? 0
     func number(_ disk: DiskID) -> Member {

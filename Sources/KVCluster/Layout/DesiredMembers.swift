@@ -1,20 +1,20 @@
 import KVCore
 
-/// What the operator's file on one host asks for.
+/// The hosts, number of copies and placement rule that one host's configuration file asks for.
 package struct DesiredMembers: Hashable, Sendable {
-  /// The hosts in order.
+  /// The hosts in their configured order.
   package let hosts: [DesiredHost]
-  /// How many copies there are to be of each value.
+  /// The desired number of copies of each value.
   package let copies: Int
   package let rule: PlacementRule
 
-  /// Where nothing is drawn, weights and zones have no effect.
+  /// With the rule `ranges`, weights and zones have no effect and are discarded.
   package init(hosts: [DesiredHost], copies: Int, rule: PlacementRule) {
     self.hosts = rule == .ranges ? hosts.map { DesiredHost(name: $0.name) } : hosts
     (self.copies, self.rule) = (copies, rule)
   }
 
-  /// What a configuration asks for.
+  /// Extracts the desired members from a configuration. Peers with weight 0 store nothing and are left out.
   package init(_ configuration: Configuration) {
     self.init(
       hosts: configuration.peers.filter { $0.weight > 0 }.map {
@@ -25,7 +25,7 @@ package struct DesiredMembers: Hashable, Sendable {
 
   package var names: [String] { hosts.map(\.name) }
 
-  /// The hosts as they take part in the choice of owners, by what is wished. `digest` is MD5.
+  /// Returns the hosts as input for rendezvous hashing, with their configured weights. `digest` must compute MD5.
   package func drawing(_ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
     hosts.map { host in
       RendezvousMember(
@@ -35,7 +35,7 @@ package struct DesiredMembers: Hashable, Sendable {
   }
 }
 
-/// A host that is wished for.
+/// One host of a `DesiredMembers` list.
 package struct DesiredHost: Hashable, Sendable {
   package let name: String
   package let weight: Int
@@ -47,13 +47,14 @@ package struct DesiredHost: Hashable, Sendable {
 }
 
 extension MemberList {
-  /// What a file says that asks for this list.
+  /// The configuration that asks for this list.
   package var wish: DesiredMembers {
     DesiredMembers(
       hosts: hosts.map { DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
   }
 
-  /// The list that is wished, on those data directories. `hosts` only give the weights here. `digest` is MD5, for what is drawn.
+  /// Creates the desired list with one member for each host's data directory. `hosts` is used only to derive weights.
+  /// `digest` must compute MD5, which seeds the rendezvous hashing.
   package init(
     _ wish: DesiredMembers, numbers: [Member], disks: [DiskID], weighing hosts: [HostDisks]? = nil,
     digest: ([UInt8]) -> [UInt8]
@@ -73,7 +74,7 @@ extension MemberList {
     self.init(members, copies: wish.copies, rule: wish.rule)
   }
 
-  /// How many slots each member answers for, in the order of the list.
+  /// The number of slots of which each member is the first owner, in the order of the list.
   package var slotCounts: [Int] {
     var counts: [Member: Int] = [:]
     for number in 0..<Slot.count { counts[firstOwner(of: Slot(number: number)).member, default: 0] += 1 }

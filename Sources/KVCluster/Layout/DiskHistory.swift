@@ -1,14 +1,14 @@
 import KVCore
 
-/// How far a disk's votes had come when its host last told of itself. It only ever goes on; a data directory that was put
-/// back to an earlier state, from a snapshot or a backup, begins before what others remember of it.
+/// Counters that show how far a disk's voting had progressed when its host sent a heartbeat. They never decrease, so a
+/// disk that was restored from a snapshot or backup is recognised by counters below those that other hosts remember.
 package struct DiskHistory: Hashable, Sendable {
-  /// How often a node has been started on the disk, or has noted there that the disk has voted since: every few seconds, so
-  /// that a copy of the disk from before is known for one.
+  /// Incremented when a node starts on the disk, and every few seconds while the disk votes, so that an earlier copy of
+  /// the disk can be recognised.
   package let bootCount: UInt64
-  /// No process before this one has used a ballot whose counter is above this.
+  /// An upper bound on the ballot counters that earlier processes have used on this disk.
   package let begunAbove: UInt64
-  /// The highest counter that this one has used, as far as that is on the disk.
+  /// The highest ballot counter that the current process has used and recorded on the disk.
   package let used: UInt64
   /// The counter of the ballot at which the disk last accepted a layout.
   package let accepted: UInt64
@@ -17,22 +17,22 @@ package struct DiskHistory: Hashable, Sendable {
     (self.bootCount, self.begunAbove, self.used, self.accepted) = (bootCount, begunAbove, used, accepted)
   }
 
-  /// Of a disk on which nothing has happened.
+  /// The counters of a disk that has never been used.
   package static let none = DiskHistory(bootCount: 0, begunAbove: 0, used: 0)
 
-  /// Of a disk that could not record its start. It is impossible, so other hosts neither remember it nor take it for a restore.
+  /// The counters of a disk that could not record its start. They fail `isPossible`, so other hosts neither remember
+  /// them nor mistake them for a restore.
   package static let unrecorded = DiskHistory(bootCount: 1 << 33, begunAbove: 0, used: 0)
 
-  /// Whether this may be of a process that came after one whose history that was.
+  /// Returns whether these counters can belong to a process that started after the one that reported `earlier`.
   package func follows(_ earlier: DiskHistory) -> Bool {
     bootCount > earlier.bootCount && begunAbove >= earlier.used && accepted >= earlier.accepted
   }
 
-  /// Whether a disk can have come so far. No node is started more often, or reaches higher counters; going on from there
-  /// could overflow.
+  /// Whether the counters are plausible. No real node reaches higher values, and counting on from them could overflow.
   package var isPossible: Bool { bootCount <= 1 << 32 && max(begunAbove, used, accepted) <= 1 << 61 }
 
-  /// As far as either says.
+  /// Returns the maximum of each counter.
   package func joined(with other: DiskHistory) -> DiskHistory {
     DiskHistory(
       bootCount: max(bootCount, other.bootCount), begunAbove: max(begunAbove, other.begunAbove),
@@ -40,7 +40,8 @@ package struct DiskHistory: Hashable, Sendable {
   }
 }
 
-/// What is remembered of a disk's history, and of which process it was.
+/// The latest `DiskHistory` that a host has received for a peer's disk, with the process that reported it. Used to
+/// detect restored disks.
 package struct RememberedDisk: Hashable, Sendable {
   package let disk: DiskID
   package private(set) var process: UInt64
@@ -48,7 +49,8 @@ package struct RememberedDisk: Hashable, Sendable {
 
   package init(_ hello: Hello) { (disk, process, history) = (hello.disk, hello.process, hello.history) }
 
-  /// Takes note of what a host has told of the disk; false if that is of a time before what is remembered.
+  /// Updates the remembered counters from a heartbeat. Returns false, and changes nothing, if a different process
+  /// reports counters that do not follow them.
   package mutating func take(_ hello: Hello) -> Bool {
     guard hello.process == process || hello.history.follows(history) else { return false }
     history = hello.process == process ? history.joined(with: hello.history) : hello.history

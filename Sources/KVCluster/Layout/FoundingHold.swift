@@ -1,13 +1,15 @@
 import KVCore
 
-/// Whether a host without a layout may store values on its own. Not while the first layout is decided on: that depends on
-/// which hosts have values, so a host without any must not get some from its promise until the layout is in force.
+/// Tracks whether a host without a layout may store values on its own.
+///
+/// The first layout depends on which hosts have values. So a host without values must not store any between its promise
+/// and the moment when the layout takes effect.
 package struct FoundingHold: Sendable {
   private enum State {
     case open
-    /// The host has promised a ballot, and accepted nothing that keeps it from storing.
+    /// The host has promised a ballot, and has not accepted a layout that keeps it from storing.
     case promised
-    /// It has accepted a layout that is made for a host without values. Only a layout ends that.
+    /// The host has accepted a layout that assumes it has no values. Only a layout can end this state.
     case accepted
   }
 
@@ -16,20 +18,20 @@ package struct FoundingHold: Sendable {
 
   package init(rules: LayoutRules = .all) { self.rules = rules }
 
-  /// Whether changes have to wait.
+  /// Whether writes must wait.
   package var isOn: Bool { state != .open && rules.contains(.holdsChanges) }
 
-  /// Whether the host may take its promise back, and then store again.
+  /// Whether the host may revoke its promise and resume storing values.
   package var isRevocable: Bool { state == .promised }
 
-  /// The host promises a ballot: what it tells of its values from now on stays true.
+  /// Records that the host has promised a ballot. From now on, its report of whether it has values must stay true.
   package mutating func promise() { if state == .open { state = .promised } }
 
-  /// The host has taken its promise back.
+  /// Records that the host has revoked its promise.
   package mutating func revoke() { if state == .promised { state = .open } }
 
-  /// The host accepts a layout. One that has values goes on storing: it is the only one in the layout, or takes in
-  /// afterwards what others answer for by it.
+  /// Records that the host has accepted a layout. A host with values keeps storing: either it is the layout's only
+  /// member, or it later hands the values that the layout assigns elsewhere to their owners.
   package mutating func accept(_ layout: Layout, at disk: DiskID, hasValues: Bool) {
     let isSole = layout.members.map(\.disk) == [disk]
     state = layout.version > 1 || isSole || hasValues ? .open : .accepted

@@ -1,27 +1,29 @@
 import KVCore
 
-/// The first layout, and what stands against it.
+/// Plans the first layout, or reports what prevents it.
 extension LayoutPlan {
-  /// The first list, where it is this host's turn to propose it and nothing stands against it.
-  /// Returns the earlier list if that is still right: to weigh a thousand disks takes longer than a round may.
+  /// Returns the first member list if this host is the one to propose it and there is no obstacle. Reuses `earlier` if
+  /// that is still correct, because weighing a thousand disks takes longer than a round may last.
   package func founding(reusing earlier: MemberList? = nil) -> MemberList? {
     guard known == nil, own.wish.names.first == own.name, foundingObstacle == nil else { return nil }
     let hellos = own.wish.names.compactMap(hello)
-    // Values that were stored on one host before it had others are in its charge, and move from there.
+    // If a single host has stored values that the list assigns to others, it founds the cluster alone, and the values
+    // move from there.
     let holders = hellos.filter { $0.valueCount != 0 }
     if holders.isEmpty {
       guard let draft = try? foundingDraft() else { return nil }
       return earlier.map(draft.describes) == true ? earlier : list(of: draft, after: nil)
     }
     let founders = holders.count == 1 && holders[0].strandedCount > 0 ? holders : hellos
-    // By ranges and once, as values were stored before there was a layout; what else is wished is the first change.
+    // Use ranges and one copy, which is how values were stored before there was a layout. The rest of the configuration
+    // becomes the first change.
     return MemberList(
       founders.enumerated().map { index, hello in
         LayoutMember(member: Member(UInt16(index + 1)), name: hello.name, disk: hello.disk)
       }, copies: 1)
   }
 
-  /// The first list of hosts without values.
+  /// Returns the draft of the first list for hosts that have no values.
   private func foundingDraft() throws(Obstacle) -> Draft {
     let draft = Draft(
       wish: own.wish, directories: own.wish.names.compactMap(hello).map(\.disk),
@@ -30,14 +32,14 @@ extension LayoutPlan {
     return draft
   }
 
-  /// Who must agree to the first layout.
+  /// The disks that must agree to the first layout.
   package var foundingHosts: [Hello] { hellos(of: own.wish.names) }
 
-  /// What keeps the hosts from their first layout, in words. All that are listed must be there and of one mind: a host
-  /// that only looks as if it were new may be the one that has the values.
+  /// The reason why the first layout cannot be decided yet, if any. All listed hosts must respond and have the same
+  /// list, because a host that appears to be new may be the one that has the values.
   var foundingObstacle: Obstacle? {
     guard own.wish.names.contains(own.name) else { return Obstacle(text: "\(own.name) is not in its own list") }
-    // All that are listed may have lost their disks.
+    // An unlisted host may be the last member of a cluster whose listed hosts have all lost their disks.
     if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.host) }) {
       return Obstacle(text: "\(member.name), which is not listed, has hosts of this list in its cluster")
     }
@@ -61,7 +63,7 @@ extension LayoutPlan {
     return nil
   }
 
-  /// Two hosts with one disk's id have the copy of one data directory.
+  /// Returns an error message if two hosts report the same disk id, which means that a data directory was copied.
   func twins(_ hellos: [Hello]) -> String? {
     var owners: [DiskID: String] = [:]
     for hello in hellos {

@@ -1,11 +1,14 @@
 import KVCore
 
-/// The round about the first layout. There is no quorum yet that could decide it, so all that are listed must agree, and a
-/// layout that one of them has accepted before is carried through. Otherwise the layout depends on which hosts have values:
-/// these are asked again once all have promised, since from then on a host without values gets none (`FoundingHold`).
+/// The consensus round that decides the first layout.
+///
+/// No quorum is defined yet, so all listed hosts must agree, and a layout that any of them has already accepted is
+/// carried through. Otherwise the layout depends on which hosts have values. The hosts are asked for that again after
+/// all have promised, because from then on a host without values stores none (see `FoundingHold`).
 package struct FoundingRound: Sendable {
+  /// An action for the driver of the round to perform.
   package enum Effect: Hashable, Sendable {
-    /// Ask all hosts again what they hold.
+    /// Ask all hosts again whether they have values.
     case count
     case accept(Layout)
     case decided(Layout)
@@ -26,7 +29,7 @@ package struct FoundingRound: Sendable {
   private var state = State.preparing(promised: [])
   private var found: (ballot: Ballot, layout: Layout)?
 
-  /// A round at a ballot for a first layout.
+  /// Creates a round that proposes `layout` at `ballot`. All of `disks` must agree.
   package init(at ballot: Ballot, for layout: Layout, askedOf disks: [DiskID], rules: LayoutRules = .all) {
     self.rules = rules
     self.ballot = ballot
@@ -45,7 +48,7 @@ package struct FoundingRound: Sendable {
       state = .preparing(promised: promised)
       guard isEnough(promised) else { return [] }
       if !rules.contains(.carriesFoundingsThrough) { found = nil }
-      // A layout of others than these is theirs to decide.
+      // A layout that names other disks must be decided by those disks.
       if let found, !Set(found.layout.members.map(\.disk)).isSubset(of: disks) { return fail(above: ballot) }
       if found == nil, rules.contains(.countsAfterPromises) {
         state = .counting

@@ -1,33 +1,34 @@
 import KVCore
 
-/// What a change of the list means for one group: whether any of its slots gets other owners, and what these compare before
-/// the group is theirs. Nodes and the simulation both ask here.
+/// The effect of a change of the member list on one group: whether any of its slots gets different owners, and which
+/// copies the next owners must compare before the group switches. Nodes and the simulation share this logic.
 package struct GroupChange: Sendable {
   private let group: Int
   private let layout: Layout
-  /// Whether a slot of the group gets other owners. Their order does not matter.
+  /// Whether any slot of the group gets a different set of owners.
   package let isMove: Bool
   private let comparesAll: Bool
 
-  /// `layout` is one with a next list.
+  /// `layout` should have a next list. Without one, `isMove` is false.
   package init(of group: Int, _ layout: Layout, rules: LayoutRules = .all) {
     (self.group, self.layout) = (group, layout)
     isMove = layout.target(of: group).map { Self.changesOwners(group, layout, to: $0) } ?? false
     comparesAll = isMove && rules.contains(.comparesWholeGroups)
   }
 
-  /// The present owners of a slot, whose copies a next owner compares with its own before it counts as one that has all of
-  /// the group; nil if there is nothing to compare.
+  /// Returns the slot's current owners, whose copies the next owner `member` must compare with its own before it counts
+  /// as synced. Returns nil if there is nothing to compare.
   package func sources(of slot: Slot, for member: Member) -> View? {
     let view = layout.view(of: slot)
     guard let next = view.nextOwners, next.contains(member), isCompared(view.owners, next) else { return nil }
-    // A sole owner has all that was decided. And the only copy may be gone.
+    // A sole owner already has everything that was decided, and owners that were given up cannot be asked.
     if view.owners == [member] || Set(view.owners).isSubset(of: layout.lost) { return nil }
     return View(epoch: view.epoch, owners: view.owners, lost: view.lost)
   }
 
-  /// Whether enough of the next owners of each slot have all of the group: most of them, and of the rest all but those that
-  /// are absent. If most of them are given up, all that are left are enough, if as much was given up before.
+  /// Returns whether enough next owners of each slot have the whole group: a majority, and all others that are not
+  /// `absent`. If most next owners are given up, the remaining ones suffice, provided that the current list has lost
+  /// members too.
   package func isComplete(at synced: [Member], absent: [Member]) -> Bool {
     layout.exampleSlots(of: group).allSatisfy { slot in
       let view = layout.view(of: slot)
@@ -36,7 +37,7 @@ package struct GroupChange: Sendable {
     }
   }
 
-  /// Whether the next owners of some slot that must be compared have no majority without these members.
+  /// Returns whether, for some slot that must be compared, the next owners have no majority without `members`.
   func needs(_ members: Set<Member>) -> Bool {
     layout.exampleSlots(of: group).contains { slot in
       let view = layout.view(of: slot)
@@ -45,12 +46,12 @@ package struct GroupChange: Sendable {
     }
   }
 
-  /// Whether one of these members becomes an owner of a slot.
+  /// Returns whether one of `members` becomes an owner of a slot in the group.
   func gives(to members: some Collection<Member>) -> Bool {
     hasOwner(among: members, by: layout.target(of: group), notBy: layout.source(of: group))
   }
 
-  /// Whether one of these members is a next owner of a slot.
+  /// Returns whether one of `members` is a next owner of a slot in the group.
   func involves(_ members: some Collection<Member>) -> Bool {
     guard !members.isEmpty, let next = layout.target(of: group) else { return false }
     return Self.exampleSlots(of: group, next, nil).contains {
@@ -58,7 +59,7 @@ package struct GroupChange: Sendable {
     }
   }
 
-  /// Whether one of these members stops being an owner of a slot.
+  /// Returns whether one of `members` stops being an owner of a slot in the group.
   func takes(from members: some Collection<Member>) -> Bool {
     hasOwner(among: members, by: layout.source(of: group), notBy: layout.target(of: group))
   }
@@ -73,13 +74,16 @@ package struct GroupChange: Sendable {
     }
   }
 
-  /// Slots of a group that moves are compared even if their own owners stay: the switch counts for the whole group, and an
-  /// owner that misses two of them drops its copies, so the others must have what it has. Only a sole owner never does.
+  /// Returns whether the next owners of a slot must compare their copies.
+  ///
+  /// In a moving group this includes slots whose owners stay, except those with a sole owner. A switch counts for the
+  /// whole group, and an owner that misses two switches drops its copies, so the other owners must have everything that
+  /// it has.
   private func isCompared(_ owners: [Member], _ next: [Member]) -> Bool {
     !Self.areSame(owners, next) || comparesAll && next.count > 1
   }
 
-  /// In any order. No member owns a slot twice.
+  /// Compares two lists of owners, ignoring their order. Neither list contains duplicates.
   private static func areSame(_ owners: [Member], _ others: [Member]) -> Bool {
     owners.count == others.count && owners.allSatisfy(others.contains)
   }
@@ -101,14 +105,14 @@ package struct GroupChange: Sendable {
     }
   }
 
-  /// Slots of a group with all owners that it has by two lists: by ranges, those with the same first owners have the same
-  /// others too, and lie side by side, so that a few stand for all.
+  /// Returns slots of the group that together cover every combination of owners under the two lists. With `ranges`,
+  /// adjacent slots with the same first owner have the same other owners too, so a few slots represent all.
   static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> some Sequence<Slot> {
     ExampleSlots(list: list, nextList: next, slot: Slot(group: group, place: 0))
   }
 }
 
-/// The slots of a group, from one on, at which the owners may change by one of two lists.
+/// The slots of a group, starting at `slot`, at which the owners may change under either of two lists.
 private struct ExampleSlots: Sequence, IteratorProtocol {
   let list: MemberList
   let nextList: MemberList?

@@ -1,32 +1,32 @@
-/// How far a group of slots has moved from one list to the next.
+/// The progress of one group of slots in moving from the current member list to the next.
 package struct GroupState: Hashable, Sendable {
   package enum Phase: Hashable, Sendable {
-    /// The present list's owners alone vote.
+    /// Only the owners in the current list vote.
     case old
-    /// The owners of both lists have.
+    /// The owners in both lists vote.
     case moving
-    /// The next list's owners alone have.
+    /// Only the owners in the next list vote.
     case new
   }
 
   package var phase: Phase
   /// The version of the layout at which the voters last changed.
   package var epoch: UInt64
-  /// How often the group has gone to other owners for good.
+  /// The number of completed moves of the group to different owners.
   package var switches: UInt32
-  /// The epoch of the moving that ended so last.
+  /// The epoch that the group had during its last completed move.
   package var switchedFrom: UInt64
 }
 
-/// Whether an owner decides about a group's keys alone, and since when.
+/// Whether an owner decides alone about a group's keys, and since which version of the layout.
 package struct GroupOwnership: Hashable, Sendable {
   /// The version of the layout at which the voters last changed; 0 without a layout.
   package let epoch: UInt64
-  /// Whether others have it too.
+  /// Whether other members may vote on the group's keys too.
   package let isShared: Bool
 
   package init(epoch: UInt64, isShared: Bool) { (self.epoch, self.isShared) = (epoch, isShared) }
 
-  /// Where there is no layout.
+  /// The ownership on a node that has no layout.
   package static let alone = GroupOwnership(epoch: 0, isShared: false)
 }

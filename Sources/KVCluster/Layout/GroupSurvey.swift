@@ -1,19 +1,20 @@
 import KVCore
 
-/// Goes through what the present owners of a group hold, key by key in the order of their bytes, and finds out what of it
-/// is decided: for a host that is to own the group too.
+/// Merges the key listings of a moving group's current owners in byte order, and determines for a next owner which
+/// values are chosen.
 ///
-/// Each is asked for its keys page by page, by the layout under which the group moves: no round of an earlier one can come
-/// to a decision any more without the owners that have answered. A host that stays an owner also goes through them: it may have missed
-/// what the others have decided, and counts for the new owners as soon as it says that it has all.
+/// Each owner is asked for its keys page by page, under the layout in which the group moves. No round of an earlier
+/// layout can then reach a decision without the owners that have responded. A member that stays an owner runs a survey
+/// too: it may have missed decisions, and it counts towards the next owners' quorum as soon as it reports that it is
+/// synced.
 package struct GroupSurvey: Sendable {
-  /// What is to be done about a key.
+  /// The survey's result for one key.
   package enum Finding: Hashable, Sendable {
-    /// A majority of its owners hold this.
+    /// A majority of the key's owners hold this version.
     case decided(HeldKey, holders: [Member])
-    /// They differ: only a round makes it certain.
+    /// The owners disagree, so a round must settle the key.
     case unsettled(Key)
-    /// The same, and these owners cannot read its file.
+    /// The key is unsettled, and these owners cannot read its file.
     case unreadable(Key, at: Set<Member>)
 
     package var mayBeLastCopy: Bool { if case .decided(_, let holders) = self { holders.count < 2 } else { true } }
@@ -26,15 +27,17 @@ package struct GroupSurvey: Sendable {
     }
   }
 
+  /// The action that the driver must perform next.
   package enum Step: Hashable, Sendable {
-    /// These are to be asked for what they hold behind that key.
+    /// Request the next page of keys from each of these owners.
     case ask([Question])
     case take([Finding])
-    /// Too few of the owners of some slot answer. These do not.
+    /// Too few owners of some slot respond. The listed members are the ones that do not.
     case stuck([Member])
     case finished
   }
 
+  /// A request to one owner for the page of keys that follows `behind`.
   package struct Question: Hashable, Sendable {
     package let source: Member
     package let behind: Key?
@@ -42,28 +45,29 @@ package struct GroupSurvey: Sendable {
     package init(source: Member, behind: Key?) { (self.source, self.behind) = (source, behind) }
   }
 
-  /// How far one owner has told what it holds.
+  /// The position in one owner's listing.
   private struct Telling {
     var page: ArraySlice<HeldKey> = []
-    /// The last key that it has told of. What it does not list up to that key it does not have.
+    /// The last key that the owner has listed. The owner has no unlisted keys up to this one.
     var last: Key?
     var isLast = false
 
     var wantsPage: Bool { page.isEmpty && !isLast }
   }
 
-  /// How many keys are told of at a time.
+  /// The maximum number of findings in one step.
   package static let findingsMax = 500
 
   private let group: Int
   private let slot: @Sendable (Key) -> Slot
-  /// The present owners, by the second byte of the slot; nil if nothing is to be found out.
+  /// The current owners of each slot, indexed by the slot's place in the group; nil for a slot that needs no
+  /// comparison.
   private let views: [View?]
-  /// The owners that answer, in the order of their numbers.
+  /// The listings of the owners that respond, sorted by member number.
   private var tellings: [(member: Member, telling: Telling)]
   private var silent: [Member] = []
 
-  /// A survey of what a member needs of a group that moves. What was on a disk that is given up no move waits for.
+  /// Creates a survey of the keys that `member` needs from a moving group. Disks that were given up are not asked.
   package init(of group: Int, for member: Member, _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot) {
     (self.group, self.slot) = (group, slot)
     let change = GroupChange(of: group, layout)
@@ -73,7 +77,7 @@ package struct GroupSurvey: Sendable {
     silent = asked.intersection(layout.lost).sorted()
   }
 
-  /// What is to be done next.
+  /// Returns the next action for the driver.
   package mutating func next() -> Step {
     guard isAnswered else { return .stuck(silent) }
     let questions = tellings.filter(\.telling.wantsPage).map {
@@ -88,22 +92,22 @@ package struct GroupSurvey: Sendable {
     return tellings.contains(where: \.telling.wantsPage) ? next() : .finished
   }
 
-  /// One has told what it holds behind the last key that it had told of before.
+  /// Records the next page of keys from `source`.
   package mutating func take(_ page: [HeldKey], isLast: Bool, from source: Member) {
-    // A page without an end says nothing of what is behind it.
+    // An empty page that is not the last makes no progress, so treat the owner as unresponsive.
     guard isLast || !page.isEmpty else { return fall(silent: source) }
     guard let index = tellings.firstIndex(where: { $0.member == source }) else { return }
     tellings[index].telling = Telling(
       page: page[...], last: page.last?.key ?? tellings[index].telling.last, isLast: isLast)
   }
 
-  /// One gives no answer: the others may be enough.
+  /// Records that `source` does not respond. The survey continues if the other owners form a quorum.
   package mutating func fall(silent source: Member) {
     tellings.removeAll { $0.member == source }
     silent.append(source)
   }
 
-  /// Whether most owners of each slot answer.
+  /// Whether a quorum of each slot's owners responds.
   private var isAnswered: Bool {
     silent.isEmpty || views.allSatisfy { view in view.map { $0.isQuorum(tellings.map(\.member)) } ?? true }
   }
@@ -112,7 +116,8 @@ package struct GroupSurvey: Sendable {
     tellings.compactMap(\.telling.page.first?.key).min { $0.bytes.lexicographicallyPrecedes($1.bytes) }
   }
 
-  /// What its owners say of the first key of all. What lies on the disk of a host that does not own it counts for nothing.
+  /// Removes `key`, the smallest remaining key, from all listings and returns its finding. Copies on members that do
+  /// not own the key are ignored.
   private mutating func takeFirst(_ key: Key) -> Finding? {
     let slot = slot(key)
     let view = slot.group == group ? views[slot.place] : nil
@@ -124,7 +129,7 @@ package struct GroupSurvey: Sendable {
     }
     guard let view else { return nil }
     let unreadable = Set(view.voters.filter { held[$0]?.isUnreadable == true })
-    // Floors say nothing here: they are for who proposes something.
+    // Floors are irrelevant here, because only a proposer needs them.
     for member in view.voters where !unreadable.contains(member) && tellings.contains(where: { $0.member == member }) {
       let own = held[member].map { AcceptedVersion(ballot: $0.ballot, descriptor: $0.descriptor, hasBytes: true) }
       guard

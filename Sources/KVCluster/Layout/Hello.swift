@@ -1,6 +1,7 @@
 import KVCore
 
-/// A group that a new owner has all of, as of the epoch at which it began to move.
+/// A moving group, identified together with the epoch at which its move began. A next owner reports it once it has all
+/// of the group's keys.
 package struct SyncedGroup: Hashable, Sendable {
   package let group: UInt8
   package let epoch: UInt64
@@ -11,7 +12,7 @@ package struct SyncedGroup: Hashable, Sendable {
   }
 }
 
-/// Where a host is to be found, as a peer list would say it.
+/// A host's name and network address, as they would appear in `[Peers]`.
 package struct HostAddress: Hashable, Sendable {
   package let name: String
   package let address: String
@@ -40,39 +41,41 @@ extension HostAddress {
   }
 }
 
-/// What a host tells the others of one of its disks, again and again.
+/// The state of one disk or data directory, which its host sends to the other hosts in every heartbeat.
 package struct Hello: Hashable, Sendable {
-  /// A `MemberName`.
+  /// The disk's `MemberName`.
   package let name: String
   package let disk: DiskID
-  /// Tells the process from any other on the same disk, or on a copy of it: a random number.
+  /// A random number that distinguishes the sending process from any other on the same disk, or on a copy of it.
   package let process: UInt64
-  /// How far the disk's votes have come.
+  /// The disk's voting counters, by which peers detect a restore.
   package var history: DiskHistory
-  /// The cluster that the disk belongs to, once it does.
+  /// The cluster that the disk belongs to; nil until it has joined one.
   package var cluster: ClusterID?
-  /// The version of the layout that it uses; 0 for none.
+  /// The version of the layout that the disk uses; 0 for none.
   package var version: UInt64
   package var wish: DesiredMembers
-  /// How many values there are on the disk; nil while they are being counted.
+  /// The number of values on the disk; nil while they are being counted.
   package var valueCount: UInt64?
-  /// How many of them the wished list gives to others.
+  /// The number of values on the disk that the desired list assigns to other members.
   package var strandedCount: UInt64
   package var synced: [SyncedGroup]
   /// The groups of the disk's `RoomShortage`. None of them is among `synced`.
   package var withoutRoom: [SyncedGroup] = []
-  /// Whether nothing is left on the disk that others had to be asked about whether it is theirs by now.
+  /// Whether the disk has no leftover values that it must still check with their new owners.
   package var isSwept: Bool
-  /// Where the hosts of the layout are to be found: one that joins may not list those that leave.
+  /// The addresses of the layout's hosts. They are needed because a joining host's configuration may not list the hosts
+  /// that are leaving.
   package var addresses: [HostAddress]
-  /// Nil from a release that knows no `Disks=`. Only a `HostGreeting` carries this and what follows.
+  /// The disk's size and usage; nil from a release without `Disks=`. Only a `HostGreeting` transmits this field,
+  /// `leaving` and `overdue`.
   package var space: DiskSpace?
-  /// The numbers of the host's disks that are to store nothing, and of those that have failed for `DiskGrace=`.
+  /// The numbers of the host's disks that are to store nothing. `overdue` has those that have failed for `DiskGrace=`.
   package var leaving: Set<Int> = []
   package var overdue: Set<Int> = []
-  /// Whether its last write has failed for another reason than room. It then cannot propose a layout.
+  /// Whether the disk's last write failed for a reason other than lack of space. Such a disk cannot propose a layout.
   package var isUnwritable = false
-  /// Whether the disk is open only as a source. It cannot even record its start.
+  /// Whether the disk is open only as a source of values. Such a disk cannot even record its start.
   package var isReadOnly: Bool { isUnwritable && history == .unrecorded }
 
   package var host: String { MemberName.host(of: name) }
@@ -90,18 +93,21 @@ package struct Hello: Hashable, Sendable {
     (self.isSwept, self.addresses) = (isSwept, addresses)
   }
 
-  /// Whether it says more than an earlier one. Votes, counts of values and space change with every write.
+  /// Returns whether the state differs from `last`, ignoring the fields that change with every write: the voting
+  /// counters, the value count and the space.
   package func isNews(after last: Hello) -> Bool {
     var hello = self
     (hello.history, hello.valueCount, hello.space) = (last.history, last.valueCount, last.space)
     return hello != last
   }
 
-  /// Marks a group without room in the list of those that are synced. Earlier releases ignore it, since no group has such an epoch.
+  /// Set in the epoch to encode a `withoutRoom` group in the list of synced groups. Earlier releases ignore such an
+  /// entry, since no group has that epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
   private static let unwritableWord = "disk-unwritable"
 
-  /// In the place of `words`, level 2 reads host names. Later levels skip those that they do not know.
+  /// Encodes the state. `words` are flags in a field where protocol level 2 expects host names; later levels skip the
+  /// flags that they do not know.
   package func write(to writer: inout ByteWriter, words: [String] = []) {
     writer.write(name)
     writer.write(disk)

@@ -1,8 +1,8 @@
 import KVCore
 import KVHTTP
 
-/// Sixteen random bytes that a data directory is given when it is made: what tells one disk from another, whatever the
-/// host is called.
+/// Sixteen random bytes that are assigned to a data directory when it is created. They identify the disk independently
+/// of its host's name.
 package struct DiskID: Hashable, Comparable, Sendable, CustomStringConvertible {
   package let high: UInt64
   package let low: UInt64
@@ -12,17 +12,17 @@ package struct DiskID: Hashable, Comparable, Sendable, CustomStringConvertible {
     self.low = low
   }
 
-  /// One that no other disk has.
+  /// Returns a new, unique id.
   package static func random() -> DiskID { DiskID(high: .random(in: 0...(.max)), low: .random(in: 0...(.max))) }
 
-  /// 32 hex digits, as in the file `id`.
+  /// The id as 32 hexadecimal digits, as stored in the file `id`.
   package var description: String { Hexadecimal.digits(high, low) }
 
-  /// By their bytes.
+  /// Orders ids by their bytes.
   package static func < (left: DiskID, right: DiskID) -> Bool { (left.high, left.low) < (right.high, right.low) }
 }
 
-/// What a cluster is called, for ever: 16 bytes, chosen with its first layout.
+/// The permanent identifier of a cluster: 16 bytes that are chosen with its first layout.
 package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
   package let high: UInt64
   package let low: UInt64
@@ -32,7 +32,7 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     self.low = low
   }
 
-  /// 32 hex digits.
+  /// The id as 32 hexadecimal digits.
   package var description: String { Hexadecimal.digits(high, low) }
 }
 

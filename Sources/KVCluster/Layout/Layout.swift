@@ -1,29 +1,31 @@
 import KVCore
 
-/// Who is in the cluster and where values are: one version of what the nodes decide among themselves.
+/// One version of the cluster's agreed membership: which disks are members, and which of them own each group of slots,
+/// also while values move.
 package struct Layout: Hashable, Sendable {
   package let cluster: ClusterID
   package private(set) var version: UInt64
   package private(set) var current: MemberList
-  /// Where the cluster is going, while it goes.
+  /// The member list that the running change leads to; nil if no change is running.
   package private(set) var next: MemberList?
-  /// Where it was going before, the earliest first.
+  /// The earlier goals of the running change that some groups still use, the earliest first.
   private(set) var superseded: [SupersededGoal] = []
-  /// The members in any list, each disk once, those of the present list first.
+  /// The members of all lists, without duplicate disks. Those of the current list come first.
   package private(set) var members: [LayoutMember] = []
   package private(set) var groups: [GroupState]
-  /// The highest number ever given to a member.
+  /// The highest member number ever assigned.
   package private(set) var lastMember: Member
-  /// The lists of the version before, whose members must agree to this one.
+  /// The lists of the previous version, whose members must agree to this version.
   package private(set) var predecessors: [MemberList]
-  /// Members that are gone for good, and what they held with them: no round waits for their word.
+  /// The members that were given up, together with their data. No round waits for their votes.
   package private(set) var lost: Set<Member> = []
-  /// What was wished and then called off: nothing begins because of it before something else is wished.
+  /// The desired members of a change that was cancelled. That change does not begin again until the hosts have asked
+  /// for something else.
   package private(set) var refused: DesiredMembers?
-  /// Tells this version from others that were proposed for the same number.
+  /// The ballot of the proposal, which distinguishes this layout from others that were proposed with the same version.
   package private(set) var proposal: Ballot
 
-  /// The first version.
+  /// Creates the first version of a cluster's layout.
   package init(first list: MemberList, of cluster: ClusterID = ClusterID(high: 0, low: 0), proposal: Ballot) {
     self.cluster = cluster
     version = 1
@@ -36,7 +38,7 @@ package struct Layout: Hashable, Sendable {
     self.proposal = proposal
   }
 
-  /// A version that was decided elsewhere.
+  /// Creates a layout from its decoded fields.
   init(
     cluster: ClusterID, version: UInt64, current: MemberList, next: MemberList?, superseded: [SupersededGoal] = [],
     groups: [GroupState], lastMember: Member, predecessors: [MemberList], lost: Set<Member>, refused: DesiredMembers?,
@@ -48,14 +50,15 @@ package struct Layout: Hashable, Sendable {
     updateMembers()
   }
 
-  /// The same layout, which finds owners in a time that does not depend on the number of hosts. It shares the tables of an earlier one.
+  /// Returns a copy with lookup tables, which finds owners in a time that does not depend on the number of hosts.
+  /// Tables are shared with `earlier` where the lists are equal.
   package func tabulated(like earlier: Layout?) -> Layout {
     var layout = self
     layout.mapLists { $0.tabulated(like: earlier?.lists ?? []) }
     return layout
   }
 
-  /// The layout as it would be if all groups had arrived, for planning.
+  /// The layout as it will be once all groups have moved. Used only for planning.
   var outcome: Layout {
     var layout = self
     (layout.current, layout.next, layout.superseded) = (next ?? current, nil, [])
@@ -69,7 +72,7 @@ package struct Layout: Hashable, Sendable {
     for place in superseded.indices { superseded[place].list = transform(superseded[place].list) }
   }
 
-  /// Drops the goals that no group uses any more, and collects the members of the other lists.
+  /// Drops the superseded goals that no group uses any more, and recomputes `members` from the remaining lists.
   private mutating func updateMembers() {
     superseded.removeAll { !$0.isUsed }
     var seen: Set<DiskID> = []
@@ -77,9 +80,9 @@ package struct Layout: Hashable, Sendable {
   }
 }
 
-/// What may follow a layout. Each is a version of its own.
+/// The transitions from one layout to the next. Each returns a new version.
 extension Layout {
-  /// A change begins; nothing moves yet.
+  /// Begins a change to `list`. No group moves yet.
   package func changing(to list: MemberList, proposal: Ballot) -> Layout {
     precondition(next == nil, "one change at a time")
     var following = redirecting(to: list, proposal: proposal)
@@ -87,7 +90,8 @@ extension Layout {
     return following
   }
 
-  /// The change takes a new goal. No group gets other voters by that: each goes on from where it is, or is moving to.
+  /// Gives the change a new goal. No group's voters change: each group continues from the list that it has reached or
+  /// is moving to.
   package func redirecting(to list: MemberList, proposal: Ballot) -> Layout {
     var following = following(proposal)
     if let next {
@@ -103,13 +107,15 @@ extension Layout {
     return following
   }
 
-  /// These groups' keys become the business of both lists' owners.
+  /// Starts moving the given groups. The owners in both lists then vote on their keys.
   package func moving(_ moved: [Int], proposal: Ballot) -> Layout {
     changingGroups(moved, from: .old, to: .moving, proposal)
   }
 
-  /// These groups have arrived. If the owners of a group stay, that does not count as a switch: they have compared nothing, so
-  /// an owner that was away may be one of two that have a value, and must not drop it.
+  /// Switches the given groups to their next owners.
+  ///
+  /// A group whose owners stay does not count as switched. Its owners have compared nothing, so one that was absent may
+  /// hold one of only two copies of a value, and must not drop it.
   package func switching(_ moved: [Int], proposal: Ballot, rules: LayoutRules = .all) -> Layout {
     var following = changingGroups(moved, from: .moving, to: .new, proposal)
     for group in moved where !rules.contains(.countsOnlyMoves) || GroupChange(of: group, self).isMove {
@@ -119,13 +125,14 @@ extension Layout {
     return following
   }
 
-  /// These groups stay where they were, which is always safe: every write was there too.
+  /// Sets the given moving groups back to their previous owners. This is always safe, because those owners have taken
+  /// part in every write.
   package func cancelling(_ moved: [Int], proposal: Ballot) -> Layout {
     changingGroups(moved, from: .moving, to: .old, proposal)
   }
 
-  /// The way back to the list that the change began with, group by group: the same change seen from its other end. What
-  /// was moving stays where it was. Where a wish is refused, it begins nothing again.
+  /// Reverses the running change by swapping the current and next lists, so that the groups move back one by one.
+  /// Moving groups are set back. The desired members passed as `refusing` do not begin another change.
   package func reversing(refusing wish: DesiredMembers? = nil, proposal: Ballot) -> Layout {
     guard let next else { preconditionFailure("there is a change to go back on") }
     let moving = groups.indices.filter { groups[$0].phase == .moving }
@@ -138,26 +145,28 @@ extension Layout {
     return following
   }
 
-  /// What was called off may be wished again.
+  /// Clears `refused`, so that the cancelled change may be requested again.
   package func acceptingWishes(proposal: Ballot) -> Layout {
     var following = following(proposal)
     following.refused = nil
     return following
   }
 
-  /// Members are gone for good. What they may have decided among themselves meanwhile is overridden, should they ever be
-  /// heard of again: they cannot have come as far. Where the version before is not known to be decided, `decided` is the
-  /// last that is: which hosts own the groups that have changed since may have been decided otherwise elsewhere, so
-  /// that they are given an epoch of their own. So is all of which there are copies: what the hosts that are given up have asked
-  /// of the hosts that are left must not come to be done after these have decided without them.
+  /// Gives up `members` permanently. The version jumps ahead, so that it overrides any layout that they may have
+  /// decided among themselves, should they ever return.
+  ///
+  /// If this layout is not known to be decided, `decided` is the last version that is. Groups that have changed since
+  /// then get a new epoch, because their owners may have been decided differently elsewhere. If values have copies, all
+  /// groups get a new epoch, so that a delayed request from a lost host cannot take effect after the remaining hosts
+  /// have decided without it.
   package func losing(
     _ members: Set<Member>, since decided: UInt64 = .max, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {
     var following = following(proposal)
     following.lost.formUnion(members)
     guard rules.contains(.jumpsWhenForced) else { return following }
-    // Two that are forced apart from each other are not of one version, so that the higher one prevails later: each round
-    // draws from its own ballot how far it goes.
+    // Each round derives the size of the jump from its own ballot, so that two layouts that are forced independently
+    // have different versions and the higher one prevails.
     let drawn = RendezvousDraw.mix(proposal.counter ^ UInt64(proposal.member.number) << 48) >> (64 - Self.drawnBits)
     following.version = version + Self.forcedVersions * (1 + drawn)
     let isRenewed = hasCopies && rules.contains(.refusesTheLost)
@@ -167,8 +176,8 @@ extension Layout {
     return following
   }
 
-  /// Another disk of the same host stands in for a member that was given up, in whatever lists that is. Its slots begin
-  /// with nothing; so every member's votes about them begin anew.
+  /// Replaces a member that was given up with another disk of the same host, in all lists. The new disk's slots start
+  /// empty, so all groups get a new epoch.
   package func substituting(
     _ lost: Member, by disk: DiskID, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {
@@ -182,12 +191,13 @@ extension Layout {
     return following
   }
 
-  /// How many versions ahead a layout is at least that has been forced: more than those come to that it overrides.
+  /// The minimum jump in version when members are given up. It exceeds the number of versions that the overridden
+  /// layouts can reach.
   package static let forcedVersions: UInt64 = 1 << 20
-  /// And how many times as many it may be.
+  /// The number of bits in the pseudorandom factor by which `forcedVersions` is multiplied.
   private static let drawnBits: UInt64 = 28
 
-  /// All groups have arrived, or none has left.
+  /// Ends the change. Either all groups must have moved, or none.
   package func finished(proposal: Ballot) -> Layout {
     precondition(lists.count == 2 && groups.allSatisfy { $0.phase == groups[0].phase }, "all groups are in one place")
     var following = following(proposal)
@@ -212,7 +222,8 @@ extension Layout {
     return following
   }
 
-  /// A group that has arrived at a superseded goal has yet to move to the next list.
+  /// Updates the superseded goals when a group's move ends. A group that has arrived at a superseded goal must still
+  /// move to the next list.
   private mutating func endMove(of group: Int, hasArrived: Bool) {
     for place in superseded.indices {
       if hasArrived { superseded[place].arrived.remove(group) }

@@ -1,10 +1,10 @@
 import KVCore
 
-/// How a layout is written, in messages and in the file `layout`. docs/internals/formats.md specifies it.
+/// The encoding of a layout in messages and in the file `layout`. docs/internals/formats.md specifies it.
 extension Layout {
-  /// A list of more members than this is no list of ours.
+  /// The maximum number of members in a list. A longer list is rejected as malformed.
   package static let membersMax = 2048
-  /// No layout is longer.
+  /// The maximum size of an encoded layout.
   package static let writtenBytesMax = 1 << 20
 
   package func write(to writer: inout ByteWriter) {
@@ -13,7 +13,7 @@ extension Layout {
     writer.write(lastMember.number)
     writer.write(proposal)
     current.write(to: &writer)
-    // Earlier releases refuse more than one goal.
+    // Earlier releases reject a layout with more than one goal.
     writer.write(UInt8(lists.count - 1))
     next?.write(to: &writer)
     for goal in superseded { goal.write(to: &writer) }
@@ -83,7 +83,8 @@ extension GroupState {
 }
 
 extension MemberList {
-  /// Says that disks follow the hosts. Earlier releases refuse such a list, as one with too many copies.
+  /// Set in the number of copies if a list of disks follows the hosts. Earlier releases reject such a list as having
+  /// too many copies.
   private static let disksBit: UInt8 = 0x80
 
   package func write(to writer: inout ByteWriter) {

@@ -1,39 +1,39 @@
 import KVCore
 
-/// A disk that a layout lists.
+/// A disk or data directory in a layout, with the parameters that determine its slots.
 package struct LayoutMember: Hashable, Sendable {
   package let member: Member
-  /// A `MemberName`.
+  /// The member's `MemberName`.
   package let name: String
-  /// 0 for a host's data directory.
+  /// The disk's number within its host; 0 for the data directory.
   package let diskNumber: Int
   package let disk: DiskID
-  /// How much the host is wished to hold in comparison with others.
+  /// The host's configured weight, which sets its share of the values relative to other hosts.
   package let weight: Int
-  /// What it may fail together with, or nil if it fails alone.
+  /// The host's failure zone, or nil if it fails independently of all others.
   package let zone: String?
-  /// What the list places it by.
+  /// The host's parameters for rendezvous hashing.
   package let draw: Draw
-  /// Nil in a list in which each host has only its data directory.
+  /// The disk's size and weight; nil in a list in which every host has only its data directory.
   package var size: Size?
 
-  /// What a disk is placed by within its host.
+  /// The parameters that determine a disk's share within its host.
   package struct Size: Hashable, Sendable {
-    /// 0 for a data directory that stores nothing.
+    /// The size of the file system; 0 for a data directory that stores no values.
     package let mebibytes: Int
-    /// The weight that makes it hold its share.
+    /// The effective weight, fitted so that the disk holds its share.
     package var weight = 1
   }
 
-  /// How a member takes part in the choice of a slot's owners, where these are drawn.
+  /// A host's seed and weight for rendezvous hashing.
   package struct Draw: Hashable, Sendable {
     package let seed: UInt64
-    /// The weight that makes it hold what is wished.
+    /// The effective weight, fitted so that the host holds its configured share.
     package let weight: Int
 
     package init(seed: UInt64, weight: Int) { (self.seed, self.weight) = (seed, weight) }
 
-    /// Of one that is listed where nothing is drawn.
+    /// The placeholder for lists that do not use rendezvous hashing.
     package static let none = Draw(seed: 0, weight: 1)
   }
 
@@ -48,12 +48,12 @@ package struct LayoutMember: Hashable, Sendable {
   /// The host's name in the peer list.
   package var host: String { MemberName.host(of: name) }
 
-  /// Otherwise it only votes about the layout.
+  /// Whether the member stores values. If not, it only votes on the layout.
   package var storesValues: Bool { size?.mebibytes != 0 }
 
   var drawing: RendezvousMember { RendezvousMember(name: name, seed: draw.seed, weight: draw.weight, zone: zone) }
 
-  /// Another disk of the same host.
+  /// Returns a member for another disk of the same host.
   func sibling(_ number: Int, member: Member, disk: DiskID, _ size: Size?) -> LayoutMember {
     var sibling = LayoutMember(
       member: member, name: MemberName.of(host, disk: number), disk: disk, weight: weight, zone: zone, draw: draw)

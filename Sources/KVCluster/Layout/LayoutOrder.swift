@@ -1,26 +1,27 @@
 import KVCore
 
-/// What an administrator has decided about the layout beside what the files ask for.
+/// An administrator's command about the layout, for decisions that the configuration files cannot express.
 package enum LayoutOrder: Hashable, Sendable {
-  /// The change to what was wished so is gone back on, and does not begin again.
+  /// Reverse the change to these desired members, and do not begin it again.
   case callOff(DesiredMembers)
-  /// These members are gone for good.
+  /// Give up these members permanently.
   case giveUp(Set<Member>)
 
-  /// Why it cannot be.
+  /// The reason why a command is refused.
   package struct Void: Error, Equatable, CustomStringConvertible {
     package let description: String
 
-    /// Whether the reason is that the other members can do without those that are to be given up.
+    /// Whether the command is refused as unnecessary, because the other members can continue without those to be given
+    /// up.
     package fileprivate(set) var isOutlived = false
 
     package init(_ description: String) { self.description = description }
   }
 
-  /// The order to call off what is under way.
+  /// Returns the command that cancels the running change, or throws if it cannot be cancelled.
   package static func callingOff(_ layout: Layout) throws(Void) -> LayoutOrder {
     guard let next = layout.next else { throw Void("no change is under way") }
-    // To where a member was given up nothing can go; then it may be turned round again.
+    // A reversal may itself be reversed if it leads to a member that was given up, since no values can move there.
     guard layout.current.wish != layout.refused || layout.leadsIntoLoss else {
       throw Void("the change is being gone back on already")
     }
@@ -33,8 +34,11 @@ package enum LayoutOrder: Hashable, Sendable {
     return .callOff(next.wish)
   }
 
-  /// The order to give up hosts. What they hold is lost, so no host is given up of whom there is a sign of life.
-  /// `isRestored` says that this host was restored from a backup and has no vote: then its copies do not count as left.
+  /// Returns the command that gives up the named hosts or disks. Their data is lost, so the command is refused for any
+  /// that has sent a heartbeat recently.
+  ///
+  /// `isRestored` is true if this host was restored from a backup and has no vote. Its copies then do not count as
+  /// surviving.
   package static func givingUp(
     _ names: [String], of layout: Layout, heard: [Hello], own: Hello, isRestored: Bool = false
   ) throws(Void) -> LayoutOrder {
@@ -56,7 +60,8 @@ package enum LayoutOrder: Hashable, Sendable {
     else {
       throw Void("nobody would be left")
     }
-    // Without need nothing is done that could lose what a few have missed.
+    // Refuse if it is not necessary, because giving up members can lose writes that some of the remaining owners have
+    // missed.
     guard isRestored || !layout.outlives(gone) else {
       var refusal = Void(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
       refusal.isOutlived = true
@@ -65,7 +70,7 @@ package enum LayoutOrder: Hashable, Sendable {
     return .giveUp(lost)
   }
 
-  /// The layout by which it is carried out; nil if it has been, or has nothing to be about any more.
+  /// Returns the layout that carries out the command; nil if it has already been carried out or no longer applies.
   package func following(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
     switch self {
     case .callOff(let wish):
@@ -79,7 +84,7 @@ package enum LayoutOrder: Hashable, Sendable {
     members.isEmpty ? nil : layout.losing(members, proposal: ballot, rules: rules)
   }
 
-  /// Whose votes are not waited for.
+  /// The members whose votes the round for this command does not wait for.
   package var lost: Set<Member> {
     switch self {
     case .callOff: []
@@ -89,7 +94,8 @@ package enum LayoutOrder: Hashable, Sendable {
 }
 
 extension Layout {
-  /// The members that go with a name that is given up. A host that answers does not stand for its disks: they may only be unmounted.
+  /// Returns the members that are given up with `name`. A host's name includes its disks only if the host is not in
+  /// `answering`, because the disks of a running host may merely be unmounted.
   package func members(meantBy name: String, answering: [String]) -> [LayoutMember] {
     let isWholeHost = !answering.contains(name)
     return members.filter { $0.name == name || isWholeHost && $0.host == name }
@@ -98,7 +104,8 @@ extension Layout {
 
 /// Advice for the administrator.
 extension Layout {
-  /// The command that gives up all members without a report; nil if the others can do without them. Part of them would be refused.
+  /// Returns the command line that gives up all members that have not reported, or nil if the others can continue
+  /// without them. Giving up only some of them would be refused.
   package func forceCommand(reported: [DiskID]) -> String? {
     let absent = members.filter { !lost.contains($0.member) && !reported.contains($0.disk) }
     guard !absent.isEmpty, !outlives(lost.union(absent.map(\.member))) else { return nil }
@@ -109,12 +116,12 @@ extension Layout {
     "kvctl layout force" + Set(names).sorted().map { " --accept-loss \($0)" }.joined()
   }
 
-  /// The command that removes a disk, and the host on which to run it.
+  /// Returns advice on how to remove a disk: the command, and the host on which to run it.
   static func adviceToRemove(disk name: String) -> String {
     "on \(MemberName.host(of: name)), run kvctl disk remove \(name)"
   }
 
-  /// What to do instead of giving up members that the others outlive.
+  /// Returns advice on what to do instead of giving up members that the cluster can survive without.
   package func adviceAgainstLoss(of gone: Set<Member>, reported: [DiskID]) -> String {
     if let command = forceCommand(reported: reported) {
       return "others are missing too: bring them back, or give up all together (\(command))"

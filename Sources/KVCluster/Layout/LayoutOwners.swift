@@ -1,24 +1,24 @@
 import KVCore
 
-/// Who owns, coordinates and votes under a layout.
+/// Queries for the owners, coordinators and voters under a layout.
 extension Layout {
-  /// The lists that are in force.
+  /// The member lists that are in force: the current list, any superseded goals, and the next list.
   package var lists: [MemberList] { next.map { [current] + superseded.map(\.list) + [$0] } ?? [current] }
 
-  /// The number of a disk, or nil if it is no member.
+  /// Returns the member number of a disk, or nil if the disk is not a member.
   package func member(of disk: DiskID) -> Member? { members.first { $0.disk == disk }?.member }
 
-  /// Whether a majority of each list that is in force is among these.
+  /// Returns whether `disks` include a majority of every list that is in force.
   package func isQuorum(_ disks: Set<DiskID>, without lost: Set<Member> = []) -> Bool {
     lists.allSatisfy { $0.isMajority(disks, without: self.lost.union(lost)) }
   }
 
-  /// Whether the lists before this one agree to it.
+  /// Returns whether `disks` include a majority of every list of the previous version.
   package func isAgreed(_ disks: Set<DiskID>, without lost: Set<Member> = []) -> Bool {
     predecessors.allSatisfy { $0.isMajority(disks, without: self.lost.union(lost)) }
   }
 
-  /// Who runs the rounds about a slot's keys, and answers for them.
+  /// Returns the slot's first owner, which runs the rounds for its keys and serves them.
   package func coordinator(of slot: Slot) -> LayoutMember {
     owningList(of: slot.group).firstOwner(of: slot)
   }
@@ -27,53 +27,53 @@ extension Layout {
     groups[group].phase == .new ? next ?? current : source(of: group)
   }
 
-  /// Whether values have several copies, or are to have.
+  /// Whether values have several copies in the current or the next list.
   package var hasCopies: Bool { current.copies > 1 || next.map { $0.copies > 1 } ?? false }
 
-  /// Whether some values may have lost most of their copies, while others have not.
+  /// Whether some values may have lost a majority of their copies, so that the surviving ones are their last copies.
   package var hasLastCopies: Bool {
     lost.count > 1
       && ([current] + superseded.map(\.list)).contains { $0.copies > 2 && !$0.surelyKeepsMajorities(without: lost) }
   }
 
-  /// Those that answer for a slot's keys, the one that is to be asked first in front. Where there are copies all who vote do;
-  /// otherwise the host with the only copy.
+  /// Returns the members that can coordinate requests for the slot, in the order in which to try them: all voters if
+  /// values have copies, and otherwise the owner of the only copy.
   package func coordinators(of slot: Slot) -> [LayoutMember] {
     guard hasCopies else { return [coordinator(of: slot)] }
     return view(of: slot).voters.compactMap { voter in members.first { $0.member == voter } }
   }
 
-  /// Whether a disk is that of one of them.
+  /// Returns whether `disk` is one of the slot's `coordinators`.
   package func isCoordinator(_ disk: DiskID?, of slot: Slot) -> Bool {
     guard hasCopies else { return coordinator(of: slot).disk == disk }
     let view = view(of: slot)
     return members.contains { $0.disk == disk && view.hasVoter($0.member) }
   }
 
-  /// Whether values move to a member that was given up, and came from a list without one.
+  /// Whether the next list has a member that was given up, and the current list has none.
   package var leadsIntoLoss: Bool { hasLost(next) && !hasLost(current) }
 
-  /// Whether values move away from a member that was given up.
+  /// Whether the current list has a member that was given up, and the next list has none.
   package var leadsAway: Bool { hasLost(current) && !hasLost(next) }
 
   private func hasLost(_ list: MemberList?) -> Bool {
     list?.members.contains { lost.contains($0.member) } ?? false
   }
 
-  /// How many groups have arrived at their next owners.
+  /// The number of groups that have switched to their next owners.
   package var movedGroupCount: Int { groups.count { $0.phase == .new } }
 
-  /// How things stand with a group.
+  /// Returns the group's epoch, and whether several members may vote on it.
   package func ownership(_ group: Int) -> GroupOwnership {
     GroupOwnership(epoch: groups[group].epoch, isShared: isShared(group))
   }
 
-  /// Whether more than one node may vote about a group.
+  /// Returns whether more than one member may vote on the group's keys.
   package func isShared(_ group: Int) -> Bool {
     current.copies > 1 || groups[group].phase != .old || isAtSupersededGoal(group)
   }
 
-  /// Who votes about a slot's keys.
+  /// Returns the members that vote on the slot's keys.
   package func view(of slot: Slot) -> View {
     let state = groups[slot.group]
     let owners = owningList(of: slot.group).owners(of: slot, without: lost)
@@ -83,8 +83,8 @@ extension Layout {
       lost: lost.isEmpty ? [] : lost.intersection(owners + (nextOwners ?? [])))
   }
 
-  /// Whether the owners of all slots of a member are enough to decide without it and without the others: then nothing is lost
-  /// with its disk.
+  /// Returns whether every slot of `member` has a quorum without it and without `others`. If so, no value is lost with
+  /// its disk.
   package func canSpare(_ member: Member, along others: Set<Member> = []) -> Bool {
     groups.indices.allSatisfy { group in
       exampleSlots(of: group).allSatisfy { slot in
@@ -94,27 +94,30 @@ extension Layout {
     }
   }
 
-  /// If all owners of a slot were given up, what has arrived of it is the last copy, and its group must keep moving.
+  /// Returns whether a moving group may be set back. If all owners of a slot were given up, the values that have
+  /// already moved are the last copies, so the group must keep moving.
   func canSetBack(_ group: Int) -> Bool {
     !exampleSlots(of: group).contains { lost.isSuperset(of: view(of: $0).owners) }
   }
 
-  /// Slots of a group with all owners that it has by its source and its target.
+  /// Returns slots of the group that together cover every combination of owners under its source and target lists.
   func exampleSlots(of group: Int) -> some Sequence<Slot> {
     GroupChange.exampleSlots(of: group, source(of: group), target(of: group))
   }
 
-  /// The members of an earlier version that are given up. After a forced version, each that has left may be.
+  /// Returns the members of an earlier layout that are given up. If a layout has been forced since, every member that
+  /// has left may have been given up, and is included.
   package func givenUp(since earlier: Layout) -> Set<Member> {
     guard version >= earlier.version + Self.forcedVersions else { return earlier.lost }
     return Set(earlier.members.map(\.member)).subtracting(members.map(\.member)).union(lost)
   }
 
-  /// The slots that a member must not keep, although it may have their last copies: all their owners are given up.
+  /// Returns the slots that `member` must not keep although it may have their last copies, because all their owners are
+  /// given up.
   package func orphanedSlots(at member: Member, since earlier: Layout) -> Set<Slot> {
     let givenUp = givenUp(since: earlier)
     guard !givenUp.isEmpty, !givenUp.contains(member) else { return [] }
-    // A group that has switched has its values at the new owners.
+    // Skip the groups that have switched, since their new owners have the values.
     let changed = groups.indices.filter {
       groups[$0].epoch != earlier.groups[$0].epoch && groups[$0].switches == earlier.groups[$0].switches
     }
@@ -126,18 +129,19 @@ extension Layout {
       })
   }
 
-  /// Whether a member that used an earlier version may keep what it has of a slot. Otherwise it missed something, and
-  /// starts with nothing: else what was deleted and forgotten meanwhile would come back.
+  /// Returns whether a member that last used the layout `earlier` may keep its copies of a slot. If not, it has missed
+  /// changes and must start empty; otherwise values whose tombstones were purged meanwhile would reappear.
   package func keeps(_ slot: Slot, at member: Member, since earlier: Layout) -> Bool {
     let (before, now) = (earlier.view(of: slot), view(of: slot))
     let (stateBefore, state) = (earlier.groups[slot.group], groups[slot.group])
-    // A sole owner stays one until it has answered in the move, so that it knows of the move.
+    // A slot cannot move without its sole owner's response, so that owner cannot have missed a move.
     let isSole = before.owners == [member] && (before.nextOwners ?? [member]) == [member]
     if isSole, now.owners.contains(member) { return true }
     switch state.switches &- stateBefore.switches {
     case 0 where before.owners.contains(member): return true
     case 0: return before.hasVoter(member) && before.epoch == now.epoch
-    // A member that was an owner of the old list has been one throughout; one that was to be one must have been in that very move.
+    // An owner in the old list has been an owner throughout. A next owner must have taken part in the move that led to
+    // this switch.
     case 1 where now.owners.contains(member):
       return before.owners.contains(member) || (before.hasVoter(member) && before.epoch == state.switchedFrom)
     default: return false

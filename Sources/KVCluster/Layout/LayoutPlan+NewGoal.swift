@@ -1,15 +1,16 @@
 import KVCore
 
-/// When a running change takes a new goal: at once for a disk that replaces another; and if it is stuck, to gain a new disk or to
-/// be rid of a lost one.
+/// Decides when a running change takes a new goal: immediately for a replacement disk, and, if the change is stuck, to
+/// add a new disk or to drop a lost one.
 extension LayoutPlan {
-  /// The next list with the disks that its hosts have now, if that must not wait for the end of the change.
+  /// Returns the next list, updated with the disks that its hosts have now, if that update must not wait for the change
+  /// to end. Otherwise returns nil.
   func newGoal(for layout: Layout, _ blocked: BlockedMoves) -> MemberList? {
     guard obstacleToNewGoal(layout) == nil else { return nil }
     return draftOfNewGoal(layout, blocked).map { list(of: $0, after: layout) }
   }
 
-  /// Why the running change cannot take a new goal now, for the status; nil if it can.
+  /// Returns the reason why the running change cannot take a new goal now, for the status; nil if it can.
   func obstacleToNewGoal(_ layout: Layout) -> String? {
     guard layout.canTakeNewGoal else { return "the running change must go on first" }
     if hostsWithoutNewGoals.isEmpty { return nil }
@@ -30,7 +31,8 @@ extension LayoutPlan {
     return draft
   }
 
-  /// The groups that move to a superseded goal, and would wait there for owners that are gone. Last copies wait for those that may return.
+  /// Returns the groups that are moving to a superseded goal and would wait there for absent owners. A group with last
+  /// copies keeps waiting for owners that may return.
   func groupsInDeadEnds(_ layout: Layout) -> [Int] {
     guard !layout.superseded.isEmpty else { return [] }
     let absent = Set(absentMembers(of: layout))
@@ -44,7 +46,8 @@ extension LayoutPlan {
     return hellos(of: next.wish.names).filter { !known.contains($0.disk) && $0.cluster == layout.cluster }
   }
 
-  /// With one copy there is nothing to refill, and `Layout.substituting` puts the disk in its place.
+  /// Returns whether the disk replaces a member and must be rebuilt. With one copy there is nothing to rebuild, and
+  /// `Layout.substituting` replaces the disk instead.
   private func isReplacement(_ hello: Hello, _ layout: Layout) -> Bool {
     layout.hasCopies && layout.members.contains { $0.name == hello.name && $0.disk != hello.disk }
   }

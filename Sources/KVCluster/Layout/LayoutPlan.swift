@@ -1,26 +1,27 @@
 import KVCore
 
-/// What should be decided next about the layout, as one host sees it: from the layout in force, from what its operator's
-/// file asks for, and from what the others have told of themselves lately.
+/// Determines which layout one host should propose next, from the layout in force, the host's configuration, and the
+/// recent heartbeats of the other hosts.
 package struct LayoutPlan: Sendable {
-  /// How many groups move at a time: those of a host that falls silent amid its move wait for it.
+  /// The number of groups that move at a time if values have one copy. It is small because the keys of a moving group
+  /// are unavailable if one of its hosts stops responding.
   package static let movingMax = 4
-  /// How many times as many where there are copies: then no single host keeps them waiting.
+  /// The factor by which more groups move at a time if values have copies, since no single host can then block them.
   private static let copiedFactor = 4
 
   let known: Layout?
   let own: Hello
-  /// By name, without this host.
+  /// The latest heartbeats by member name, without this member's own.
   private let heard: [String: Hello]
-  /// Disks of which nothing was heard for so long that no move waits for them to get their copies; nil for all of which
-  /// nothing is heard now.
+  /// The disks that have been silent for so long that moves no longer wait for them to receive their copies. If nil,
+  /// this applies to every disk without a recent heartbeat.
   private let gone: Set<DiskID>?
   private let movingMax: Int
   /// The hosts that may run a release that cannot read a layout with superseded goals.
   package var hostsWithoutNewGoals: [String] = []
   let digest: @Sendable ([UInt8]) -> [UInt8]
 
-  /// `digest` is MD5 (RFC 1321), for what is drawn.
+  /// `digest` must compute MD5 (RFC 1321), which seeds the rendezvous hashing.
   package init(
     known: Layout?, own: Hello, heard: [Hello], gone: Set<DiskID>? = nil,
     movingMax: Int = Self.movingMax, digest: @escaping @Sendable ([UInt8]) -> [UInt8]
@@ -30,26 +31,27 @@ package struct LayoutPlan: Sendable {
     self.known = known
     self.own = own
     self.digest = digest
-    // Where two disks have one name, a member's word counts.
+    // If two disks report the same name, prefer the one that is a member.
     self.heard = Dictionary(heard.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) { first, second in
       known?.member(of: second.disk) == nil ? first : second
     }
   }
 
-  /// All hosts that have been heard of, this one included.
+  /// The latest heartbeats of all disks, including this one.
   var all: [Hello] { [own] + heard.values }
 
   func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
 
-  /// What these hosts have told of all their disks, in order.
+  /// Returns the heartbeats of all disks of `hosts`, ordered by host and then by disk number.
   func hellos(of hosts: [String]) -> [Hello] {
     let byHost = Dictionary(grouping: all, by: \.host)
     return hosts.flatMap { byHost[$0, default: []].sorted { $0.diskNumber < $1.diskNumber } }
   }
 
-  // MARK: What follows a layout
+  // MARK: The next layout
 
-  /// The member that proposes what follows: of those that are there and can write, the first. Data directories go before other disks.
+  /// The member that proposes the next layout: the responding member with the lowest number. Writable members are
+  /// preferred, and among them data directories.
   private var proposer: Hello? {
     let ranks = Dictionary((known?.members ?? []).map { ($0.disk, (min($0.diskNumber, 1), $0.member)) }) { first, _ in
       first
@@ -62,23 +64,24 @@ package struct LayoutPlan: Sendable {
 
   package var isProposer: Bool { proposer?.disk == own.disk }
 
-  /// The member that proposes what follows, unless it is this one.
+  /// The name of the member that proposes the next layout; nil if that is this member.
   package var otherProposer: String? { proposer.flatMap { $0.disk == own.disk ? nil : $0.name } }
 
-  /// What is to follow a layout, or nil if that is to stay.
+  /// Returns the layout to propose after `layout`, or nil if no change is needed now.
   package func following(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     guard layout.next != nil else {
       if let (member, disk) = substitute(layout) { return layout.substituting(member, by: disk, proposal: ballot) }
       return beginning(layout, ballot)
     }
-    // Before they could switch to the few owners that are left.
+    // Set these groups back first, before they can switch to the few owners that are left.
     let stuck = groupsInDeadEnds(layout)
     if !stuck.isEmpty { return layout.cancelling(stuck, proposal: ballot) }
     let old = layout.groups.indices.filter { layout.groups[$0].phase == .old }
     let moving = layout.groups.indices.filter { layout.groups[$0].phase == .moving }
     let arrived = moving.filter { isSynced($0, layout) }
     if !arrived.isEmpty { return layout.switching(arrived, proposal: ballot) }
-    // A copy that a group has left on its way from a lost disk is the last one, and arrives first.
+    // Substitute only after the groups that move away from a lost disk have arrived, because the values already copied
+    // are their last copies.
     if !moving.contains(where: { leavesLost($0, layout) }), let (member, disk) = substitute(layout) {
       return layout.substituting(member, by: disk, proposal: ballot)
     }
@@ -90,18 +93,22 @@ package struct LayoutPlan: Sendable {
     guard room > 0 else { return nil }
     let leaving = blocked.next(of: old, countMax: room)
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
-    // Those whose owners stay have nothing to move, and go last, all at once.
+    // Groups whose owners stay have nothing to transfer, so they move last, all at once.
     if !old.isEmpty, blocked.isEmpty { return layout.moving(old, proposal: ballot) }
     return old.isEmpty && moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
   }
 
-  /// Last copies lie in all groups, and a next owner can fetch them only from groups that move.
+  /// Returns how many groups may move at a time. If there are last copies, all groups move at once: such copies occur
+  /// in every group, and a next owner can fetch them only from a moving group.
   private func movingCountMax(_ layout: Layout) -> Int {
     layout.hasLastCopies ? layout.groups.count : layout.hasCopies ? Self.copiedFactor * movingMax : movingMax
   }
 
-  /// Whether every host has asked the new owners about what lies on its disk. Until then these remember what was deleted;
-  /// afterwards they could not tell it from what they never had. No change waits so for a host that is not there.
+  /// Returns whether every member has checked its leftover values with their new owners, or some member is absent and
+  /// cannot be waited for.
+  ///
+  /// The new owners keep their tombstones until the change ends. Afterwards they could not distinguish a deleted value
+  /// from one that they never had.
   private func isSwept(_ layout: Layout) -> Bool {
     let awaited = layout.members.filter { !isGivenUp($0, layout) }
     let hellos = awaited.map { member in all.first { $0.disk == member.disk } }
@@ -109,8 +116,11 @@ package struct LayoutPlan: Sendable {
     return hellos.allSatisfy { $0?.version == layout.version && $0?.isSwept == true }
   }
 
-  /// A host that was given up and is there again with a disk that is new to all hosts. Where there are copies, a disk that
-  /// begins with nothing must not count as one that has taken part in what was decided: it gets its values first.
+  /// Returns a member that was given up and its replacement, if the host has returned with a disk that is new to all
+  /// hosts.
+  ///
+  /// Returns nil if values have copies. An empty disk must then receive its values first, and must not count as having
+  /// taken part in earlier decisions.
   private func substitute(_ layout: Layout) -> (Member, DiskID)? {
     guard !layout.hasCopies else { return nil }
     for member in layout.members where isGivenUp(member, layout) && layout.lastMember.number < .max {
@@ -123,7 +133,7 @@ package struct LayoutPlan: Sendable {
     return nil
   }
 
-  /// Whether a group moves from a host that was given up to one that was not.
+  /// Returns whether a slot of the group moves from owners that include a lost member to owners that do not.
   private func leavesLost(_ group: Int, _ layout: Layout) -> Bool {
     layout.exampleSlots(of: group).contains { slot in
       let view = layout.view(of: slot)
@@ -131,7 +141,7 @@ package struct LayoutPlan: Sendable {
     }
   }
 
-  /// What begins, where nothing is under way.
+  /// Returns the layout that begins a new change or clears `refused`; nil if neither is due. No change may be running.
   private func beginning(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     for wish in wishes where wish != layout.refused {
       guard let draft = try? draft(of: wish, layout), !draft.describes(layout.current) else { continue }
@@ -143,8 +153,8 @@ package struct LayoutPlan: Sendable {
     return layout.current.isMajority(others, without: layout.lost) ? layout.acceptingWishes(proposal: ballot) : nil
   }
 
-  /// Whether most of both lists' members want the one back from which the change began: as many as it takes to begin one,
-  /// so that it is not turned round again.
+  /// Returns whether a majority of both lists is again configured with the list from which the change began. That is
+  /// the majority needed to begin a change, so the reversal is not itself reversed.
   func isTakenBack(_ layout: Layout) -> Bool {
     let present = layout.current.wish
     guard present != layout.next?.wish else { return areDisksTakenBack(layout) }
@@ -155,8 +165,8 @@ package struct LayoutPlan: Sendable {
     return layout.isQuorum(wishing)
   }
 
-  /// Whether enough of the new owners have all of a group: most of them, and of the rest those that are there, or will be
-  /// back soon. What these miss only a repair would bring them, and until then the others' disks would be all there is.
+  /// Returns whether enough next owners have the whole group: a majority, and all others that are present or expected
+  /// back soon. An owner that is skipped gets its copies only by repair, and until then the values have fewer copies.
   private func isSynced(_ group: Int, _ layout: Layout) -> Bool {
     let epoch = layout.groups[group].epoch
     let synced = all.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
@@ -164,13 +174,13 @@ package struct LayoutPlan: Sendable {
     return GroupChange(of: group, layout).isComplete(at: synced, absent: absentMembers(of: layout))
   }
 
-  /// Those that take no copies now.
+  /// Returns the members that cannot receive copies now, because they are gone or read-only.
   func absentMembers(of layout: Layout) -> [Member] {
     layout.members.filter { isGone($0, layout) }.map(\.member) + readOnlyDisks(of: layout)
   }
 
-  /// Whether some group can never arrive, for too many of the hosts that were to own it were given up: then there is only the way
-  /// back.
+  /// Returns whether some group can never arrive because too many of its next owners were given up. The change must
+  /// then be reversed or get a new goal.
   package func isImpassable(_ layout: Layout) -> Bool {
     guard let next = layout.next, next.members.contains(where: { isGivenUp($0, layout) }) else { return false }
     let left = layout.members.map(\.member).filter { !layout.lost.contains($0) }
@@ -184,22 +194,23 @@ package struct LayoutPlan: Sendable {
     }
   }
 
-  /// Whether no move waits for a disk to get its copies.
+  /// Returns whether moves proceed without waiting for the member to receive its copies.
   func isGone(_ member: LayoutMember, _ layout: Layout) -> Bool {
-    // Where its host is there with another disk, this one will not be back.
+    // If the host reports another disk under this name, the member's disk will not return.
     if isGivenUp(member, layout) || hello(member.name).map({ $0.disk != member.disk }) ?? false { return true }
     if isOverdue(member) { return true }
     return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
   }
 
-  /// The members that will never vote again: they are given up, or absent and not in the next list. An only copy is waited for.
+  /// Returns the members that will never vote again: those that are given up, and those that are absent and not in the
+  /// next list. If values have one copy, absent members are still waited for.
   package func departed(from layout: Layout) -> Set<Member> {
     guard layout.current.copies > 1 else { return layout.lost }
     let staying = Set((layout.next ?? layout.current).members.map(\.member))
     return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
   }
 
-  /// The disks that are open only as sources.
+  /// Returns the members that are open only as sources of values.
   package func readOnlyDisks(of layout: Layout) -> Set<Member> {
     Set(all.filter(\.isReadOnly).compactMap { layout.member(of: $0.disk) })
   }

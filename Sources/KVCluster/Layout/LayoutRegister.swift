@@ -1,17 +1,17 @@
 import KVCore
 
-/// What a disk answers about the layout.
+/// A disk's response in a round about the layout.
 package enum LayoutAnswer: Hashable, Sendable {
-  /// To a prepare: what was accepted last, and at which ballot.
+  /// The response to a prepare: the layout that the disk accepted last, and its ballot.
   case promised(accepted: Ballot, Layout?)
-  /// To an accept.
+  /// The response to a successful accept.
   case done
   case outbid(Ballot)
 }
 
-/// How one disk votes about the layout. Unlike a key's register, what it decides on carries its own quorums.
+/// The Paxos acceptor with which one disk votes on the layout. Unlike a key's value, a layout defines its own quorums.
 package struct LayoutAcceptor: Sendable {
-  /// What is written, and synced, before the answer goes out.
+  /// The acceptor's durable state, which must be written and synced before a response is sent.
   package struct Record: Hashable, Sendable {
     package fileprivate(set) var accepted = Ballot.none
     package fileprivate(set) var layout: Layout?
@@ -26,7 +26,7 @@ package struct LayoutAcceptor: Sendable {
       self.known = known
     }
 
-    /// Makes the known layout quick to use.
+    /// Builds the owner lookup tables of the known layout, sharing those of `other` where possible.
     package mutating func tabulate(like other: Layout?) { known = known?.tabulated(like: other) }
   }
 
@@ -34,17 +34,19 @@ package struct LayoutAcceptor: Sendable {
   private let rules: LayoutRules
   private var promise: Ballot
 
-  /// A disk's votes from its start on. It takes part in no round at or below its horizon, which is all that it may have
-  /// promised before.
+  /// Creates the acceptor when a node starts. It takes part in no round at or below `horizon`, the upper bound on the
+  /// ballots that the disk may have promised before.
   package init(_ record: Record, horizon: UInt64, rules: LayoutRules = .all) {
     self.record = record
     self.rules = rules
     promise = max(.last(of: horizon), record.accepted)
   }
 
-  /// Votes again after having been put back to an earlier state. All others have promised it the ballot, so that it may
-  /// propose what was accepted last, and accept that itself. If all that accepted the layout in force have forgotten it, that is
-  /// proposed instead. Returns false if the disk has promised a higher ballot meanwhile.
+  /// Restores the vote of a disk that was restored from a backup. Returns false if the disk has promised a higher
+  /// ballot meanwhile.
+  ///
+  /// All other disks must have promised `ballot`, so this disk may propose the most recently accepted layout and accept
+  /// it itself. If every disk that accepted the layout in force has forgotten it, that layout is accepted instead.
   package mutating func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) -> Bool {
     guard ballot >= promise else { return false }
     promise = ballot
@@ -56,13 +58,13 @@ package struct LayoutAcceptor: Sendable {
   }
 
   package mutating func prepare(_ ballot: Ballot) -> LayoutAnswer {
-    // The same request may come twice.
+    // An equal ballot is allowed, because the same request may arrive twice.
     guard ballot >= promise else { return .outbid(promise) }
     promise = ballot
     return .promised(accepted: record.accepted, record.layout)
   }
 
-  /// Accepts nothing any more at the ballot that was promised last.
+  /// Stops accepting layouts at the most recently promised ballot.
   package mutating func revokePromise() { promise = max(promise, .last(of: promise.counter)) }
 
   package mutating func accept(_ ballot: Ballot, _ layout: Layout) -> LayoutAnswer {
@@ -74,7 +76,7 @@ package struct LayoutAcceptor: Sendable {
     return .done
   }
 
-  /// A layout is known to be decided. False if a newer one is known.
+  /// Records that `layout` is decided. Returns false if the same or a newer version is already known.
   package mutating func learn(_ layout: Layout) -> Bool {
     if let known = record.known, known.version >= layout.version { return false }
     record.known = layout
@@ -82,49 +84,51 @@ package struct LayoutAcceptor: Sendable {
   }
 }
 
-/// The rules of the layout's register, as `Rules` has those of the keys'.
+/// The safety rules for deciding layouts, as `Rules` has those for keys. A node applies all of them; a simulation can
+/// disable one to show that it is needed.
 package struct LayoutRules: OptionSet, Hashable, Sendable {
   package let rawValue: UInt32
 
   package init(rawValue: UInt32) { self.rawValue = rawValue }
 
   package static let all = LayoutRules(rawValue: .max)
-  /// A disk keeps out of rounds below its promise.
+  /// A disk takes part in no round below its promise.
   package static let keepsPromises = LayoutRules(rawValue: 1 << 0)
-  /// A layout is decided only where its predecessor's members agree.
+  /// A layout is decided only if the members of the previous layout agree.
   package static let asksPredecessors = LayoutRules(rawValue: 1 << 1)
-  /// A layout is decided only where its own members agree.
+  /// A layout is decided only if its own members agree.
   package static let asksSuccessors = LayoutRules(rawValue: 1 << 2)
-  /// Where a newer layout turns up, its members are asked too before anything is proposed.
+  /// If a round finds a newer layout, it also asks that layout's members before it proposes.
   package static let extendsPrepare = LayoutRules(rawValue: 1 << 3)
-  /// A first layout is decided only where all that are listed agree.
+  /// A first layout is decided only if all listed hosts agree.
   package static let asksAllFounders = LayoutRules(rawValue: 1 << 4)
-  /// A first layout that a member has accepted before is carried through.
+  /// A first layout that any host has already accepted is carried through.
   package static let carriesFoundingsThrough = LayoutRules(rawValue: 1 << 5)
-  /// Which hosts have values is asked again once all have promised a ballot for the first layout.
+  /// After all hosts have promised a ballot for the first layout, they are asked again whether they have values.
   package static let countsAfterPromises = LayoutRules(rawValue: 1 << 12)
   /// A host without values stores nothing on its own from its promise until the first layout is in force.
   package static let holdsChanges = LayoutRules(rawValue: 1 << 13)
   /// A layout that gives a member up has a version that no other layout reaches.
   package static let jumpsWhenForced = LayoutRules(rawValue: 1 << 6)
-  /// Where a disk stands in for one that was given up, or an undecided layout is overridden, what was asked before is
-  /// refused.
+  /// If a disk replaces one that was given up, or an undecided layout is overridden, earlier requests are refused.
   package static let renewsEpochs = LayoutRules(rawValue: 1 << 7)
-  /// What may be about to be decided otherwise by the hosts that are given up is overridden, not carried through.
+  /// A proposal that the lost hosts may be about to decide differently is overridden, not carried through.
   package static let overridesFound = LayoutRules(rawValue: 1 << 8)
-  /// Where there are copies and a member is given up, what was asked before is refused: by the hosts that are given up, too.
+  /// If values have copies and a member is given up, all earlier requests are refused, including those from the lost
+  /// hosts.
   package static let refusesTheLost = LayoutRules(rawValue: 1 << 11)
-  /// A disk that was put back to an earlier state votes only after it has asked others for what it may have accepted.
+  /// A restored disk votes only after other disks have reported what it may have accepted.
   package static let renewsVotes = LayoutRules(rawValue: 1 << 9)
-  /// It asks all of them.
+  /// A restored disk asks all other disks, not only a quorum, before it votes again.
   package static let renewsFromAll = LayoutRules(rawValue: 1 << 10)
-  /// A change that leaves a group with the owners that it has is no switch: a disk that misses two switches drops its copies.
+  /// A change that leaves a group's owners as they are does not count as a switch. This matters because a disk that
+  /// misses two switches drops its copies.
   package static let countsOnlyMoves = LayoutRules(rawValue: 1 << 14)
-  /// Before a group switches, its next owners compare all its slots, also those whose owners stay.
+  /// Before a group switches, its next owners compare all its slots, including those whose owners stay.
   package static let comparesWholeGroups = LayoutRules(rawValue: 1 << 15)
-  /// Restored disks answer each other's questions about the layout.
+  /// Restored disks respond to each other's requests about the layout, although they cannot vote yet.
   package static let renewsTogether = LayoutRules(rawValue: 1 << 16)
-  /// If values have copies, a restored disk does not wait for a disk whose host has another one.
+  /// If values have copies, a restored disk does not wait for a disk that its host has replaced.
   package static let skipsReplacedDisks = LayoutRules(rawValue: 1 << 17)
   /// A restored disk keeps its values unless the disks that have kept their votes are a quorum for all of them.
   package static let keepsNeededBackups = LayoutRules(rawValue: 1 << 18)

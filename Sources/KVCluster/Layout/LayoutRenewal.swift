@@ -1,14 +1,17 @@
 import KVCore
 
-/// How a disk that was put back to an earlier state gets its vote about the layout again. All others promise it a ballot, so
-/// that nothing below that is decided any more, and tell what they have accepted: whatever the disk has helped to decide, one
-/// of them has accepted too. If others were restored as well, that holds for all that any disk still has.
+/// The round by which a disk that was restored from a backup regains its vote on the layout.
+///
+/// All other disks promise it a ballot, so that nothing below that ballot can still be decided, and report what they
+/// have accepted. Any layout that the restored disk helped to decide was accepted by one of them too. If other disks
+/// were restored as well, this holds for every layout that some disk still has.
 package struct LayoutRenewal: Sendable {
+  /// An action for the driver of the round to perform.
   package enum Effect: Hashable, Sendable {
     case prepare([LayoutMember])
-    /// The disk goes on as if it had promised the ballot and accepted this.
+    /// The disk may vote again, as if it had promised the round's ballot and accepted this layout.
     case renewed(accepted: Ballot, Layout?)
-    /// A member did not answer, or has promised a higher round: try later, above this.
+    /// A member did not respond, or has promised a higher ballot. Retry later with a ballot above this one.
     case failed(above: Ballot)
   }
 
@@ -23,9 +26,10 @@ package struct LayoutRenewal: Sendable {
   private var found: (ballot: Ballot, layout: Layout)?
   private var isEnded = false
 
-  /// A round at a ballot above all that the disk may have promised; `known` is the layout that it uses, and what it has
-  /// accepted besides. Only what is later than the former can still be decided: a member that an earlier one names may be gone.
-  /// `heard` is what hosts have reported lately.
+  /// Creates the round. `ballot` must be above all that the disk may have promised. `heard` are the recent heartbeats.
+  ///
+  /// `known` starts with the layout that the disk uses, followed by any that it has accepted. Accepted layouts count
+  /// only if they are newer than the first: an older one can no longer be decided, and its members may be gone.
   package init(
     at ballot: Ballot, of own: DiskID, known: [Layout], lostVotes: LostVotes = LostVotes(), heard: [Hello] = [],
     rules: LayoutRules = .all
@@ -35,7 +39,7 @@ package struct LayoutRenewal: Sendable {
     scope = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
   }
 
-  /// The first thing to do.
+  /// Returns the first actions of the round.
   package mutating func start() -> [Effect] {
     awaited.isEmpty ? renew() : [.prepare(awaited)]
   }
@@ -55,7 +59,7 @@ package struct LayoutRenewal: Sendable {
     }
   }
 
-  /// The members that have yet to promise: all but the disk itself and those that are gone for good.
+  /// The members that have not promised yet, excluding this disk and those that are permanently gone.
   private var awaited: [LayoutMember] {
     let lost = scope.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
     var seen: Set<DiskID> = [own]

@@ -1,16 +1,17 @@
 import KVCore
 
-/// What a node tells of the layout that it uses, and of who wishes what: the answer to `GET /?layout`.
+/// The response to `GET /?layout`: the layout that a node uses, and the members that each host's configuration asks
+/// for.
 package struct LayoutReport: Hashable, Sendable {
-  /// What a node has heard of a host, itself included.
+  /// The latest state that the node has received from a host, or its own state.
   package struct Host: Hashable, Sendable {
     package let name: String
     package let disk: DiskID
-    /// The version that it uses; 0 for none.
+    /// The version of the layout that the host uses; 0 for none.
     package let version: UInt64
     package let wish: DesiredMembers
     package let valueCount: UInt64?
-    /// How long ago it was heard of.
+    /// The time since the host's last heartbeat.
     package let ageSeconds: UInt32
 
     package init(_ hello: Hello, ageSeconds: UInt32) {
@@ -19,18 +20,18 @@ package struct LayoutReport: Hashable, Sendable {
     }
   }
 
-  /// The node that tells.
+  /// The name of the reporting node.
   package let node: String
   package let layout: Layout?
   package let addresses: [HostAddress]
   package let hosts: [Host]
-  /// How a change gets on, or what it waits for.
+  /// The progress of a change, or what the change is waiting for.
   package let progress: String?
 
-  /// How `progress` begins while the host waits for its vote after a restore.
+  /// The prefix of `progress` while a restored host waits to regain its vote.
   package static let restoredPrefix = "this host was restored from a backup and waits for "
 
-  /// Whether it does.
+  /// Whether the reporting host was restored from a backup and is waiting to regain its vote.
   package var isRestored: Bool { progress?.hasPrefix(Self.restoredPrefix) ?? false }
 
   package init(node: String, layout: Layout?, addresses: [HostAddress], hosts: [Host], progress: String?) {
@@ -38,28 +39,28 @@ package struct LayoutReport: Hashable, Sendable {
     (self.hosts, self.progress) = (hosts, progress)
   }
 
-  /// For how long a report keeps its disk from being given up.
+  /// A disk cannot be given up for this long after its last heartbeat.
   package static let signOfLifeSeconds: UInt32 = 15
 
-  /// The disks that have reported too lately to be given up.
+  /// The disks whose last heartbeat is too recent for them to be given up.
   package var living: [Host] { hosts.filter { $0.ageSeconds < Self.signOfLifeSeconds } }
 
-  /// The members that would be given up with that name.
+  /// Returns the members that giving up `name` would affect.
   package func members(meantBy name: String) -> [LayoutMember] {
     layout?.members(meantBy: name, answering: living.map(\.name)) ?? []
   }
 
-  /// Where a host is to be found, as the node knows it.
+  /// Returns the address of the named member's host, as far as the node knows it.
   package func address(of name: String) -> String? { addresses.first { $0.name == MemberName.host(of: name) }?.address }
 }
 
-/// How it is written for programs of this source tree.
+/// The binary encoding, which is meant only for this project's own programs.
 extension LayoutReport {
   private static let heading = "kvnode layout report 1"
-  /// None is longer.
+  /// The maximum size of an encoded report.
   package static let writtenBytesMax = 8 << 20
   private static let hostsMax = 4 * Layout.membersMax
-  /// Of hosts that wish yet other things nothing is told.
+  /// The maximum number of distinct desired member lists in a report. Hosts with any further list are omitted.
   private static let wishesMax = 32
 
   package var bytes: [UInt8] {
@@ -68,7 +69,7 @@ extension LayoutReport {
     writer.write(node)
     writer.write(layout) { $1.write(to: &$0) }
     HostAddress.write(addresses, to: &writer)
-    // Most hosts wish the same, and a wish names all of them.
+    // Write each desired list only once, since most hosts have the same one and it names all hosts.
     let wishes = Array(Set(hosts.map(\.wish)).prefix(Self.wishesMax))
     writer.write(wishes) { $1.write(to: &$0) }
     writer.write(hosts.filter { wishes.contains($0.wish) }) { writer, host in
@@ -107,7 +108,7 @@ extension LayoutReport {
   }
 }
 
-/// How it is written for other programs.
+/// The JSON encoding, for other programs.
 extension LayoutReport {
   package var json: JSONObject {
     var object = JSONObject()

@@ -1,25 +1,27 @@
 import KVCore
 
-/// One round about the layout: from the layout that is known to the one that follows it, or to one that another host has
-/// begun to decide on, which is carried through first.
+/// One consensus round on the layout. It decides the successor of the known layout, unless it finds another host's
+/// unfinished proposal, which it carries through instead.
 package struct LayoutRound: Sendable {
+  /// An input that the driver reports to the round.
   package enum Event: Sendable {
     case answer(LayoutAnswer, from: DiskID)
-    /// About the first layout alone: what follows from the values that the hosts have said they hold, asked since all have
-    /// promised. Nil if there is none, or not all have answered.
+    /// Only for a `FoundingRound`: the first layout that results from the value counts that the hosts reported after
+    /// all had promised. Nil if there is no such layout, or not all hosts responded.
     case counted(Layout?)
-    /// No other member will answer in time.
+    /// No further member will respond in time.
     case timedOut
   }
 
+  /// An action for the driver of the round to perform.
   package enum Effect: Hashable, Sendable {
     case prepare([LayoutMember])
     case accept(Layout, [LayoutMember])
-    /// It is decided: tell all hosts.
+    /// The layout is decided, and must be sent to all hosts.
     case decided(Layout)
-    /// Nothing was proposed: what is known is in force, and nothing was wished.
+    /// Nothing was proposed, because the known layout is in force and needs no successor.
     case settled
-    /// Too few answered, or a higher round was here: try later, above this.
+    /// Too few members responded, or one has promised a higher ballot. Retry later with a ballot above this one.
     case failed(above: Ballot)
   }
 
@@ -32,7 +34,7 @@ package struct LayoutRound: Sendable {
   private let ballot: Ballot
   private let known: Layout
   private let rules: LayoutRules
-  /// Members that are given up: their promises are not waited for.
+  /// The members that are being given up. The round does not wait for their promises.
   private let lost: Set<Member>
   private let proposed: @Sendable (Layout, Ballot) -> Layout?
   private var state = State.preparing
@@ -42,7 +44,7 @@ package struct LayoutRound: Sendable {
   private var found: (ballot: Ballot, layout: Layout)?
   private var highest: Ballot
 
-  /// A round at a ballot; `propose` says what is to follow a layout, or nil.
+  /// Creates a round at `ballot`. `propose` returns the successor of a layout, or nil if none is needed.
   package init(
     at ballot: Ballot, from known: Layout, without lost: Set<Member> = [], rules: LayoutRules = .all,
     propose: @escaping @Sendable (Layout, Ballot) -> Layout?
@@ -56,7 +58,7 @@ package struct LayoutRound: Sendable {
     highest = ballot
   }
 
-  /// The first thing to do.
+  /// Returns the first actions of the round.
   package func start() -> [Effect] { [.prepare(known.members)] }
 
   package mutating func step(_ event: Event) -> [Effect] {
@@ -81,16 +83,16 @@ package struct LayoutRound: Sendable {
     }
   }
 
-  /// What a disk says that is given up does not count.
+  /// Returns whether the disk is given up, in which case its responses are ignored.
   private func isLost(_ disk: DiskID) -> Bool {
     known.member(of: disk).map { lost.contains($0) || known.lost.contains($0) } ?? false
   }
 
-  /// A layout that was found is decided on by its own members: they must have promised too.
+  /// Proposes a layout, unless the promises have revealed a newer one whose own members must promise first.
   private mutating func extend() -> [Effect] {
     var newest = found?.layout ?? known
-    // The hosts that decided on what is known may all be given up, and those left have accepted something older at most. What is
-    // known was decided all the same.
+    // The hosts that decided the known layout may all be given up, and the remaining ones may have accepted only an
+    // older version. The known layout was decided nevertheless.
     if newest.version < known.version, !lost.isEmpty { newest = known }
     if !scope.contains(newest), rules.contains(.extendsPrepare) {
       scope.append(newest)
@@ -102,7 +104,8 @@ package struct LayoutRound: Sendable {
   }
 
   private mutating func propose(after newest: Layout) -> [Effect] {
-    // What is known was decided by a quorum that was just asked; something older means that it went on meanwhile.
+    // The known layout was decided by a quorum, which has just been asked. Finding only an older one means that the
+    // cluster has moved on meanwhile.
     guard newest.version >= known.version else { return fail() }
     guard let layout = newest.version > known.version ? carried(newest) : proposed(newest, ballot) else {
       state = .ended
@@ -112,8 +115,8 @@ package struct LayoutRound: Sendable {
     return [.accept(layout, electors(of: layout))]
   }
 
-  /// What cannot be decided without the hosts that are given up may be about to be decided otherwise by them. It is not carried
-  /// through without them, but overridden.
+  /// Returns the layout to propose in place of the unfinished proposal `newest`. If hosts that are being given up have
+  /// a vote on it, they may be about to decide differently, so it is overridden instead of carried through.
   private func carried(_ newest: Layout) -> Layout {
     let electors = Set(electors(of: newest).map(\.member))
     guard rules.contains(.overridesFound), !lost.intersection(electors).isSubset(of: newest.lost) else { return newest }

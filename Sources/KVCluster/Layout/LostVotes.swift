@@ -1,9 +1,10 @@
 import KVCore
 
-/// What a disk that was restored from a backup asks another restored disk, which refuses ordinary rounds.
+/// A prepare request from one restored disk to another. It is a separate message because a restored disk refuses
+/// ordinary rounds.
 package struct RenewalQuestion: Hashable, Sendable {
   package let ballot: Ballot
-  /// The disk that asks.
+  /// The requesting disk.
   package let disk: DiskID
   /// The disks that the administrator has given up.
   package let givenUp: Set<DiskID>
@@ -13,13 +14,13 @@ package struct RenewalQuestion: Hashable, Sendable {
   }
 }
 
-/// The other disks that have lost their votes, as far as a restored disk knows. They decide whom it waits for, and whether the
-/// cluster needs its values.
+/// A restored disk's knowledge of which other disks have lost their votes. This determines which disks it waits for,
+/// and whether the cluster needs its values.
 package struct LostVotes: Sendable {
   private let rules: LayoutRules
-  /// Disks that were restored too. One that has got its vote again meanwhile still counts.
+  /// The other disks that were restored too, including any that have since regained their vote.
   private var restored: Set<DiskID> = []
-  /// Disks that the administrator has given up. No layout can say so before enough disks vote again.
+  /// The disks that the administrator has given up. No layout can record them until enough disks vote again.
   package private(set) var givenUp: Set<DiskID> = []
 
   package init(rules: LayoutRules = .all) { self.rules = rules }
@@ -28,15 +29,17 @@ package struct LostVotes: Sendable {
 
   package mutating func giveUp(_ disks: Set<DiskID>) { givenUp.formUnion(disks) }
 
-  /// Takes note of what another restored disk asks. Returns whether it is answered: otherwise the two wait for each other.
+  /// Records the request of another restored disk. Returns whether to respond to it; without a response, the two disks
+  /// would wait for each other forever.
   package mutating func take(_ question: RenewalQuestion) -> Bool {
     noteRestored(question.disk)
     giveUp(question.givenUp)
     return rules.contains(.renewsTogether)
   }
 
-  /// Whether a member's disk will never answer. `heard` is what hosts have reported lately. If values have copies, a host
-  /// with another disk has lost the earlier one; with one copy, only the administrator can confirm that.
+  /// Returns whether a member's disk will never respond. `heard` are the recent heartbeats. If values have copies, a
+  /// host that reports another disk has lost the earlier one; with one copy, only the administrator can confirm the
+  /// loss.
   package func isGone(_ member: LayoutMember, of layout: Layout, heard: [Hello]) -> Bool {
     if givenUp.contains(member.disk) || layout.lost.contains(member.member) { return true }
     guard layout.hasCopies, rules.contains(.skipsReplacedDisks), !heard.contains(where: { $0.disk == member.disk })
@@ -44,8 +47,9 @@ package struct LostVotes: Sendable {
     return heard.contains { $0.name == member.name && $0.cluster ?? layout.cluster == layout.cluster }
   }
 
-  /// Whether the disks that have kept their votes are a quorum for all that this disk owns. Only then may it put its values
-  /// aside. So fewer than half of a key's owners ever do, and a value that most backups have survives.
+  /// Returns whether the disks that have kept their votes are a quorum for every slot that `own` owns. Only then may
+  /// the restored disk set its values aside. So fewer than half of a key's owners ever do so, and a value that most
+  /// backups have survives.
   package func canSpare(_ own: DiskID, in layout: Layout, heard: [Hello]) -> Bool {
     guard let member = layout.member(of: own) else { return false }
     guard rules.contains(.keepsNeededBackups) else { return layout.canSpare(member) }
@@ -53,7 +57,8 @@ package struct LostVotes: Sendable {
     return layout.canSpare(member, along: Set(others.map(\.member))) && !isNeededForChanges(own, layout, heard)
   }
 
-  /// A data directory without values may decide its host's vote about the layout. As a new disk, it would get that vote only by a change.
+  /// Returns whether `own` is a data directory without values whose vote is needed to decide a layout. If it restarted
+  /// as a new disk, it could regain that vote only through a change of the layout.
   private func isNeededForChanges(_ own: DiskID, _ layout: Layout, _ heard: [Hello]) -> Bool {
     !layout.lists.contains { $0.members.contains { $0.disk == own && $0.storesValues } }
       && !layout.isQuorum(Set(heard.map(\.disk)).subtracting(restored).subtracting([own]))

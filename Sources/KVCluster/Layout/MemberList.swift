@@ -1,19 +1,19 @@
 import KVCore
 
-/// Who stores values, by which rule, and how many copies of each.
+/// The disks that store values, the placement rule that assigns slots to them, and the number of copies of each value.
 package struct MemberList: Sendable {
-  /// In the order of the peer list: each host's data directory, and then its further disks.
+  /// The members in the order of the peer list: each host's data directory, followed by its disks.
   package let members: [LayoutMember]
   package let copies: Int
   package let rule: PlacementRule
-  /// Every write asks for it, so it is found once.
+  /// Whether one host or zone may hold a majority of a value's copies. It is precomputed because every write needs it.
   package private(set) var hasMajorityInOnePlace = false
   private let placement: Placed
   private let disks: DiskPlacement?
-  /// The owners of all slots, as `RendezvousPlacement.table` has them; empty unless the list is `tabulated`.
+  /// The owners of all slots, in the format of `RendezvousPlacement.table`; empty unless the list is `tabulated`.
   private var ownerTable: [UInt16] = []
 
-  /// The rule made for these hosts.
+  /// The placement rule, instantiated for this list's hosts.
   private enum Placed {
     case ranges(Placement)
     case rendezvous(RendezvousPlacement)
@@ -33,21 +33,22 @@ package struct MemberList: Sendable {
     hasMajorityInOnePlace = findsMajorityInOnePlace
   }
 
-  /// Whether some host has more than its data directory.
+  /// Whether some host has disks in addition to its data directory.
   package var hasDisks: Bool { disks != nil }
 
   /// The data directory of each host.
   package var hosts: [LayoutMember] { hasDisks ? members.filter { $0.diskNumber == 0 } : members }
 
-  /// The same with another disk in a member's place.
+  /// Returns the list with `lost` replaced by a new member on `disk`.
   func substituting(_ lost: Member, by member: Member, on disk: DiskID) -> MemberList {
     MemberList(
       members.map { $0.member == lost ? $0.sibling($0.diskNumber, member: member, disk: disk, $0.size) : $0 },
       copies: copies, rule: rule)
   }
 
-  /// The same list, which looks owners up. Drawing them takes time in proportion to the members, and a change of the layout asks for
-  /// each slot many times. The table is taken from an equal list among `others`, if one has it.
+  /// Returns a copy with a lookup table of all slots' owners, reusing the table of an equal list in `others` if
+  /// possible. Computing a slot's owners takes time proportional to the number of members, and a change of the layout
+  /// needs each slot many times.
   func tabulated(like others: [MemberList]) -> MemberList {
     guard rule == .rendezvous || hasDisks, ownerTable.isEmpty else { return self }
     var list = self
@@ -57,17 +58,17 @@ package struct MemberList: Sendable {
     return list
   }
 
-  /// The hosts of all slots, slot by slot.
+  /// Returns the indices of the hosts that own each slot, ordered by slot.
   func hostTable() -> [UInt16] {
     if case .rendezvous(let placement) = placement { return placement.table() }
     return (0..<Slot.count).flatMap { hosts(of: Slot(number: $0), as: UInt16.init) }
   }
 
-  /// The slot's hosts in order, by their places among the hosts.
+  /// Returns the slot's hosts in order. `host` converts each index in `hosts` to the result type.
   private func hosts<Host>(of slot: Slot, as host: (Int) -> Host) -> [Host] {
     switch placement {
     case .ranges(let placement):
-      // The one that the ranges give, and the next ones in the list.
+      // The owner of the range, followed by the next hosts in the list.
       let first = placement.owner(of: slot)
       return (0..<min(copies, placement.nodeCount)).map { host((first + $0) % placement.nodeCount) }
     case .rendezvous(let placement):
@@ -81,15 +82,15 @@ package struct MemberList: Sendable {
     return owners.map { members[Int($0)] }
   }
 
-  /// The slot's owners in order.
+  /// Returns the slot's owners in order of preference.
   package func owners(of slot: Slot) -> [Member] {
     if !ownerTable.isEmpty { return (0..<copies).map { members[Int(ownerTable[slot.number * copies + $0])].member } }
     if let disks { return drawnOwners(of: slot, disks).map(\.member) }
     return hosts(of: slot) { members[$0].member }
   }
 
-  /// The same where some are given up. The hosts that come next in the list stand in for owners of whom none is left: what was
-  /// stored is lost, but the keys can be used.
+  /// Returns the slot's owners, taking lost members into account. If values have copies and all owners are `lost`, the
+  /// next members in the list replace them: the stored values are gone, but the keys can be used again.
   package func owners(of slot: Slot, without lost: Set<Member>) -> [Member] {
     let owners = owners(of: slot)
     guard copies > 1, !lost.isEmpty, lost.isSuperset(of: owners),
@@ -101,7 +102,6 @@ package struct MemberList: Sendable {
     return others.isEmpty ? owners : Array(others.prefix(copies))
   }
 
-  /// The slot's first owner.
   package func firstOwner(of slot: Slot) -> LayoutMember {
     if !ownerTable.isEmpty { return members[Int(ownerTable[slot.number * copies])] }
     if let disks { return drawnOwners(of: slot, disks)[0] }
@@ -111,7 +111,8 @@ package struct MemberList: Sendable {
     }
   }
 
-  /// The next slot that may have other owners: by ranges, one in the next range.
+  /// Returns the next slot whose owners may differ: the start of the next range with `ranges` and no disks, and
+  /// otherwise the following slot.
   func nextOwned(after slot: Slot) -> Slot? {
     switch placement {
     case .ranges(let placement) where !hasDisks: placement.rangeEnd(of: slot)
@@ -119,8 +120,10 @@ package struct MemberList: Sendable {
     }
   }
 
-  /// Whether these disks speak for most of the list's hosts. More than half of a host's members speak for it, or half with the first
-  /// among them: any two such sets have a member in common. Members that are given up do not count.
+  /// Returns whether `disks` carry the votes of a majority of the list's hosts. Members that are given up do not count.
+  ///
+  /// A host's vote needs more than half of its members, or exactly half including the first. Any two such sets have a
+  /// member in common.
   package func isMajority(_ disks: Set<DiskID>, without lost: Set<Member> = []) -> Bool {
     let voters = members.filter { !lost.contains($0.member) }
     guard hasDisks else { return 2 * voters.count { disks.contains($0.disk) } > voters.count }
@@ -132,7 +135,7 @@ package struct MemberList: Sendable {
   }
 }
 
-/// What it was made from is all that there is to it.
+/// Equality and hashing ignore the derived properties, such as the lookup table.
 extension MemberList: Hashable {
   package static func == (left: MemberList, right: MemberList) -> Bool {
     left.members == right.members && left.copies == right.copies && left.rule == right.rule

@@ -1,28 +1,29 @@
 import KVCore
 
-/// How long a change of the layout will still take, from how it got on since this node has been watching.
+/// Estimates the remaining time of a change of the layout from the progress that this node has observed.
 package struct MoveEstimate: Sendable {
   private let list: MemberList
   private let began: Instant
   private let movedBefore: Int
   private var latest: (movedCount: Int, at: Instant)
 
-  /// Where a change is under way, at the moment at which it is noticed.
+  /// Starts observing the running change; returns nil if there is none.
   package init?(_ layout: Layout, at now: Instant) {
     guard let next = layout.next else { return nil }
     (list, began, movedBefore) = (next, now, layout.movedGroupCount)
     latest = (movedBefore, now)
   }
 
-  /// Takes note of a later layout of the same change.
+  /// Records the progress in a later layout of the same change.
   package mutating func follow(_ layout: Layout, at now: Instant) {
     if layout.movedGroupCount > latest.movedCount { latest = (layout.movedGroupCount, now) }
   }
 
-  /// Whether it is about the same change.
+  /// Returns whether `layout` belongs to the change that is being observed.
   package func isAbout(_ layout: Layout) -> Bool { layout.next == list }
 
-  /// The seconds left; nil while nothing has arrived yet, or for much longer than usual: another host may be stuck.
+  /// Returns the estimated number of seconds left. Returns nil if no group has arrived yet, or none has for much longer
+  /// than usual, since another host may be stuck.
   package func secondsLeft(_ layout: Layout, at now: Instant) -> Int? {
     let moved = layout.movedGroupCount - movedBefore
     guard moved > 0 else { return nil }
@@ -32,7 +33,7 @@ package struct MoveEstimate: Sendable {
     return Int(now.seconds(since: began) * Double(left) / Double(moved))
   }
 
-  /// The same in words.
+  /// Formats an estimate for people.
   package static func words(secondsLeft seconds: Int) -> String {
     switch seconds {
     case ..<60: "less than a minute left"

@@ -1,8 +1,8 @@
 import KVCore
 
-/// What a list that is wished would move, added up key by key.
+/// Predicts how much data a change to a desired member list would move. The caller adds the keys one by one.
 package struct MoveForecast: Sendable {
-  /// Values, and their bytes.
+  /// A number of values and their total size.
   package struct Sum: Hashable, Sendable {
     package var values = 0
     package var bytes = 0
@@ -13,7 +13,7 @@ package struct MoveForecast: Sendable {
     }
   }
 
-  /// What a host has, and what comes and goes. With copies, each counts.
+  /// The data that a host has now, would lose and would receive. Every copy counts.
   package struct Host: Hashable, Sendable {
     package var before = Sum()
     package var leaving = Sum()
@@ -24,19 +24,19 @@ package struct MoveForecast: Sendable {
 
   private let layout: Layout
   private let wished: MemberList
-  /// By name.
+  /// The forecast for each host, by name.
   package private(set) var hosts: [String: Host] = [:]
   package private(set) var all = Sum()
-  /// What has to come to hosts that do not have it.
+  /// The copies that must be transferred to new owners.
   package private(set) var moved = Sum()
 
-  /// Whether values have several copies, or are to have.
+  /// Whether values have several copies now or in the desired list.
   package var hasCopies: Bool { layout.hasCopies || wished.copies > 1 }
 
-  /// Nothing has been added yet. `digest` is MD5.
+  /// Creates an empty forecast. `digest` must compute MD5.
   package init(from layout: Layout, to wish: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {
     self.layout = layout
-    // Hosts are told apart by name here. A new one is taken to have the same disks as the first.
+    // Hosts are identified by name here. A new host is assumed to have the same disks as the first host.
     let disks = (layout.next ?? layout.current).hostDisks.map { present in
       wish.names.map { present[(layout.next ?? layout.current).wish.names.firstIndex(of: $0) ?? 0] }
     }
@@ -53,7 +53,7 @@ package struct MoveForecast: Sendable {
     for name in layout.current.hosts.map(\.name) + wish.names { hosts[name] = Host() }
   }
 
-  /// Takes in a key that there is.
+  /// Adds one existing value to the forecast.
   package mutating func add(_ slot: Slot, byteCount: Int) {
     let (before, after) = (
       names(layout.view(of: slot).owners, layout.members), names(wished.owners(of: slot), wished.members)

@@ -1,23 +1,24 @@
 import KVCore
 
-/// The groups that a disk has had no room for. While its host reports them, they are set back and no group moves to that disk.
+/// The groups for which a disk has lacked free space. While its host reports them, they are set back and no group moves
+/// to that disk.
 ///
-/// Setting a group back frees what had arrived of it. So the shortage ends only with more room than the failed attempts began with.
-/// It also ends after a pause, since the groups may have become smaller.
+/// Setting a group back frees the part that had already arrived. So the shortage ends only once the disk has more free
+/// space than when the failed attempts began. It also ends after a pause, since the groups may have become smaller.
 package struct RoomShortage: Sendable {
   private static let pauseMin = Duration.seconds(60)
   private static let pauseMax = Duration.seconds(3600)
-  /// The pause as a multiple of the time that was spent in vain.
+  /// The pause before a retry, as a multiple of the duration of the failed attempt.
   private static let pauseFactor = 20
 
-  /// With the epochs at which they moved.
+  /// The groups that did not fit, with the epochs of their moves.
   package private(set) var groups: Set<SyncedGroup> = []
   private var roomBytes = 0
   private var end: Instant?
 
   package init() {}
 
-  /// Records a failed attempt, which began with that much room.
+  /// Records a failed attempt to receive `group`. `roomBytes` is the free space when the attempt began.
   package mutating func add(_ group: SyncedGroup, roomBytes: Int, began: Instant, at now: Instant) {
     if groups.isEmpty { self = RoomShortage() }
     groups.insert(group)
@@ -26,7 +27,7 @@ package struct RoomShortage: Sendable {
     end = max(end ?? due, due)
   }
 
-  /// The group has arrived after all.
+  /// Removes a group that has arrived after all.
   package mutating func remove(_ group: SyncedGroup) { groups.remove(group) }
 
   /// Forgets the groups that have moved since, and all groups of an earlier change.
@@ -34,7 +35,7 @@ package struct RoomShortage: Sendable {
     groups = layout.lists == earlier?.lists ? groups.filter(layout.isHeldUp) : []
   }
 
-  /// Ends the shortage if another attempt is worth its cost. True if it has ended now.
+  /// Ends the shortage if there is more free space or the pause is over. Returns true if this call has ended it.
   package mutating func review(roomBytes: Int, at now: Instant) -> Bool {
     guard let end, !groups.isEmpty, roomBytes > self.roomBytes || now >= end else { return false }
     self = RoomShortage()
@@ -43,7 +44,7 @@ package struct RoomShortage: Sendable {
 }
 
 extension Layout {
-  /// Whether a group that moved at that epoch still does, or was set back.
+  /// Returns whether the group is still in the move of that epoch, or was set back from it.
   func isHeldUp(_ moved: SyncedGroup) -> Bool {
     guard let state = groups.dropFirst(Int(moved.group)).first else { return false }
     return state.phase == .moving && state.epoch == moved.epoch || state.phase == .old && state.epoch > moved.epoch

@@ -1,20 +1,21 @@
 import KVCore
 
-/// The last resort for a key of a moving group about which no round can succeed: its bytes are lost, or its present owners cannot read or
-/// write its file. It selects what a next owner records without a round.
+/// Selects the version that a next owner records, without a round, for a key of a moving group. This is the last resort
+/// if no round can succeed, because the key's bytes are lost or its current owners cannot read or write its file.
 package struct Salvage: Equatable, Sendable {
-  /// Nil if only unreadable files are left.
+  /// The version to record; nil if only unreadable files are left.
   package let version: AcceptedVersion?
-  /// The members that have its bytes. Without any, a mark moves in their place.
+  /// The members that have the version's bytes. If there are none, the next owner stores a mark instead.
   package let holders: [Member]
 
-  /// `states` are the answers of present and next owners. Nil if an owner is still to be waited for, or only a round can decide.
+  /// Selects the version from `states`, the responses of the current and next owners. Returns nil if an owner must
+  /// still be waited for, or if only a round can decide.
   package init?(_ view: View, states: [Member: AcceptorState], unreadable: Set<Member>, departed: Set<Member>) {
     guard view.owners.allSatisfy({ states[$0] != nil || unreadable.contains($0) || departed.contains($0) }) else {
       return nil
     }
     let canVote = view.isQuorum(of: view.owners) { states[$0] != nil }
-    // Owners that have left are given up only by the administrator.
+    // A quorum that is missing only because owners have left is not salvaged; only the administrator can give them up.
     guard canVote || !unreadable.isEmpty else { return nil }
     let version = (canVote ? view.owners : view.voters).compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
     let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.descriptor) } ?? false }.keys.sorted()
@@ -25,7 +26,8 @@ package struct Salvage: Equatable, Sendable {
     (self.version, self.holders) = (version, holders)
   }
 
-  /// For owners of which a quorum answers, but too few can write. They hold whatever was chosen so far.
+  /// Selects the latest version if a quorum of the owners responds but too few of them can write. Such a quorum holds
+  /// every version chosen so far.
   package init?(_ view: View, states: [Member: AcceptorState], readOnly: Set<Member>) {
     guard view.isQuorum(of: view.owners, where: { states[$0] != nil }),
       !view.isQuorum(of: view.owners, where: { states[$0] != nil && !readOnly.contains($0) }),

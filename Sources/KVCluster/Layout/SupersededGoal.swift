@@ -1,28 +1,29 @@
 import KVCore
 
-/// A list that a running change was going to before it took a new goal. It stays in force for the groups that had got that far.
+/// A member list that was the goal of a running change before the change took a new goal. It stays in force for the
+/// groups that had reached it or were moving to it.
 struct SupersededGoal: Hashable, Sendable {
   static let countMax = 4
 
   var list: MemberList
-  /// The groups for which it takes the place of the current list.
+  /// The groups for which this list replaces the current list.
   var arrived: Set<Int>
-  /// The moving groups for which it takes the place of the next list.
+  /// The moving groups for which this list replaces the next list.
   var arriving: Set<Int>
 
   var isUsed: Bool { !arrived.isEmpty || !arriving.isEmpty }
 }
 
 extension Layout {
-  /// The list that a group moves from, or will.
+  /// Returns the list from which the group moves or will move.
   package func source(of group: Int) -> MemberList { superseded.first { $0.arrived.contains(group) }?.list ?? current }
 
-  /// The list that a group moves to, or will; nil unless a change is running.
+  /// Returns the list to which the group moves or will move; nil unless a change is running.
   func target(of group: Int) -> MemberList? { superseded.first { $0.arriving.contains(group) }?.list ?? next }
 
   package func isAtSupersededGoal(_ group: Int) -> Bool { superseded.contains { $0.arrived.contains(group) } }
 
-  /// Whether a change is running that has groups left to move, and room for one more list.
+  /// Whether a change is running that has groups left to move and fewer than the maximum number of superseded goals.
   var canTakeNewGoal: Bool {
     next != nil && movedGroupCount < groups.count && superseded.count < SupersededGoal.countMax
   }
@@ -44,7 +45,7 @@ extension SupersededGoal {
     Set(try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in Int(try reader.byte()) })
   }
 
-  /// Whether its groups exist, and are in the phases that it implies.
+  /// Returns whether this goal's groups exist in `groups`, and are in the phases that the goal implies.
   func fits(_ groups: [GroupState]) -> Bool {
     arrived.allSatisfy { $0 < groups.count && groups[$0].phase != .new }
       && arriving.allSatisfy { $0 < groups.count && groups[$0].phase == .moving }

@@ -1,21 +1,22 @@
 import KVCore
 
-/// In which order the voters about a key are asked to accept what is to be written.
+/// Determines the order in which a key's voters are asked to accept a new value.
 ///
-/// While a group moves, its next owners are asked first, and the present ones once a quorum of those has accepted. If the next
-/// list comes into force in between, the next owners refuse, and the value is nowhere: so it can be written anew, while a value
-/// that only a former owner has would leave the write in doubt. What was there before is not in doubt: all are asked at once.
+/// While a group moves, its next owners are asked first, and the current owners only once a quorum of the next owners
+/// has accepted. If the next list takes effect in between, the next owners refuse and no owner has the value, so the
+/// write can safely be retried. A value that only a former owner had accepted would leave the write in doubt. Proposing
+/// the existing value again has no such risk, so all voters are then asked at once.
 package struct AcceptOrder: Sendable {
-  /// What an answer leads to.
+  /// The action that follows from a response.
   package enum Step: Hashable, Sendable {
     case wait
-    /// The others are to be asked now.
+    /// Ask the remaining voters now.
     case ask([Member])
-    /// The others need not be asked: there will be no quorum.
+    /// Do not ask the remaining voters, because no quorum can be reached.
     case spare([Member])
   }
 
-  /// The owners that are asked at once.
+  /// The voters that are asked first.
   package let first: [Member]
   private let view: View
   private var others: [Member]
@@ -29,7 +30,7 @@ package struct AcceptOrder: Sendable {
     others = next.isEmpty ? [] : members.filter { !next.contains($0) }
   }
 
-  /// Takes the answer of a disk, which may not be the one that was `asked`.
+  /// Records a response and returns the next action. The responding `member` may differ from the one that was `asked`.
   package mutating func take(_ answer: RegisterAnswer, asked: Member, member: Member) -> Step {
     guard !others.isEmpty, let next = view.nextOwners, answer != .lacksBytes else { return .wait }
     if answer == .done, member == asked { accepted.append(asked) } else { refused.append(asked) }
