@@ -18,11 +18,18 @@ import Logging
 /// A disk is its id: a host that comes back with another disk is a change of the list, which no file has to ask for if there are copies.
 package struct Replica: Sendable {
   package let layouts: LayoutStore
+  /// The host's access keys and rules. A further disk shares this instance with its host.
+  package let settings: SettingsExchange
+  package let settingsGate: SettingsGate
+  /// The state that other hosts and disks have reported to this disk.
+  package let reports: PeerReports
   package let peerRequests: PeerRequestHandler
   package let coordinator: Coordinator
   package let writes: Writes
   package let orders: LayoutOrders
   package let repair: RepairLoop
+  /// This replica as one of its host's disks.
+  package let member: HostMembers.Entry
   private let exchange: Heartbeat
   /// What it does in the background.
   package let workers: [PlacedWorker]
@@ -34,44 +41,60 @@ package struct Replica: Sendable {
     _ peers: PeerClient,
     _ metrics: Metrics, _ executors: Executors, _ logger: Logger, beside host: HostMembers? = nil
   ) throws {
-    let settings =
-      try host?.layouts.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
+    settings = try host?.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
     let layouts = try LayoutStore(
       store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
-    let acceptors = Acceptors(
-      layouts: layouts, registers: Registers(store.acceptor, store.groupFiles, store.records, store.votes),
-      store: store, peers: peers,
-      missed: RepairQueue { layouts.known?.hasCopies == true })
-    let backgroundTasks = peers.backgroundTasks
-    let coordinator = Coordinator(
-      acceptors: acceptors, store: store, network: executors.network, backgroundTasks: backgroundTasks)
-    writes = Writes(layouts: layouts, coordinator: coordinator)
-    let peerRequests = PeerRequestHandler(writes, beside: host)
-    (self.layouts, self.coordinator, self.peerRequests, self.executors) = (
-      layouts, coordinator, peerRequests, executors
-    )
-    exchange = Heartbeat(layouts: layouts, peerRequests: peerRequests)
+    (self.layouts, reports, self.executors) = (layouts, layouts.heard, executors)
+    settingsGate = SettingsGate(copy: settings.copy) { layouts.known != nil }
+    coordinator = Self.makeCoordinator(layouts, current, store, peers, network: executors.network)
+    writes = Writes(
+      layouts: layouts, current: current, reports: reports, settings: settings, settingsGate: settingsGate,
+      coordinator: coordinator)
+    member = .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks, missed: coordinator.missed)
+    let members = host ?? HostMembers(member, current: current, reports: reports, settings: settings)
+    peerRequests = PeerRequestHandler(
+      writes, layouts: layouts, current: current, reports: reports, settings: settings, host: members)
+    exchange = Heartbeat(layouts: layouts, current: current, reports: reports, peerRequests: peerRequests)
     let proposer = LayoutProposer(
-      layouts: layouts, store: store, peers: peers, peerRequests: peerRequests, network: executors.network)
-    orders = LayoutOrders(layouts: layouts, proposer: proposer)
-    let keys = KeySync(coordinator: coordinator, pace: MovePace(current, metrics) { metrics.countMoved(byteCount: $0) })
-    let mover = GroupMover(layouts: layouts, keys: keys, peerRequests: peerRequests, network: executors.network)
-    repair = RepairLoop(coordinator, peerRequests.sharedDigests, current, metrics, executors, logger)
-    var onNetwork: [any Worker] =
-      host == nil
-      ? [exchange, LayoutWorker(proposer), SpeedWatch(acceptors, peerRequests.host), LeaseRenewal(exchange: settings)]
-      : [LayoutWorker(proposer)]
+      layouts: layouts, current: current, reports: reports, store: store, peers: peers, peerRequests: peerRequests,
+      network: executors.network)
+    orders = LayoutOrders(layouts: layouts, current: current, reports: reports, proposer: proposer)
+    let pace = MovePace(current, metrics) { metrics.countMoved(byteCount: $0) }
+    let keys = KeySync(layouts: layouts, current: current, coordinator: coordinator, pace: pace)
+    let (moves, sweeps) = (layouts.moves, layouts.sweeps)
+    let mover = GroupMover(
+      layouts: layouts, current: current, store: store, moves: moves, keys: keys, peerRequests: peerRequests,
+      network: executors.network)
+    repair = RepairLoop(coordinator, peerRequests.sharedDigests, layouts, current, metrics, executors, logger)
+    var onNetwork: [any Worker] = [LayoutWorker(proposer, layouts: layouts, current: current, reports: reports)]
+    if host == nil {
+      let speedWatch = SpeedWatch(peers: peers, current: current, reports: reports, host: members, logger: logger)
+      onNetwork = [exchange] + onNetwork + [speedWatch, LeaseRenewal(exchange: settings)]
+    }
     onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
-    onNetwork += [GroupSweeper(layouts: layouts, acceptors: acceptors, stranded: stranded)]
-    onNetwork += [StallWatch(layouts, repair.record, mover)]
+    onNetwork += [
+      GroupSweeper(
+        layouts: layouts, current: current, reports: reports, sweeps: sweeps, acceptors: coordinator.acceptors,
+        stranded: stranded, logger: logger),
+      StallWatch(
+        layouts: layouts, current: current, store: store, moves: moves, sweeps: sweeps, repair: repair.record,
+        mover: mover),
+    ]
     let uploadSweeper = UploadSweeper(store: store, peers: peers, current: current, network: executors.network)
     let placed: [PlacedWorker] = (onNetwork + repair.workers).map { (executors.network, $0) }
     workers = placed + [(executors.disk, uploadSweeper)]
   }
 
-  /// This replica as one of its host's disks.
-  package var member: HostMembers.Entry {
-    .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks, missed: coordinator.missed)
+  private static func makeCoordinator(
+    _ layouts: LayoutStore, _ current: CurrentCluster, _ store: Store, _ peers: PeerClient, network: IOExecutor
+  ) -> Coordinator {
+    let acceptors = Acceptors(
+      layouts: layouts, current: current,
+      registers: Registers(store.acceptor, store.groupFiles, store.records, store.votes), store: store, peers: peers,
+      missed: RepairQueue { layouts.known?.hasCopies == true })
+    return Coordinator(
+      acceptors: acceptors, layouts: layouts, current: current, store: store, network: network,
+      backgroundTasks: peers.backgroundTasks)
   }
 
   /// Adopts another configuration, and compares its list with those of the other hosts at once.

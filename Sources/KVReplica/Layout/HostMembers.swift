@@ -23,10 +23,14 @@ package final class HostMembers: Sendable {
   }
 
   private let first: Entry
+  private let current: CurrentCluster
+  private let reports: PeerReports
+  /// The access keys and rules, which the host shares with all its disks.
+  let settings: SettingsExchange
   private let state = Mutex(State())
 
-  init(_ layouts: LayoutStore, _ backgroundTasks: BackgroundTasks, _ missed: RepairQueue) {
-    first = Entry(layouts: layouts, backgroundTasks: backgroundTasks, missed: missed)
+  init(_ first: Entry, current: CurrentCluster, reports: PeerReports, settings: SettingsExchange) {
+    (self.first, self.current, self.reports, self.settings) = (first, current, reports, settings)
   }
 
   /// That of the data directory.
@@ -62,7 +66,7 @@ package final class HostMembers: Sendable {
 
   var greeting: HostGreeting {
     HostGreeting(
-      layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: layouts.settings.note)
+      layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: settings.note)
   }
 
   /// Has the disks hear of each other, as hosts do by greetings. Returns what they have told.
@@ -71,7 +75,7 @@ package final class HostMembers: Sendable {
     let greeting = greeting
     noteDisks(of: greeting)
     guard !greeting.disks.isEmpty else { return greeting }
-    notePutBack(greeting, greeting.all.map { layouts.heard.record($0, isMember: layouts.isMember($0), by: .answer) })
+    notePutBack(greeting, greeting.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
     if greeting.disks.contains(where: { $0.version != greeting.host.version }), let newest { passOn(newest) }
     return greeting
   }
@@ -85,7 +89,7 @@ package final class HostMembers: Sendable {
   }
 
   private func noteDisks(of greeting: HostGreeting) {
-    guard layouts.current.value.topology.peer(named: greeting.host.name) != nil else { return }
+    guard current.value.topology.peer(named: greeting.host.name) != nil else { return }
     state.withLock { $0.reported[greeting.host.name] = greeting.disks.isEmpty ? nil : Set(greeting.disks.map(\.name)) }
   }
 

@@ -14,6 +14,9 @@ package struct LayoutStatus: Sendable {
   var known: Layout? { layouts.known }
   var heard: PeerReports { layouts.heard }
 
+  /// Whether the disk has failed at the last attempt to record a layout.
+  package var failsToFollow: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
+
   /// What is told of the layout.
   package var report: LayoutReport {
     let now = Instant.now

@@ -36,9 +36,6 @@ extension LayoutStore {
     }
   }
 
-  /// Whether the disk has failed at the last attempt to record a layout.
-  package var failsToFollow: Bool { state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
-
   /// Adopts the host's layout. A disk that was read-only may have handed its copies over without a record of that.
   package func catchUpWithHost() async {
     if known != nil, let layout = host?.known { await learn(layout) }

@@ -2,19 +2,24 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A host that does not know the rules changes no value: it could destroy what they keep or lock.
-extension LayoutStore {
+/// Holds requests back while the host does not know the cluster's access keys and rules. Such a host must not change any
+/// value, because the change could destroy data that the rules retain or lock.
+package struct SettingsGate: Sendable {
   private static let settingsPatience = Duration.seconds(3)
 
+  let copy: SettingsCopy
+  /// Whether a layout is in force on this disk.
+  let hasLayout: @Sendable () -> Bool
+
   /// Before its first layout, a host has only the settings that it has made itself.
-  package var lacksSettings: Bool { settings.copy.isUnknown && known != nil }
+  package var lacksSettings: Bool { copy.isUnknown && hasLayout() }
 
   /// Waits a moment until the host knows the settings. False if it still does not.
   nonisolated(nonsending) package func awaitSettings() async -> Bool {
     guard lacksSettings else { return true }
     let deadline = Instant.after(Self.settingsPatience)
     while true {
-      let subscription = Event.Subscription(to: [settings.copy.changes])
+      let subscription = Event.Subscription(to: [copy.changes])
       guard lacksSettings else {
         subscription.cancel()
         return true

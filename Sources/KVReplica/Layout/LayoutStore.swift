@@ -41,8 +41,8 @@ package final class LayoutStore: Sendable {
     var overdue: Set<Int> = []
   }
 
-  package let current: CurrentCluster
-  package let store: Store
+  let current: CurrentCluster
+  let store: Store
   /// What the cluster knows the disk here by.
   var ownDisk: DiskID { store.disk }
   private let stranded: StrandedValues
@@ -50,10 +50,10 @@ package final class LayoutStore: Sendable {
   /// That of the data directory, if this is a further disk.
   let host: LayoutStore?
   /// What of the values from before the first layout the cluster does not have yet.
-  package let joining: JoiningRecord
+  let joining: JoiningRecord
   /// The host's access keys and rules.
-  package let settings: SettingsExchange
-  package let logger: Logger
+  let settings: SettingsExchange
+  let logger: Logger
   /// Whether there was nothing on the disk at the start.
   package let isFresh: Bool
   package let state: Mutex<State>
@@ -62,7 +62,7 @@ package final class LayoutStore: Sendable {
   package let sweeps: SweepQueue
   /// Others that hang do not keep it from voting for longer.
   let introductionEnd = Instant.after(.seconds(10))
-  package let heard: PeerReports
+  let heard: PeerReports
   /// Another layout or configuration is in force, other hosts are silent, or the disk has lost or regained its vote.
   package let changes = Event()
   /// The store may take writes again after a vote about the first layout.

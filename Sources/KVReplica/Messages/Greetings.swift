@@ -14,14 +14,14 @@ extension PeerRequestHandler {
 
   /// Takes note of another host's call. Returns what is remembered of each of its disks that has gone back.
   func takeCall(_ greeting: HostGreeting) -> [DiskHistory?] {
-    let cluster = layouts.current.value
+    let cluster = current.value
     if let peer = cluster.topology.peer(named: greeting.host.name) {
       for hello in greeting.all { acceptors.peers.watch.spoke(peer.disk(hello.diskNumber)) }
       // Any release sends a plain hello to a host that it takes for an old one.
       if greeting.level != .withPlainHello { acceptors.peers.watch.note(greeting.level, of: peer) }
       hearSettings(in: greeting, of: peer, askedAt: nil)
       // It has no vote before it has been found, and counts for nothing here until it is.
-      if greeting.all.count(where: layouts.heard.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
+      if greeting.all.count(where: reports.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
         _ = backgroundTasks.take(about: nil) { await self.exchange(with: peer, cluster) }
       }
     }
@@ -69,7 +69,7 @@ extension PeerRequestHandler {
   private func hearSettings(in greeting: HostGreeting, of peer: Peer, askedAt: Instant?) {
     guard greeting.host.name == peer.name, let cluster = greeting.host.cluster, cluster == layouts.known?.cluster
     else { return }
-    layouts.settings.hear(greeting.settings, of: peer.name, askedAt: askedAt)
+    settings.hear(greeting.settings, of: peer.name, askedAt: askedAt)
   }
 
   /// A host of an earlier release is told of the data directory alone, until another process answers there.
@@ -87,7 +87,7 @@ extension PeerRequestHandler {
 
   /// The same with the host that decides how a change goes on.
   func exchangeWithProposer() async {
-    if let name = layouts.plan.otherProposer { await catchUp(with: name, layouts.current.value) }
+    if let name = layouts.plan.otherProposer { await catchUp(with: name, current.value) }
   }
 
   /// The same with all other nodes at once. Hosts that only relay ask by themselves: they may be many, and often off.

@@ -14,6 +14,8 @@ struct Heartbeat: Worker {
   private typealias Reply = (name: String, PeerRequestHandler.Exchanged)
 
   package let layouts: LayoutStore
+  let current: CurrentCluster
+  let reports: PeerReports
   package let peerRequests: PeerRequestHandler
   var nextSaving = Instant.after(Self.savingInterval)
 
@@ -25,7 +27,7 @@ struct Heartbeat: Worker {
   var turns = GreetingTurns(position: .random(in: 0..<Layout.membersMax))
 
   var pace: Duration {
-    let hostCount = layouts.current.value.configuration.peers.count
+    let hostCount = current.value.configuration.peers.count
     guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
     if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
     // Before the first layout most rounds have news for all.
@@ -54,13 +56,13 @@ struct Heartbeat: Worker {
 
   /// Leaves out hosts that are known to be well, unless there is news for all.
   private mutating func tellInTurn() async {
-    let (cluster, greeting) = (layouts.current.value, peerRequests.host.exchange())
+    let (cluster, greeting) = (current.value, peerRequests.host.exchange())
     let peers = cluster.configuration.peers
     guard let last = exchange(&lastRound, with: (greeting, peers)), last.peers == peers,
       greeting.all.map(\.process) == last.greeting.all.map(\.process),
       layouts.known?.next != nil || !greeting.isNews(after: last.greeting)
     else { return await tellAll(greeting) }
-    let well = Set(layouts.heard.lately(within: GreetingTurns.reportAgeMax).map(\.name))
+    let well = Set(reports.lately(within: GreetingTurns.reportAgeMax).map(\.name))
     let health = peerRequests.acceptors.peers.health
     let (due, spared) = turns.next(of: cluster.topology.otherStoringPeers) {
       well.contains($0.name) && health.state(of: $0) < .failing
@@ -98,7 +100,7 @@ struct Heartbeat: Worker {
   func tellAll() async { await tellAll(peerRequests.host.exchange()) }
 
   private func tellAll(_ greeting: HostGreeting) async {
-    let cluster = layouts.current.value
+    let cluster = current.value
     note(await peerRequests.exchangeWithAll(cluster), to: greeting, cluster)
   }
 

@@ -10,13 +10,15 @@ package struct LayoutOrders: Sendable {
     case force
   }
 
-  package let layouts: LayoutStore
+  let layouts: LayoutStore
+  let current: CurrentCluster
+  let reports: PeerReports
   let proposer: LayoutProposer
 
   /// Carries an order out, and says what came of it. `lost` are the hosts that are given up.
   package func take(_ name: Name, lost names: [String]) async throws(Failure) -> String {
     guard let layout = layouts.known else { throw Failure(.badRequest, "LAYOUT: this node knows of none") }
-    guard layouts.current.value.topology.ownMember != nil else {
+    guard current.value.topology.ownMember != nil else {
       throw Failure(.badRequest, "LAYOUT: this host is not in the layout: ask one that is")
     }
     let order: LayoutOrder
@@ -26,7 +28,7 @@ package struct LayoutOrders: Sendable {
       case .force:
         guard !names.isEmpty else { throw LayoutOrder.Void("nobody is named who is to be given up") }
         order = try .givingUp(
-          names, of: layout, heard: layouts.heard.lately(within: LayoutStore.signOfLife), own: layouts.hello,
+          names, of: layout, heard: reports.lately(within: LayoutStore.signOfLife), own: layouts.hello,
           isRestored: layouts.isRestored)
       }
     } catch {
@@ -34,11 +36,11 @@ package struct LayoutOrders: Sendable {
     }
     if layouts.isRestored {
       let disks = layout.members.filter { order.lost.contains($0.member) }.map(\.disk)
-      layouts.heard.withLostVotes { $0.giveUp(Set(disks)) }
+      reports.withLostVotes { $0.giveUp(Set(disks)) }
     }
     guard await proposer.carryOut(order) else {
       let silent = layout.members.filter { !order.lost.contains($0.member) }.map(\.name).filter {
-        $0 != layouts.hello.name && !layouts.heard.hasReportedLately($0)
+        $0 != layouts.hello.name && !reports.hasReportedLately($0)
       }
       let which = silent.isEmpty ? "" : " (no answer from \(silent.joined(separator: ", ")))"
       throw Failure(.unavailable, "LAYOUT: too few of the hosts that have to agree have answered\(which); try again")

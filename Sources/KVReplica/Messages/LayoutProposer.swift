@@ -6,6 +6,8 @@ import KVStore
 /// The runner of rounds about the layout: the first one, the next one, and an administrator's orders.
 struct LayoutProposer: Sendable {
   package let layouts: LayoutStore
+  let current: CurrentCluster
+  let reports: PeerReports
   package let store: Store
   package let peers: PeerClient
   package let peerRequests: PeerRequestHandler
@@ -14,7 +16,7 @@ struct LayoutProposer: Sendable {
   private static let orderTimeout = Duration.seconds(20)
 
   /// How long a round may take. Each disk writes a file that names all others.
-  private var roundTimeout: Duration { .seconds(5 + layouts.heard.diskCount / 50) }
+  private var roundTimeout: Duration { .seconds(5 + reports.diskCount / 50) }
 
   /// Has the nodes decide what an administrator orders, whether or not it is this node's turn. False if too few of them
   /// agree in time.
@@ -90,7 +92,7 @@ struct LayoutProposer: Sendable {
   /// Asks all hosts again what they hold. The layout that follows from that; nil if one of them does not answer, or another
   /// is in its place.
   private func count(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
-    let replies = await peerRequests.exchangeWithAll(layouts.current.value)
+    let replies = await peerRequests.exchangeWithAll(current.value)
     let plan = layouts.plan
     guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
       let list = plan.founding(reusing: earlier)
@@ -121,8 +123,8 @@ struct LayoutProposer: Sendable {
   }
 
   package func ask(_ vote: DiskQuestion.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>) {
-    let cluster = layouts.current.value
-    let heard = Set(layouts.heard.lately().map(\.name))
+    let cluster = current.value
+    let heard = Set(reports.lately().map(\.name))
     let batched = askByHost(vote, names.filter(heard.contains), to: &group, cluster)
     var seen: Set<String> = []
     for name in names where seen.insert(name).inserted {
@@ -140,7 +142,7 @@ struct LayoutProposer: Sendable {
         }
         if given == .late { given = DiskAnswer.Vote(await answer(to: vote.alone, of: name, cluster)) }
         // What a disk says that has forgotten votes, and may not know it yet, does not count.
-        guard case .layout(let answer, let disk) = given, !layouts.heard.hasForgotten(disk)
+        guard case .layout(let answer, let disk) = given, !reports.hasForgotten(disk)
         else { return await silence() }
         return .answer(answer, from: disk)
       }
@@ -182,7 +184,7 @@ struct LayoutProposer: Sendable {
   /// All hosts are told at once; one that is not reached hears of it later.
   private func tell(_ layout: Layout) async {
     _ = await peerRequests.take(.learnLayout(layout))
-    let cluster = layouts.current.value
+    let cluster = current.value
     await withDiscardingTaskGroup { group in
       for peer in cluster.topology.otherStoringPeers {
         group.addTask(executorPreference: network) { _ = await peers.ask(.learnLayout(layout), of: peer, cluster) }

@@ -12,21 +12,24 @@ struct LayoutWorker: Worker {
   private static let settledPace = Duration.seconds(2)
 
   private let proposer: LayoutProposer
+  private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let reports: PeerReports
   private var highest = Ballot.none
   private var hasSkippedBallots = false
   private var isPending = true
   private var isSpare = false
   private var firstList: MemberList?
 
-  init(_ proposer: LayoutProposer) { self.proposer = proposer }
-
-  private var layouts: LayoutStore { proposer.layouts }
+  init(_ proposer: LayoutProposer, layouts: LayoutStore, current: CurrentCluster, reports: PeerReports) {
+    (self.proposer, self.layouts, self.current, self.reports) = (proposer, layouts, current, reports)
+  }
 
   var pace: Duration { isSpare ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
-  var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, layouts.heard.news] }
+  var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, reports.news] }
   /// Before the first layout every host has news, and each step reads the reports of all.
   var delay: Duration {
-    .milliseconds(10) * (layouts.known == nil ? max(layouts.current.value.configuration.peers.count, 1) : 1)
+    .milliseconds(10) * (layouts.known == nil ? max(current.value.configuration.peers.count, 1) : 1)
   }
 
   mutating func begin() async { await step() }
@@ -43,7 +46,7 @@ struct LayoutWorker: Worker {
     if isSpare { return }
     let plan = layouts.plan
     guard let known = layouts.known else {
-      isPending = !layouts.current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
+      isPending = !current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
       guard isPending, let list = plan.founding(reusing: firstList) else { return }
       firstList = list
       highest = max(highest, await proposer.found(list, above: highest))

@@ -6,7 +6,10 @@ import KVStore
 
 /// Answers what only nodes ask each other.
 package final class PeerRequestHandler: LocalMember {
-  package let layouts: LayoutStore
+  let layouts: LayoutStore
+  let current: CurrentCluster
+  let reports: PeerReports
+  let settings: SettingsExchange
   package let acceptors: Acceptors
   package let writes: Writes
   package let backgroundTasks: BackgroundTasks
@@ -15,13 +18,16 @@ package final class PeerRequestHandler: LocalMember {
   package let host: HostMembers
   let sharedDigests: SharedDigests
 
-  /// `host` is nil for the data directory.
-  init(_ writes: Writes, beside host: HostMembers?) {
+  init(
+    _ writes: Writes, layouts: LayoutStore, current: CurrentCluster, reports: PeerReports, settings: SettingsExchange,
+    host: HostMembers
+  ) {
+    (self.writes, self.layouts, self.current) = (writes, layouts, current)
+    (self.reports, self.settings, self.host) = (reports, settings, host)
     let coordinator = writes.coordinator
-    (self.writes, layouts, acceptors) = (writes, writes.layouts, coordinator.acceptors)
-    (backgroundTasks, network) = (coordinator.backgroundTasks, coordinator.network)
-    (transfers, sharedDigests) = (TransferTracker(writes.layouts), SharedDigests(coordinator.store))
-    self.host = host ?? HostMembers(writes.layouts, coordinator.backgroundTasks, coordinator.missed)
+    (acceptors, backgroundTasks, network) = (coordinator.acceptors, coordinator.backgroundTasks, coordinator.network)
+    transfers = TransferTracker(layouts: layouts, current: current, store: coordinator.store)
+    sharedDigests = SharedDigests(coordinator.store)
   }
 
   /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
@@ -64,8 +70,8 @@ package final class PeerRequestHandler: LocalMember {
       failure.isLogged = true
       throw .refused(failure)
     }
-    guard case .settings(let note) = question else { return .tokenUses(layouts.settings.copy.uses) }
-    guard let answer = await layouts.settings.answer(note, of: mark.node) else {
+    guard case .settings(let note) = question else { return .tokenUses(settings.copy.uses) }
+    guard let answer = await settings.answer(note, of: mark.node) else {
       throw .refused(Failure(.unavailable, "MESSAGE: this host cannot store access keys and rules now"))
     }
     return .settings(answer)
@@ -91,7 +97,7 @@ package final class PeerRequestHandler: LocalMember {
     case .registers(let questions):
       return .reads(await acceptors.takeFromOther(questions))
     case .disks(let questions):
-      return .disks(await acceptors.peers.calls.votes(on: questions, layouts.current.value.limits))
+      return .disks(await acceptors.peers.calls.votes(on: questions, current.value.limits))
     case .held(let question):
       return await held(question)
     case .write(let order):
@@ -123,9 +129,9 @@ package final class PeerRequestHandler: LocalMember {
       return await transfers.take(note)
     case .slow(let note):
       acceptors.peers.slow.take(
-        note, about: layouts.current.value.configuration.nodeName,
+        note, about: current.value.configuration.nodeName,
         syncMicroseconds: acceptors.store.syncs.usualMicroseconds)
-      let own = Set([layouts.current.value.topology.ownMember].compactMap(\.self))
+      let own = Set([current.value.topology.ownMember].compactMap(\.self))
       return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount(besideSlow: own) }))
     case .delete, .settings, .tokenUses:
       // They are no votes: the caller has the means for them.
@@ -138,7 +144,7 @@ package final class PeerRequestHandler: LocalMember {
     _ question: GroupQuestion, _ look: @Sendable () async throws(StoreError) -> NodeAnswer
   ) async -> NodeAnswer? {
     guard layouts.epoch(of: Int(question.group)) == question.epoch, layouts.mayVote,
-      layouts.current.value.topology.ownMember == question.member
+      current.value.topology.ownMember == question.member
     else {
       return .otherLayout(layouts.known?.version ?? 0)
     }
@@ -147,14 +153,14 @@ package final class PeerRequestHandler: LocalMember {
 
   private func digests(of member: Member, with partner: Member, _ version: UInt64) async -> NodeAnswer? {
     guard let layout = layouts.known, layout.version == version, layouts.mayVote,
-      layouts.current.value.topology.ownMember == member
+      current.value.topology.ownMember == member
     else { return .otherLayout(layouts.known?.version ?? 0) }
     return await sharedDigests.numbers(of: member, with: partner, layout).map(NodeAnswer.sharedDigests)
   }
 
   /// The layout is checked last, since this disk removes the values that a later one gives to others.
   private func sums(_ question: SizeQuestion) async -> NodeAnswer {
-    let topology = layouts.current.value.topology
+    let topology = current.value.topology
     guard topology.layoutVersion == question.layoutVersion, topology.ownMember == question.member,
       layouts.mayVote || topology.layout?.hasCopies == false
     else { return .otherLayout(topology.layoutVersion ?? 0) }
@@ -168,11 +174,11 @@ package final class PeerRequestHandler: LocalMember {
     let group = Int(question.group)
     // A host that has another disk by now has nothing to say of what is on the one that is asked.
     guard let layout = layouts.known, layouts.epoch(of: group) == question.epoch, layouts.mayVote,
-      layouts.current.value.topology.ownMember == question.source
+      current.value.topology.ownMember == question.source
     else {
       return .otherLayout(layouts.known?.version ?? 0)
     }
-    let (peers, asker) = (acceptors.peers, layouts.current.value.topology.peer(of: question.member))
+    let (peers, asker) = (acceptors.peers, current.value.topology.peer(of: question.member))
     let namesUnreadable = asker.map { peers.isLocal($0) || peers.watch.has(.unreadableKeys, $0) } ?? false
     do throws(StoreError) {
       let (page, isLast) = try await acceptors.registers.held(

@@ -5,12 +5,12 @@ import KVStore
 extension PeerRequestHandler {
   /// The requested values that are in memory here, if this node is their only owner and the asking node has the same layout.
   func smallValues(_ questions: [ReadQuestion]) -> [ValueAnswer] {
-    let topology = layouts.current.value.topology
-    guard layouts.heard.twinName == nil else { return questions.map { _ in .alone } }
+    let topology = current.value.topology
+    guard reports.twinName == nil else { return questions.map { _ in .alone } }
     // Clients wait for them, though a node asks.
     acceptors.peers.metrics.noteForeground()
     acceptors.peers.metrics.load.add(
-      Traffic(), toDisk: MemberName.disk(of: layouts.current.value.configuration.nodeName))
+      Traffic(), toDisk: MemberName.disk(of: current.value.configuration.nodeName))
     return questions.map { question in
       let slot = question.key.slot
       guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,

@@ -13,15 +13,20 @@ struct SpeedWatch: Worker {
   private static let probingSpan = Duration.seconds(2)
   private static let probeCount = 3
 
-  private let acceptors: Acceptors
+  private let peers: PeerClient
+  private let current: CurrentCluster
+  private let reports: PeerReports
+  private let logger: Logger
   private let host: HostMembers
   private var nextJudgement = Instant.after(PeerSpeeds.period)
   private var pausedAt = Instant.now
   private(set) var pace = PeerSpeeds.period
 
-  init(_ acceptors: Acceptors, _ host: HostMembers) { (self.acceptors, self.host) = (acceptors, host) }
+  init(peers: PeerClient, current: CurrentCluster, reports: PeerReports, host: HostMembers, logger: Logger) {
+    (self.peers, self.current, self.reports, self.host, self.logger) = (peers, current, reports, host, logger)
+  }
 
-  private var slow: SlowPeers { acceptors.peers.slow }
+  private var slow: SlowPeers { peers.slow }
 
   mutating func step() async {
     let (now, slept, wanted) = (Instant.now, Instant.now.since(pausedAt), pace)
@@ -38,9 +43,9 @@ struct SpeedWatch: Worker {
   }
 
   private func judge(isOwnSlow: Bool, at now: Instant) {
-    let cluster = acceptors.layouts.current.value
+    let cluster = current.value
     // A very slow host misses a greeting now and then, and must not count as healthy afterwards.
-    let answering = Set(acceptors.layouts.heard.lately().map(\.name))
+    let answering = Set(reports.lately().map(\.name))
     let diskCount = host.diskCount
     let (before, names) = slow.state.withLock { state in
       state.own.diskCount = diskCount
@@ -60,18 +65,18 @@ struct SpeedWatch: Worker {
     }
     for name in names.symmetricDifference(before).sorted() where answering.contains(name) {
       let news = names.contains(name) ? "is much slower than the other hosts, and is asked last" : "is no longer slow"
-      acceptors.layouts.logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
+      logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
     }
     let told = names.union(cluster.topology.layout?.diskNames(ofHostsAmong: names) ?? [])
     for peer in told.sorted().compactMap(cluster.topology.peer(named:)) {
-      _ = acceptors.peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
+      _ = peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
     }
   }
 
   /// A single client meets each stall once, and at another disk each time: too seldom for a judgement. Probes need no disk, and so time
   /// the host itself.
   private func probeStalledHosts(at now: Instant) {
-    let (cluster, peers) = (acceptors.layouts.current.value, acceptors.peers)
+    let cluster = current.value
     let names = slow.state.withLock { state in
       state.stalls = state.stalls.filter { now.since($0.value) < Self.probingSpan }
       return state.stalls.keys.sorted()
@@ -95,7 +100,7 @@ struct SpeedWatch: Worker {
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)
     count += slow.state.withLock { $0.unanswered.count(at: members) }
-    switch await acceptors.peers.reply(to: .slow(note), of: peer, cluster) {
+    switch await peers.reply(to: .slow(note), of: peer, cluster) {
     case .answer(.backlog(let theirs)): count += Int(theirs)
     case .notUnderstood: break
     case .answer, .silence: return

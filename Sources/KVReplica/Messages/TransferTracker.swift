@@ -9,14 +9,18 @@ final class TransferTracker: Sendable {
   private static let keysMax = 16 << 10
 
   private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let store: Store
   /// Of each key the version that was wanted last.
   private let versions = Mutex(RecentlyUsed<(upload: VersionID, fanOut: FanOut)>(countMax: keysMax))
 
-  init(_ layouts: LayoutStore) { self.layouts = layouts }
+  init(layouts: LayoutStore, current: CurrentCluster, store: Store) {
+    (self.layouts, self.current, self.store) = (layouts, current, store)
+  }
 
   /// Nil if this host does not have the version: then the next owner is asked.
   func take(_ note: TransferNote) async -> NodeAnswer? {
-    let (topology, store) = (layouts.current.value.topology, layouts.store)
+    let topology = current.value.topology
     if note.event == .damaged { store.cache.distrust(note.key) }
     guard topology.peer(named: note.host) != nil, let layout = topology.layout else { return .noted }
     guard note.event == .wanted else {

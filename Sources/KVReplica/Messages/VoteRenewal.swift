@@ -16,7 +16,7 @@ extension LayoutProposer {
     else {
       return highest
     }
-    let (lostVotes, heard) = (layouts.heard.lostVotes, layouts.hellos)
+    let (lostVotes, heard) = (reports.lostVotes, layouts.hellos)
     let question = RenewalQuestion(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
     var renewal = LayoutRenewal(
       at: ballot, of: question.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 },
@@ -30,7 +30,7 @@ extension LayoutProposer {
       case .renewed(let accepted, let layout):
         // A layout that was learned meanwhile may have members that were not asked.
         guard layouts.known?.members == known.members else { return ballot }
-        if layouts.heard.lostVotes.canSpare(question.disk, in: layouts.known ?? known, heard: heard) {
+        if reports.lostVotes.canSpare(question.disk, in: layouts.known ?? known, heard: heard) {
           await layouts.beginAnew()
         } else {
           await layouts.voter.renew(at: ballot, accepted: accepted, layout)
@@ -52,17 +52,17 @@ extension LayoutProposer {
   /// Asks a host for its promise. The ordinary question comes first, since earlier releases know no other; a host that refuses
   /// it may have been restored too.
   private func promise(for question: RenewalQuestion, of name: String) async -> LayoutRound.Event {
-    let cluster = layouts.current.value
+    let cluster = current.value
     // The host may know a later layout than any backup has accepted.
     await peerRequests.catchUp(with: name, cluster)
     if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(question.ballot), of: name, cluster) {
       // A restored disk that does not know it yet would pass for one that has kept its votes.
-      return layouts.heard.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
+      return reports.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
     }
     guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(question), of: name, cluster) else {
       return .timedOut
     }
-    layouts.heard.withLostVotes { $0.noteRestored(disk) }
+    reports.withLostVotes { $0.noteRestored(disk) }
     return .answer(answer, from: disk)
   }
 }

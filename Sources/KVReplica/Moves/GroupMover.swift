@@ -13,7 +13,10 @@ struct GroupMover: Worker {
   /// How often a full disk is asked for its room.
   private static let shortagePace = Duration.seconds(1)
 
-  package let layouts: LayoutStore
+  private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let store: Store
+  private let moves: MoveTracker
   package let keys: KeySync
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
@@ -21,8 +24,12 @@ struct GroupMover: Worker {
   private let claims = GroupClaims()
   private(set) var pace = Self.idlePace
 
-  init(layouts: LayoutStore, keys: KeySync, peerRequests: PeerRequestHandler, network: IOExecutor) {
-    (self.layouts, self.keys, self.peerRequests, self.network) = (layouts, keys, peerRequests, network)
+  init(
+    layouts: LayoutStore, current: CurrentCluster, store: Store, moves: MoveTracker, keys: KeySync,
+    peerRequests: PeerRequestHandler, network: IOExecutor
+  ) {
+    (self.layouts, self.current, self.store, self.moves) = (layouts, current, store, moves)
+    (self.keys, self.peerRequests, self.network) = (keys, peerRequests, network)
   }
 
   var events: [Event] { [layouts.changes] }
@@ -36,47 +43,47 @@ struct GroupMover: Worker {
   mutating func step() async {
     var (hasNews, now) = (await reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
-      let member = layouts.current.value.topology.ownMember,
+      let member = current.value.topology.ownMember,
       let goal = claims.take(from: goals(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
       claims.finish(goal, attempt, at: now)
-      hasNews = hasNews || attempt == .arrived || layouts.moves.lacksRoom
+      hasNews = hasNews || attempt == .arrived || moves.lacksRoom
     }
     // The host that decides what follows need not wait until every host is told anyway.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
-    if layouts.moves.lacksRoom { pace = min(pace, Self.shortagePace) }
+    if moves.lacksRoom { pace = min(pace, Self.shortagePace) }
   }
 
   private func reviewShortage() async -> Bool {
-    guard layouts.moves.lacksRoom else { return false }
+    guard moves.lacksRoom else { return false }
     // What is left of a group when it moves again would go to aside/, and take room there.
-    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await layouts.store.freeSpace.roomBytes() ?? 0 : 0
-    return layouts.moves.reviewShortage(roomBytes: roomBytes)
+    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await store.freeSpace.roomBytes() ?? 0 : 0
+    return moves.reviewShortage(roomBytes: roomBytes)
   }
 
   /// The last copies of all groups come before any other value.
   private func goals(_ layout: Layout) -> [SyncedGroup] {
-    let awaited = layouts.moves.awaitedGroups(layout)
+    let awaited = moves.awaitedGroups(layout)
     return awaited.filter { !claims.isRescued($0) } + awaited.filter(claims.isRescued)
   }
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
     if layout.hasLastCopies, !claims.isRescued(goal) { return await rescue(Int(goal.group), to: member, layout) }
-    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await layouts.store.freeSpace.roomBytes() ?? 0)
+    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await store.freeSpace.roomBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
-      layouts.moves.noteArrival(of: goal)
-      layouts.moves.note(trouble: nil, group: group)
+      moves.noteArrival(of: goal)
+      moves.note(trouble: nil, group: group)
       return .arrived
     } catch {
       switch error {
       case .staleLayout: return .staleLayout
-      case .noRoom(let text): layouts.moves.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
+      case .noRoom(let text): moves.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
       case .blocked(let text):
-        if layouts.known?.version == layout.version { layouts.moves.note(trouble: text, group: group) }
+        if layouts.known?.version == layout.version { moves.note(trouble: text, group: group) }
       }
       return .obstructed
     }
@@ -136,7 +143,7 @@ struct GroupMover: Worker {
   private func ask(
     _ questions: [GroupSurvey.Question], of group: Int, for member: Member, _ layout: Layout
   ) async -> [(source: Member, NodeAnswer?)] {
-    let cluster = layouts.current.value
+    let cluster = current.value
     return await questions.concurrentMap(on: network) { question in
       let held = HeldQuestion(
         version: layout.version, epoch: layout.groups[group].epoch, group: UInt8(group), behind: question.behind,

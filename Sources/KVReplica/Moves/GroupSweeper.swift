@@ -2,6 +2,7 @@ import KVCluster
 import KVCore
 import KVLinux
 import KVStore
+import Logging
 
 /// Removes what has become others' once they have it.
 struct GroupSweeper: Worker {
@@ -46,15 +47,23 @@ struct GroupSweeper: Worker {
     var logged = RepeatedError()
   }
 
-  package let layouts: LayoutStore
+  private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let reports: PeerReports
+  private let sweeps: SweepQueue
+  private let logger: Logger
   package let acceptors: Acceptors
   package let stranded: StrandedValues
   private var failures = Failures()
   private(set) var pace = Self.layoutDelay
   private(set) var delay = Self.layoutDelay
 
-  init(layouts: LayoutStore, acceptors: Acceptors, stranded: StrandedValues) {
-    (self.layouts, self.acceptors, self.stranded) = (layouts, acceptors, stranded)
+  init(
+    layouts: LayoutStore, current: CurrentCluster, reports: PeerReports, sweeps: SweepQueue, acceptors: Acceptors,
+    stranded: StrandedValues, logger: Logger
+  ) {
+    (self.layouts, self.current, self.reports, self.sweeps) = (layouts, current, reports, sweeps)
+    (self.acceptors, self.stranded, self.logger) = (acceptors, stranded, logger)
   }
 
   var events: [Event] { [layouts.changes] }
@@ -65,22 +74,22 @@ struct GroupSweeper: Worker {
     let retried = Instant.now >= failures.due ? failures.groups : []
     failures.groups.subtract(retried)
     if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
-    let groups = layouts.sweeps.begin().union(retried)
+    let groups = sweeps.begin().union(retried)
     guard !groups.isEmpty else { return }
     for group in groups.sorted() {
       guard !Task.isCancelled, layouts.known?.version == layout.version else {
-        layouts.sweeps.add(group)
+        sweeps.add(group)
         continue
       }
       let outcome = await sweep(group, layout)
       if let failure = outcome.failure { note(failure, in: group) }
       if outcome.isAnswered { continue }
-      layouts.sweeps.add(group)
+      sweeps.add(group)
       (pace, delay) = (Self.retryPause, Self.retryPause)
     }
     if !retried.isEmpty { stranded.countAgain() }
-    layouts.sweeps.end()
-    layouts.heard.news.signal()
+    sweeps.end()
+    reports.news.signal()
     if failures.groups.isEmpty { failures = Failures() }
   }
 
@@ -90,11 +99,11 @@ struct GroupSweeper: Worker {
     // The layout has changed, which is no fault.
     if case .shared = failure { return }
     let text = "values that have moved to other hosts cannot be removed, which is tried again: \(failure.reason)"
-    if failures.logged.note(text, at: .now) { layouts.logger.warning("\(text)") }
+    if failures.logged.note(text, at: .now) { logger.warning("\(text)") }
   }
 
   private func sweep(_ group: Int, _ layout: Layout) async -> Outcome {
-    let member = layouts.current.value.topology.ownMember
+    let member = current.value.topology.ownMember
     let epoch = layout.groups[group].epoch
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == epoch }
     let isForeign: @Sendable (Slot) -> Bool = { slot in
@@ -118,7 +127,7 @@ struct GroupSweeper: Worker {
       await outcome.attempt { () async throws(StoreError) in
         switch try await word(about: key, layout) {
         case .taken(let ballot): try await store.acceptor.remove(key, holding: ballot, if: isCurrent)
-        case .lacked(let held) where layouts.sweeps.formerLists.hasOwned(key.slot, layouts.ownDisk):
+        case .lacked(let held) where sweeps.formerLists.hasOwned(key.slot, layouts.ownDisk):
           if held.descriptor.kind == .deletion {
             try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
           } else if try await store.acceptor.setAside(key, holding: held.ballot, if: isCurrent) {

@@ -6,7 +6,7 @@ import KVStore
 extension KeySync {
   /// False if the key has to be tried again.
   func salvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Bool {
-    let (key, layouts) = (finding.key, acceptors.layouts)
+    let key = finding.key
     do throws(StoreError) { _ = try await store.records.held(key) } catch {
       // This disk has no vote about the key while its file is bad, and the status says so.
       return error.isDiskFault && store.files.readFailures.isBad(key)
@@ -32,8 +32,8 @@ extension KeySync {
       if case .answer(.holds(let state), member) = reply { states[member] = state }
     }
     // Without this disk's answer, a mark could replace its intact bytes.
-    guard let own = acceptors.layouts.current.value.topology.ownMember, states[own] != nil else { return nil }
-    let plan = acceptors.layouts.plan
+    guard let own = current.value.topology.ownMember, states[own] != nil else { return nil }
+    let plan = layouts.plan
     return Salvage(view, states: states, readOnly: plan.readOnlyDisks(of: layout))
       ?? Salvage(view, states: states, unreadable: unreadable, departed: plan.departed(from: layout))
   }

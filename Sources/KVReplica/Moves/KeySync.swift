@@ -30,6 +30,8 @@ struct KeySync: Sendable {
     var source: Member? { if case .fetched(let source) = self { source } else { nil } }
   }
 
+  let layouts: LayoutStore
+  let current: CurrentCluster
   let coordinator: Coordinator
   let pace: MovePace
 
@@ -38,7 +40,7 @@ struct KeySync: Sendable {
 
   /// Stages the bytes of a version, from the first other holder that sends them. The caller drops what was fetched.
   func bring(_ held: HeldKey, from holders: [Member]) async -> Bytes {
-    let cluster = acceptors.layouts.current.value
+    let cluster = current.value
     do throws(StoreError) {
       if let own = try await store.records.held(held.key) {
         if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return .current }
@@ -132,7 +134,7 @@ extension KeySync {
   private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
   {
     let view = layout.view(of: held.key.slot)
-    guard let own = acceptors.layouts.current.value.topology.ownMember, let next = view.nextOwners,
+    guard let own = current.value.topology.ownMember, let next = view.nextOwners,
       view.mayStayWithoutBytes(own, holders: next.filter { $0 != own })
     else { throw .noRoom(reason) }
     var (holders, isAwaited) = ([Member](), false)
@@ -165,7 +167,7 @@ extension KeySync {
       let result = await coordinator.run(isAbsent ? .renewal() : .certainty, key, layout)
       switch result.outcome {
       case .chosen:
-        switch try? await coordinator.read(key, layout, acceptors.layouts.current.value) {
+        switch try? await coordinator.read(key, layout, current.value) {
         case .chosen(nil, _, _)?: return nil
         case .chosen(let held?, let holders, _)?: return (HeldKey(key, held), holders)
         // A client has written since.
@@ -174,7 +176,7 @@ extension KeySync {
         }
       case .moved: throw .staleLayout
       case .refused, .notWritten, .unknown:
-        let byteCount = acceptors.layouts.current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
+        let byteCount = current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
         if attempt == Self.attemptsMax, let byteCount, let reason = await store.freeSpace.lackOfRoom(for: byteCount) {
           throw .noRoom(reason)
         }

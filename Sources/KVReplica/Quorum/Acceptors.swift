@@ -33,7 +33,8 @@ package struct Acceptors: Sendable {
     }
   }
 
-  package let layouts: LayoutStore
+  let layouts: LayoutStore
+  let current: CurrentCluster
   let registers: Registers
   package let store: Store
   package let peers: PeerClient
@@ -46,7 +47,7 @@ package struct Acceptors: Sendable {
     content: SmallContent? = nil
   ) async -> Reply {
     let question = RegisterQuestion(request, key, layout, source: source, content: content)
-    let cluster = layouts.current.value
+    let cluster = current.value
     let answer =
       member == cluster.topology.ownMember
       ? await take(question) : await peers.ask(.register(question), of: member, cluster)
@@ -77,7 +78,7 @@ package struct Acceptors: Sendable {
   nonisolated(nonsending) func takeFromOther(_ questions: [RegisterQuestion]) async -> [ReadAnswer] {
     let isStoring = questions.contains { $0.request.descriptor != nil }
     return await peers.backgroundTasks.complete(
-      questions.map { ReadAnswer(voteAtOnce($0)) }, about: layouts.current.value.topology.ownMember,
+      questions.map { ReadAnswer(voteAtOnce($0)) }, about: current.value.topology.ownMember,
       within: isStoring ? Self.acceptancePatience : Self.promisePatience
     ) { ReadAnswer(await takeFromOther(questions[$0])) }.map { $0 ?? .busy }
   }
@@ -105,7 +106,7 @@ package struct Acceptors: Sendable {
       from: source
     ) { descriptor in
       guard let source else { return false }
-      return await fetch(descriptor, of: question.key, from: source, layouts.current.value)
+      return await fetch(descriptor, of: question.key, from: source, current.value)
     }
     guard let answer else { return await refusal(of: question) }
     // A slow host is left to fetch what it misses by itself.
@@ -119,7 +120,7 @@ package struct Acceptors: Sendable {
     let group = question.key.slot.group
     if case .accept(let ballot, _) = question.request, layouts.mayVote,
       let layout = layouts.known, layout.groups[group].epoch > question.epoch,
-      let member = layouts.current.value.topology.ownMember,
+      let member = current.value.topology.ownMember,
       let held = await registers.heldBallot(of: question.key),
       held < ballot
     {
@@ -160,7 +161,7 @@ package struct Acceptors: Sendable {
   /// This node's own disk where it has a vote about the key, for coordinators with the same layout.
   private func voter(about key: Key, _ isCurrent: () -> Bool) -> Member? {
     guard layouts.mayVote, let layout = layouts.known, isCurrent(),
-      let member = layouts.current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
+      let member = current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
     else { return nil }
     return member
   }

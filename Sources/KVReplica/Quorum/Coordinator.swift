@@ -11,6 +11,8 @@ package final class Coordinator: Sendable {
   private static let pauseMicroseconds = 500
 
   package let acceptors: Acceptors
+  let layouts: LayoutStore
+  let current: CurrentCluster
   package let store: Store
   package let network: IOExecutor
   package let backgroundTasks: BackgroundTasks
@@ -19,8 +21,12 @@ package final class Coordinator: Sendable {
   /// Two rounds of one node about one key would only outbid each other.
   let turns = KeyLocks()
 
-  init(acceptors: Acceptors, store: Store, network: IOExecutor, backgroundTasks: BackgroundTasks) {
-    (self.acceptors, self.store, self.network, self.backgroundTasks) = (acceptors, store, network, backgroundTasks)
+  init(
+    acceptors: Acceptors, layouts: LayoutStore, current: CurrentCluster, store: Store, network: IOExecutor,
+    backgroundTasks: BackgroundTasks
+  ) {
+    (self.acceptors, self.layouts, self.current) = (acceptors, layouts, current)
+    (self.store, self.network, self.backgroundTasks) = (store, network, backgroundTasks)
   }
 
   /// What came of a round.
@@ -77,7 +83,7 @@ package final class Coordinator: Sendable {
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {
     // A disk that may have gone back must not use a ballot twice. The request that asks looks again.
-    guard acceptors.layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
+    guard layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
     var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
     var talk = RoundTalk(self, key, layout)
     var (effects, proposedBytes, unsupplied) = (round.start(), 0, [Member: Int]())

@@ -21,7 +21,7 @@ package protocol KeyDecisions: Sendable {
 }
 
 extension Coordinator: KeyDecisions {
-  package var mayVote: Bool { acceptors.layouts.mayVote }
+  package var mayVote: Bool { layouts.mayVote }
 
   package func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
@@ -44,7 +44,7 @@ extension Coordinator: KeyDecisions {
   private func readFromReadOnlySource(_ key: Key, _ layout: Layout) async throws(StaleLayout) -> Decision? {
     let view = layout.view(of: key.slot)
     guard view.owners.count == 1, view.nextOwners?.count == 1, view.voters.count == 2,
-      acceptors.layouts.plan.readOnlyDisks(of: layout).contains(view.owners[0])
+      layouts.plan.readOnlyDisks(of: layout).contains(view.owners[0])
     else { return nil }
     let reading = try OwnersReading(view, await answers(to: .read, key, of: view.voters, layout))
     guard reading.silent.isEmpty else { return .unavailable }
@@ -60,7 +60,7 @@ extension Coordinator: KeyDecisions {
   package func settle(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
     // No other disk may ever have run a round at the same ballot.
-    guard acceptors.layouts.current.value.topology.ownMember != nil else { return .unavailable }
+    guard current.value.topology.ownMember != nil else { return .unavailable }
     let result = await runForReader(key, layout)
     let view = layout.view(of: key.slot)
     switch result.outcome {

@@ -72,7 +72,7 @@ extension Coordinator {
   ) {
     var question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
     question.mayLackBytes = bytes.mayLackBytes
-    let cluster = acceptors.layouts.current.value
+    let cluster = current.value
     let listener: VoteBatches.Listener = { tell(.init($0, of: member, layout)) }
     guard member == cluster.topology.ownMember else {
       return acceptors.peers.vote(question, of: member, cluster, listener)
@@ -89,7 +89,7 @@ extension Coordinator {
     to request: RegisterRequest, _ key: Key, of members: [Member], _ layout: Layout
   ) async -> [Member: Acceptors.Reply] {
     var call = QuorumCall<(Member, Acceptors.Reply)>()
-    call.ask(members, within: acceptors.layouts.current.value.limits.connectTimeout) { member, tell in
+    call.ask(members, within: current.value.limits.connectTimeout) { member, tell in
       self.ask(request, key, of: member, layout) { tell((member, $0)) }
     }
     var replies = Dictionary(uniqueKeysWithValues: members.map { ($0, Acceptors.Reply.silence) })

@@ -63,7 +63,7 @@ struct RoundTalk {
       return propose(request, to: order.first, sparing: spared, bytes)
     }
     isAtFirstPrepare = true
-    let topology = coordinator.acceptors.layouts.current.value.topology
+    let topology = coordinator.current.value.topology
     let (first, others) = layout.view(of: key.slot).firstAsked(
       by: topology.ownMember, avoiding: coordinator.acceptors.peers.health.unhealthy(among: members, topology))
     ask(request, first, then: others, bytes)
@@ -85,7 +85,7 @@ struct RoundTalk {
   /// swamp them, while repair goes at their pace. A second attempt tells them.
   private func dispensable(among members: [Member]) -> [Member] {
     guard !slow.isEmpty, spread == nil else { return [] }
-    let (view, layouts) = (layout.view(of: key.slot), coordinator.acceptors.layouts)
+    let (view, layouts) = (layout.view(of: key.slot), coordinator.layouts)
     return view.isQuorum(view.voters.filter { !slow.contains($0) && !layouts.isSilent($0) })
       ? members.filter(slow.contains) : []
   }
@@ -93,7 +93,7 @@ struct RoundTalk {
   /// Stops waiting for owners that do not even answer greetings, so that a full owner is asked for its vote alone without delay.
   mutating func giveUpSilentOwners() {
     guard let request = confirmation.take() else { return }
-    for member in layout.view(of: key.slot).voters where coordinator.acceptors.layouts.isSilent(member) {
+    for member in layout.view(of: key.slot).voters where coordinator.layouts.isSilent(member) {
       call.tell(Self.news(.silence, request, member))
     }
   }
@@ -198,7 +198,7 @@ struct RoundTalk {
 
   /// The owners that have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
   private func timeout(of request: RegisterRequest) -> Duration {
-    let limits = coordinator.acceptors.layouts.current.value.limits
+    let limits = coordinator.current.value.limits
     return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout
   }
 }

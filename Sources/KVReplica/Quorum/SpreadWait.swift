@@ -14,6 +14,8 @@ struct SpreadWait {
   private let key: Key
   private let layout: Layout
   private let coordinator: Coordinator
+  private let layouts: LayoutStore
+  private let current: CurrentCluster
   private let deadline: Instant
   private var answers: [Member: RegisterAnswer] = [:]
   private var isStale = false
@@ -21,7 +23,8 @@ struct SpreadWait {
   /// Begins when the ACCEPT is sent.
   init(_ request: RegisterRequest, _ key: Key, _ layout: Layout, _ coordinator: Coordinator) {
     (self.request, self.key, self.layout, self.coordinator) = (request, key, layout, coordinator)
-    let limits = coordinator.acceptors.layouts.current.value.limits
+    (layouts, current) = (coordinator.layouts, coordinator.current)
+    let limits = current.value.limits
     // The host that has handed the write over waits twice as long.
     deadline = .after(
       request.descriptor?.valueBytes ?? 0 > SmallContent.bytesMax ? limits.idleTimeout / 2 : limits.connectTimeout)
@@ -52,7 +55,7 @@ struct SpreadWait {
 
   /// Has the status name the host that answers and lacks the write, if there is one.
   func reportLack() {
-    let holders = answers.isEmpty ? [layouts.current.value.topology.ownMember].compactMap(\.self) : accepting
+    let holders = answers.isEmpty ? [current.value.topology.ownMember].compactMap(\.self) : accepting
     guard let member = awaited(beside: holders, layout).first,
       let host = layout.members.first(where: { $0.member == member })?.host
     else { return }
@@ -77,15 +80,14 @@ struct SpreadWait {
     guard let member = awaited(beside: holders, layout).first(where: reached.writable.contains) else {
       return holders.isEmpty && isStale ? false : nil
     }
-    _ = await coordinator.acceptors.peers.ask(.look(key), of: member, layouts.current.value)
+    _ = await coordinator.acceptors.peers.ask(.look(key), of: member, current.value)
     // This disk's own repair would wait for the key's turn, which the write holds. A further round would outbid the fetch of the bytes.
-    if !isConfirmed, member == layouts.current.value.topology.ownMember {
+    if !isConfirmed, member == current.value.topology.ownMember {
       isConfirmed = await coordinator.confirmInTurn(key, atLeast: ballot, layout)
     }
     return behind.contains(member)
   }
 
-  private var layouts: LayoutStore { coordinator.acceptors.layouts }
   private var accepting: [Member] { answers.filter { $0.value == .done }.map(\.key) }
   private var lacking: [Member] { awaited(beside: accepting, layout) }
 

@@ -36,7 +36,11 @@ package struct Writes: Sendable {
     }
   }
 
-  package let layouts: LayoutStore
+  let layouts: LayoutStore
+  let current: CurrentCluster
+  let reports: PeerReports
+  let settings: SettingsExchange
+  let settingsGate: SettingsGate
   package let coordinator: Coordinator
 
   /// Has the owners decide about a write, again if the layout changes; never returns `.moved`. `prepare` is called before each
@@ -45,7 +49,6 @@ package struct Writes: Sendable {
     -> WriteReport
   {
     var mayBeWritten = false
-    let current = layouts.current
     let report = try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) -> WriteReport? in
       await prepare(cluster)
       guard let layout = layouts.known else { return nil }
@@ -85,7 +88,7 @@ package struct Writes: Sendable {
       let bytes = Coordinator.Bytes(source: owner, content: order.content)
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
-    let cluster = layouts.current.value
+    let cluster = current.value
     guard let peer = cluster.topology.peer(of: owner), isHeard(owner, layout) else { return .notAsked }
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     let asked = WriteOrder(
@@ -97,14 +100,14 @@ package struct Writes: Sendable {
 
   /// Whether it is worth asking: one that hangs takes connections and answers nothing, and one with another disk has no vote.
   private func isHeard(_ owner: Member, _ layout: Layout) -> Bool {
-    layout.members.contains { $0.member == owner && layouts.heard.hasReportedLately($0.disk) }
+    layout.members.contains { $0.member == owner && reports.hasReportedLately($0.disk) }
   }
 
   /// Decides about a write that another owner has received. It must use the same layout.
   nonisolated(nonsending) package func take(_ order: WriteOrder) async -> NodeAnswer? {
     let group = order.key.slot.group
     guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,
-      let own = layouts.current.value.topology.ownMember, layout.view(of: order.key.slot).hasVoter(own)
+      let own = current.value.topology.ownMember, layout.view(of: order.key.slot).hasVoter(own)
     else { return .otherLayout(layouts.known?.version ?? 0) }
     let preconditions: Preconditions
     do throws(HTTPSyntaxError) { preconditions = try Preconditions(lines: order.conditions, now: .now) } catch {
@@ -121,11 +124,10 @@ package struct Writes: Sendable {
   nonisolated(nonsending) private func run(
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
-    guard await layouts.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
+    guard await settingsGate.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
-    let settings = layouts.settings
     if settings.isStarting, order.change != nil || settings.hasNews { await settings.confirm() }
-    guard !order.needsHistory, layouts.versionPolicy(of: order.key).isOff else {
+    guard !order.needsHistory, versionPolicy(of: order.key).isOff else {
       return await changeHistory(order, layout, bytes, mayBeWritten: mayBeWritten)
     }
     let (isDeletion, condition) = (order.isDeletion, order.condition)
@@ -153,12 +155,12 @@ package struct Writes: Sendable {
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let key = order.key.versionOf?.key ?? order.key
-    await layouts.settings.compareClocks()
+    await settings.compareClocks()
     let mayLackRules = await mayLackRules(for: key)
-    return await coordinator.turns.withTurn(of: key) { [layouts, coordinator] in
+    return await coordinator.turns.withTurn(of: key) { [self] in
       var change = HistoryChange(
         coordinator: coordinator, layout: layout, order: order, bytes: bytes, key: key,
-        policy: layouts.versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { layouts.settings.passedTime },
+        policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.passedTime },
         mayBeWritten: mayBeWritten)
       return await change.run()
     } ?? (mayBeWritten ? .unknown : .notWritten)
@@ -166,16 +168,13 @@ package struct Writes: Sendable {
 
   /// Whether this host knows of no rule for a key, and too few others confirm that.
   nonisolated(nonsending) private func mayLackRules(for key: Key) async -> Bool {
-    let settings = layouts.settings
-    guard layouts.versionPolicy(of: key).isOff, !settings.isConfirmed else { return false }
+    guard versionPolicy(of: key).isOff, !settings.isConfirmed else { return false }
     await settings.confirm()
-    return !settings.isConfirmed && !settings.isVouched(for: key.slot, byOne: false, layouts.current.value.topology)
+    return !settings.isConfirmed && !settings.isVouched(for: key.slot, byOne: false, current.value.topology)
   }
-}
 
-extension LayoutStore {
   /// By the host's copy of the rules, also if one of its disks asks.
-  package func versionPolicy(of key: Key) -> VersionPolicy {
+  private func versionPolicy(of key: Key) -> VersionPolicy {
     VersionPolicy(of: key.bytes, settings.copy.current.value.versionRules)
   }
 }

@@ -1,15 +1,19 @@
 import KVCluster
 import KVCore
 import KVLinux
+import KVStore
 import Logging
 
 /// The worker that repairs the keys of the `RepairQueue` when they are due.
 struct BacklogWorker: Worker {
   private let layouts: LayoutStore
+  private let store: Store
   private let repair: KeyRepair
   private(set) var pace = RepairLoop.shortestPause
 
-  init(_ repair: KeyRepair) { (layouts, self.repair) = (repair.coordinator.acceptors.layouts, repair) }
+  init(_ repair: KeyRepair, layouts: LayoutStore, store: Store) {
+    (self.repair, self.layouts, self.store) = (repair, layouts, store)
+  }
 
   private var record: RepairStatus { repair.record }
 
@@ -30,7 +34,7 @@ struct BacklogWorker: Worker {
   }
 
   private func retryIfRoom() async {
-    guard record.lackingRoomCount > 0, let roomBytes = await layouts.store.freeSpace.roomBytes() else { return }
+    guard record.lackingRoomCount > 0, let roomBytes = await store.freeSpace.roomBytes() else { return }
     record.queue.withBacklog { $0.haveRoom(for: roomBytes, at: .now) }
   }
 

@@ -12,6 +12,8 @@ struct ComparisonWorker: Worker {
   private static let restoredRetryPause = Duration.seconds(2)
 
   private let comparison: GroupComparison
+  private let layouts: LayoutStore
+  private let current: CurrentCluster
   private var due = Instant.now
   private var dueAfterRestore = Instant.now
   private var pauseAfterRestore = Self.restoredRetryPause
@@ -19,16 +21,16 @@ struct ComparisonWorker: Worker {
   private var silentBefore: Set<Member> = []
   private(set) var pace = RepairLoop.shortestPause
 
-  init(_ comparison: GroupComparison) { self.comparison = comparison }
-
-  private var layouts: LayoutStore { comparison.layouts }
+  init(_ comparison: GroupComparison, layouts: LayoutStore, current: CurrentCluster) {
+    (self.comparison, self.layouts, self.current) = (comparison, layouts, current)
+  }
 
   var events: [Event] { [layouts.changes] }
   var delay: Duration { RepairLoop.shortestPause }
 
   mutating func step() async {
     pace = Self.idlePace
-    guard let layout = layouts.known, layout.hasCopies, layouts.current.value.topology.ownMember != nil else { return }
+    guard let layout = layouts.known, layout.hasCopies, current.value.topology.ownMember != nil else { return }
     // The return of the vote is not always an event.
     guard layouts.mayVote else { return pace = RepairLoop.shortestPause }
     await compareIfDue(layout)

@@ -15,6 +15,7 @@ struct GroupComparison: Sendable {
   private static let listingsMax = 1000
 
   package let layouts: LayoutStore
+  let current: CurrentCluster
   package let repair: KeyRepair
   package let record: RepairStatus
   package let metrics: Metrics
@@ -40,7 +41,7 @@ struct GroupComparison: Sendable {
     var told: Told = [:]
     defer { record.progress = nil }
     for group in 0..<Slot.groupCount {
-      guard !Task.isCancelled, let layout = layouts.known, let own = layouts.current.value.topology.ownMember else {
+      guard !Task.isCancelled, let layout = layouts.known, let own = current.value.topology.ownMember else {
         break
       }
       let began = Instant.now
@@ -140,7 +141,7 @@ struct GroupComparison: Sendable {
   }
 
   private func ask(_ question: NodeQuestion, _ partner: Member) async -> NodeAnswer? {
-    await repair.coordinator.acceptors.peers.ask(question, of: partner, layouts.current.value)
+    await repair.coordinator.acceptors.peers.ask(question, of: partner, current.value)
   }
 
   /// Nil if the disk does not give it; the store's health tells why.

@@ -12,6 +12,8 @@ struct KeyRepair: Sendable {
   typealias Outcome = RepairBacklog.Outcome
 
   let sync: KeySync
+  let current: CurrentCluster
+  let layoutStatus: LayoutStatus
   let record: RepairStatus
   let logger: Logger
   /// One at a time repairs a key, so that its bytes come once.
@@ -38,7 +40,7 @@ struct KeyRepair: Sendable {
     var toldOthers = false
     var trouble = "its owners do not come to hold the same"
     for attempt in 1...Self.attemptsMax {
-      guard let own = acceptors.layouts.current.value.topology.ownMember,
+      guard let own = current.value.topology.ownMember,
         let reading = try? OwnersReading(view, await coordinator.answers(to: .read, key, of: view.voters, layout))
       else { return .postponed }
       switch reading.outcome {
@@ -60,7 +62,7 @@ struct KeyRepair: Sendable {
           toldOthers = true
         }
       // Restored owners get their votes one after the other, and the last one may have the newest value.
-      case .unsettled where !reading.silent.isEmpty && acceptors.layouts.status.needsComparison:
+      case .unsettled where !reading.silent.isEmpty && layoutStatus.needsComparison:
         return .waiting(for: reading.silent)
       case .unsettled:
         if let failure = await settle(key, layout, own, reading, isFirst: attempt == 1, &fetched) { trouble = failure }
@@ -153,7 +155,7 @@ struct KeyRepair: Sendable {
   }
 
   private func haveLook(_ key: Key, _ members: [Member]) async {
-    let cluster = acceptors.layouts.current.value
+    let cluster = current.value
     for member in members {
       // An owner that does not hear it finds the difference when it compares.
       _ = await acceptors.peers.ask(.look(key), of: member, cluster)

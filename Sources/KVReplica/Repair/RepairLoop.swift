@@ -25,18 +25,22 @@ package struct RepairLoop: Sendable {
   let workers: [any Worker]
 
   init(
-    _ coordinator: Coordinator, _ sharedDigests: SharedDigests, _ current: CurrentCluster, _ metrics: Metrics,
-    _ executors: Executors, _ logger: Logger
+    _ coordinator: Coordinator, _ sharedDigests: SharedDigests, _ layouts: LayoutStore, _ current: CurrentCluster,
+    _ metrics: Metrics, _ executors: Executors, _ logger: Logger
   ) {
     let record = RepairStatus(coordinator.missed)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
     pace.makesMissingCopies.store(true, ordering: .relaxed)
-    let repair = KeyRepair(sync: KeySync(coordinator: coordinator, pace: pace), record: record, logger: logger)
+    let repair = KeyRepair(
+      sync: KeySync(layouts: layouts, current: current, coordinator: coordinator, pace: pace), current: current,
+      layoutStatus: layouts.status, record: record, logger: logger)
     let comparison = GroupComparison(
-      layouts: coordinator.acceptors.layouts, repair: repair, record: record, metrics: metrics,
+      layouts: layouts, current: current, repair: repair, record: record, metrics: metrics,
       network: executors.network, sharedDigests: sharedDigests)
     self.record = record
-    workers = [any Worker](repeating: BacklogWorker(repair), count: Self.width) + [ComparisonWorker(comparison)]
+    workers =
+      [any Worker](repeating: BacklogWorker(repair, layouts: layouts, store: coordinator.store), count: Self.width)
+      + [ComparisonWorker(comparison, layouts: layouts, current: current)]
   }
 
   /// The pause of a worker whose next work is due at that time.

@@ -1,6 +1,7 @@
 import KVCluster
 import KVCore
 import KVLinux
+import KVStore
 import Synchronization
 
 /// The worker that reports this disk's work if it stands still. It judges by progress alone, so it also finds causes that nothing else names.
@@ -8,6 +9,10 @@ struct StallWatch: Worker {
   let pace = Self.idlePace
 
   private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let store: Store
+  private let moves: MoveTracker
+  private let sweeps: SweepQueue
   private let repair: RepairStatus
   private let mover: GroupMover
   private var arrival = Standstill()
@@ -15,23 +20,27 @@ struct StallWatch: Worker {
   private var decision = Standstill()
   private var repairs = Standstill()
 
-  init(_ layouts: LayoutStore, _ repair: RepairStatus, _ mover: GroupMover) {
-    (self.layouts, self.repair, self.mover) = (layouts, repair, mover)
+  init(
+    layouts: LayoutStore, current: CurrentCluster, store: Store, moves: MoveTracker, sweeps: SweepQueue,
+    repair: RepairStatus, mover: GroupMover
+  ) {
+    (self.layouts, self.current, self.store, self.moves) = (layouts, current, store, moves)
+    (self.sweeps, self.repair, self.mover) = (sweeps, repair, mover)
   }
 
   mutating func step() async {
     guard let layout = layouts.known else { return }
     var found = [stalledArrival(layout)]
     // A read-only disk can neither remove nor repair anything, and the status reports it anyway.
-    if !layouts.store.isOpenedReadOnly { found += [stalledSweep(layout), stalledDecision(layout), stalledRepair()] }
-    layouts.moves.note(stalls: found.compactMap(\.self))
+    if !store.isOpenedReadOnly { found += [stalledSweep(layout), stalledDecision(layout), stalledRepair()] }
+    moves.note(stalls: found.compactMap(\.self))
   }
 
   private mutating func stalledArrival(_ layout: Layout) -> String? {
     let groups =
-      layouts.current.value.topology.ownMember == nil ? [] : layouts.moves.awaitedGroups(layout).map { Int($0.group) }
+      current.value.topology.ownMember == nil ? [] : moves.awaitedGroups(layout).map { Int($0.group) }
     guard arrival.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
-    if layouts.store.isOpenedReadOnly { return stalledByReadOnlyDisk(layout) }
+    if store.isOpenedReadOnly { return stalledByReadOnlyDisk(layout) }
     return "a move waits for values from their present owners\(silence)"
   }
 
@@ -45,8 +54,8 @@ struct StallWatch: Worker {
   }
 
   private mutating func stalledSweep(_ layout: Layout) -> String? {
-    let isAwaited = layout.movedGroupCount == layout.groups.count && !layouts.sweeps.isEmpty
-    guard sweep.observe(isAwaited ? [layouts.store.usage.total.count.values] : nil, at: .now) else { return nil }
+    let isAwaited = layout.movedGroupCount == layout.groups.count && !sweeps.isEmpty
+    guard sweep.observe(isAwaited ? [store.usage.total.count.values] : nil, at: .now) else { return nil }
     return "the end of a move waits for the new owners to confirm their copies\(silence)"
   }
 

@@ -18,14 +18,18 @@ final class RuleNotices: Sendable {
   private static let shownCharactersMax = 300
 
   let sizes = SizeLedger()
-  private let layouts: LayoutStore
+  private let current: CurrentCluster
+  private let settings: SettingsCopy
+  private let settingsGate: SettingsGate
   private let watch: PeerWatch
   private let unruled = Mutex(Unruled())
   private let expiryFailure = Mutex<String?>(nil)
   /// By prefix; nil for one that has none. A prefix is missing until this host has tried to read its report.
   private let reports = Mutex<[[UInt8]: FollowerReport?]>([:])
 
-  init(_ layouts: LayoutStore, _ watch: PeerWatch) { (self.layouts, self.watch) = (layouts, watch) }
+  init(current: CurrentCluster, settings: SettingsCopy, settingsGate: SettingsGate, watch: PeerWatch) {
+    (self.current, self.settings, self.settingsGate, self.watch) = (current, settings, settingsGate, watch)
+  }
 
   func report(_ found: Unruled) { unruled.withLock { $0 = found } }
 
@@ -34,7 +38,7 @@ final class RuleNotices: Sendable {
 
   /// Takes the followers' reports as far as they could be read. What was known of the others stays, and grows old.
   func report(_ read: [[UInt8]: Result<FollowerReport?, ExchangeError>]) {
-    let followed = Set(layouts.current.value.followed.secondSites.map(\.prefix))
+    let followed = Set(current.value.followed.secondSites.map(\.prefix))
     reports.withLock { known in
       for (prefix, outcome) in read {
         switch outcome {
@@ -48,19 +52,19 @@ final class RuleNotices: Sendable {
 
   var secondSites: [SecondSite] {
     let known = reports.withLock { $0 }
-    return layouts.current.value.followed.secondSites.map {
+    return current.value.followed.secondSites.map {
       SecondSite(
         prefix: $0.prefix, source: $0.source, sinceMilliseconds: $0.sinceMilliseconds, report: known[$0.prefix] ?? nil)
     }
   }
 
-  var sizeUses: [SizeUse] { sizes.uses(of: layouts.current.value.sizes) }
+  var sizeUses: [SizeUse] { sizes.uses(of: current.value.sizes) }
 
   var problems: [Problem] {
     var problems: [Problem] = []
-    if layouts.lacksSettings { problems.append(Problem(.rulesUnknown)) }
-    if layouts.settings.copy.isExpiryPaused {
-      let heedless = layouts.current.value.topology.otherStoringPeers.filter { watch.lacks(.expiryPause, $0) }
+    if settingsGate.lacksSettings { problems.append(Problem(.rulesUnknown)) }
+    if settings.isExpiryPaused {
+      let heedless = current.value.topology.otherStoringPeers.filter { watch.lacks(.expiryPause, $0) }
       problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
     }
     if let reason = expiryFailure.withLock({ $0 }) { problems.append(Problem(.expiryFailing, Self.shortened(reason))) }
@@ -69,7 +73,7 @@ final class RuleNotices: Sendable {
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
     }
-    let imports = layouts.current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }
+    let imports = current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }
     if let first = imports.first {
       let sources = imports.map { "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")" }
       let prefix = String(decoding: first.prefix, as: UTF8.self)

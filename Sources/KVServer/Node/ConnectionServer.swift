@@ -20,15 +20,20 @@ final class ConnectionServer: Sendable {
   private let certificate: ServerCertificate
   private let s3: S3Gateway
   private let exchange: SettingsExchange
+  private let settingsRecord: SettingsRecord
+  private let settingsGate: SettingsGate
+  private let founding: Founding
   private let backgroundTasks: BackgroundTasks
 
   init(
     requests: RequestHandler, disks: DiskSet, isLocal: Bool, record: RequestLog, access: AccessControl,
-    certificate: ServerCertificate, s3: S3Gateway, backgroundTasks: BackgroundTasks
+    certificate: ServerCertificate, s3: S3Gateway, exchange: SettingsExchange, settingsRecord: SettingsRecord,
+    settingsGate: SettingsGate, founding: Founding, backgroundTasks: BackgroundTasks
   ) {
     (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
-    exchange = requests.peerRequests.layouts.settings
+    (self.exchange, self.settingsRecord) = (exchange, settingsRecord)
+    (self.settingsGate, self.founding) = (settingsGate, founding)
   }
 
   /// Serves one connection until it ends.
@@ -102,9 +107,9 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
-    var cluster = mustFound ? await requests.peerRequests.layouts.founding.foundAlone() : first
-    if arrival.isAnsweredBySettings(cluster), requests.peerRequests.layouts.lacksSettings {
-      _ = await requests.peerRequests.layouts.awaitSettings()
+    var cluster = mustFound ? await founding.foundAlone() : first
+    if arrival.isAnsweredBySettings(cluster), settingsGate.lacksSettings {
+      _ = await settingsGate.awaitSettings()
       cluster = requests.current.value
     }
     if arrival.dependsOnSettings(exchange, cluster) {
@@ -148,9 +153,9 @@ final class ConnectionServer: Sendable {
     case .settings(let asked):
       if !request.hasBody { try await client.body.receiveNothing(for: request) }
       let allowed = access.grants(of: caller, at: client, cluster)
-      let record = SettingsRecord(
-        values: requests.values.singleFiles, author: caller.author(at: client.ipAddress, cluster))
-      let service = SettingsService(record: record, notices: requests.node.own.notices.rules)
+      let record = settingsRecord.attributed(to: caller.author(at: client.ipAddress, cluster))
+      let service = SettingsService(
+        record: record, settingsGate: settingsGate, notices: requests.node.own.notices.rules)
       return Answer(
         try await service.answer(asked, from: caller, allowed: allowed, cluster, &client.body))
     case .versions(.remove(let key, let name, _)):

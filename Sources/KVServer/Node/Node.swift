@@ -162,7 +162,7 @@ package final class Node: Sendable {
       }
     }
     await disks.close()
-    await parts.replica.layouts.settings.copy.save()
+    await parts.replica.settings.copy.save()
     await parts.close()
     logger.info("stopped")
   }

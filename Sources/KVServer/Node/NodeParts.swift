@@ -60,10 +60,11 @@ struct NodeParts: Sendable {
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
       ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
-    access = AccessControl(settings: replica.layouts.settings)
+    access = AccessControl(settings: replica.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
     history = History(metrics)
-    ruleNotices = RuleNotices(replica.layouts, peers.watch)
+    ruleNotices = RuleNotices(
+      current: current, settings: replica.settings.copy, settingsGate: replica.settingsGate, watch: peers.watch)
     incomplete = IncompleteValues(logger: logger)
   }
 
@@ -115,16 +116,22 @@ struct NodeParts: Sendable {
     let own = LocalValues(
       store: store, transfers: executors.transfers, digestThreads: executors.digests,
       awaitFirstLayout: { [layouts = replica.layouts] in await layouts.founding.awaitFounding() },
-      versionRules: { [host = replica.layouts.settings.copy.current] in host.value.versionRules })
+      versionRules: { [host = replica.settings.copy.current] in host.value.versionRules })
     return ValueService(
       current: current, own: own,
       shared: ReplicatedValues(
-        own: own, coordinator: coordinator, writes: replica.writes, current: current, relay: relay),
+        own: own, coordinator: coordinator, writes: replica.writes, current: current, reports: replica.reports,
+        relay: relay),
       relay: relay, cached: CachedValues(coordinator: coordinator, relay: relay, health: health, logger: logger),
       listing: Listing(
         store: store, peers: peers, network: executors.network, decisions: coordinator, incomplete: incomplete,
         local: local),
-      peerRequests: replica.peerRequests)
+      peerRequests: replica.peerRequests, layoutStatus: replica.layouts.status, reports: replica.reports,
+      joining: joining, settings: replica.settings, settingsGate: replica.settingsGate)
+  }
+
+  func makeSettingsRecord(_ values: ValueService) -> SettingsRecord {
+    SettingsRecord(values: values, exchange: replica.settings, founding: replica.layouts.founding)
   }
 
   /// What this host's disks ask each other is neither counted nor in the access log: the client's request is.
@@ -132,10 +139,14 @@ struct NodeParts: Sendable {
     var logger = logger
     if isLocal { logger.logLevel = .warning }
     let log = RequestLog(metrics: isLocal ? Metrics() : metrics, current: current, logger: logger, load: metrics.load)
+    let settingsRecord = makeSettingsRecord(requests.files)
     return ConnectionServer(
       requests: requests, disks: disks, isLocal: isLocal, record: log, access: access, certificate: certificate,
-      s3: S3Gateway(values: requests.values, sender: requests.sender, access: access, record: log),
-      backgroundTasks: replica.coordinator.backgroundTasks)
+      s3: S3Gateway(
+        values: requests.values, sender: requests.sender, access: access, record: log, settingsRecord: settingsRecord,
+        settingsGate: replica.settingsGate),
+      exchange: replica.settings, settingsRecord: settingsRecord, settingsGate: replica.settingsGate,
+      founding: replica.layouts.founding, backgroundTasks: replica.coordinator.backgroundTasks)
   }
 
   func makeNotices() -> Notices {
@@ -193,13 +204,12 @@ struct NodeParts: Sendable {
       health: health,
       lastCheck: lastCheck, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificate: certificate)
-    let take: @Sendable (Order) async throws(Failure) -> String = { [replica, disks] order throws(Failure) in
+    let take: @Sendable (Order) async throws(Failure) -> String = { [current, replica, disks] order throws(Failure) in
       switch order {
       case .disk(let order): return try await disks.take(order)
       case .layout(let name, let lost):
-        let member = ([replica] + disks.serving.map(\.parts.replica)).first {
-          $0.layouts.current.value.topology.ownMember != nil
-        }
+        let candidates = [(current, replica)] + disks.serving.map { ($0.parts.current, $0.parts.replica) }
+        let member = candidates.first { current, _ in current.value.topology.ownMember != nil }?.1
         return try await (member ?? replica).orders.take(name, lost: lost)
       }
     }

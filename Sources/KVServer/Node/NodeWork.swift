@@ -12,7 +12,7 @@ extension NodeParts {
   private func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
     // What it brings counts as moved only where it arrives.
     let intake = Intake(
-      current: current, values: values, pace: MovePace(current, metrics) { _ in },
+      current: current, values: values, settingsGate: replica.settingsGate, pace: MovePace(current, metrics) { _ in },
       isAwaited: { [joining] in joining.isAwaited($0) })
     return JoiningWorker(
       store: store, current: current, intake: intake, record: joining, logger: logger,
@@ -78,20 +78,30 @@ extension NodeParts {
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
       (network, HistoryKeeper(history: history, metrics: metrics)),
-      (network, SettingsKeeper(record: SettingsRecord(values: values.singleFiles))),
+      (
+        network,
+        SettingsKeeper(
+          record: makeSettingsRecord(values.singleFiles), settingsGate: replica.settingsGate,
+          layoutChanges: replica.layouts.changes)
+      ),
       (
         network,
         SizeCounter(
-          values.sizes, own: PrefixSums(store.indexer), replica.layouts.settings.copy, peers, network: network)
+          values.sizes, own: PrefixSums(store.indexer), replica.settings.copy, peers, network: network)
       ),
-      (network, FollowerReports(values: values.singleFiles, notices: ruleNotices)),
-      (network, ExpiryWorker(values: values, feeds: feeds, notices: ruleNotices, metrics: metrics, logger: logger)),
+      (network, FollowerReports(values: values.singleFiles, notices: ruleNotices, settings: replica.settings.copy)),
+      (
+        network,
+        ExpiryWorker(
+          values: values, feeds: feeds, exchange: replica.settings, layoutStatus: replica.layouts.status,
+          notices: ruleNotices, metrics: metrics, logger: logger)
+      ),
     ]
   }
 
   private func storeWorkers(_ joiningWorker: JoiningWorker, _ values: LargeValues) -> [PlacedWorker] {
     let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
-    let missed = replica.coordinator.missed
+    let (missed, status, layoutChanges) = (replica.coordinator.missed, replica.layouts.status, replica.layouts.changes)
     return [
       (
         disk,
@@ -102,22 +112,30 @@ extension NodeParts {
       (
         disk,
         // The first layout waits for the count.
-        StrandedWatch(layouts: replica.layouts, stranded: stranded, logger: logger)
+        StrandedWatch(
+          store: store, current: current, sweeps: replica.layouts.sweeps, stranded: stranded, logger: logger,
+          events: [layoutChanges, replica.reports.news])
       ),
       (disk, joiningWorker),
       (disk, ReadRetries(store: store, health: health)),
       (disk, HorizonKeeper(votes: store.votes, logger: logger)),
-      (disk, SumsKeeper(sums: PrefixSums(store.indexer), settings: replica.layouts.settings.copy)),
+      (disk, SumsKeeper(sums: PrefixSums(store.indexer), settings: replica.settings.copy)),
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
       // Listings wait for it.
       (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace) { missed.note($0) }),
       (
         network,
-        PartListCheck(values: values, layouts: replica.layouts, peers: peers, logger: logger, pace: pollingPace)
+        PartListCheck(
+          values: values, store: store, layoutStatus: status, reports: replica.reports, peers: peers, logger: logger,
+          pace: pollingPace)
       ),
-      (network, LostParts(values: values.singleFiles, acceptors: replica.coordinator.acceptors, logger: logger)),
-      (network, UploadCollector(values: values, metrics: metrics, logger: logger)),
+      (network, LostParts(values: values.singleFiles, store: store, layoutChanges: layoutChanges, logger: logger)),
+      (
+        network,
+        UploadCollector(
+          values: values, exchange: replica.settings, layoutStatus: status, metrics: metrics, logger: logger)
+      ),
     ]
   }
 }

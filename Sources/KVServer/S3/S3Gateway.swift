@@ -20,13 +20,19 @@ final class S3Gateway: Sendable {
   let access: AccessControl
   let record: RequestLog
   let catalog: S3Catalog
+  private let settingsRecord: SettingsRecord
+  private let settingsGate: SettingsGate
 
-  var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access, logger: record.logger) }
+  var buckets: S3Buckets { S3Buckets(catalog: catalog, access: access, record: settingsRecord, logger: record.logger) }
   var objects: S3Objects { S3Objects(catalog: catalog, access: access, logger: record.logger) }
   private var uploads: S3Uploads { S3Uploads(objects: objects) }
 
-  init(values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog) {
-    (self.values, self.sender, self.access, self.record) = (values, sender, access, record)
+  init(
+    values: LargeValues, sender: AnswerSender, access: AccessControl, record: RequestLog,
+    settingsRecord: SettingsRecord, settingsGate: SettingsGate
+  ) {
+    (self.values, self.sender, self.access) = (values, sender, access)
+    (self.record, self.settingsRecord, self.settingsGate) = (record, settingsRecord, settingsGate)
     catalog = S3Catalog(values)
   }
 
@@ -127,11 +133,10 @@ final class S3Gateway: Sendable {
 
   /// Fails unless the request's snapshot has the cluster's rules. A host that was still joining when the request arrived had none.
   nonisolated(nonsending) private func checkKnowsRules(_ exchange: S3Exchange) async throws(ExchangeError) {
-    let layouts = values.singleFiles.peerRequests.layouts
-    var isKnown = !layouts.lacksSettings
+    var isKnown = !settingsGate.lacksSettings
     if exchange.cluster.topology.layout == nil {
       try await values.singleFiles.awaitJoining(about: exchange.subject)
-      isKnown = await layouts.awaitSettings() && values.current.value.settings == exchange.cluster.settings
+      isKnown = await settingsGate.awaitSettings() && values.current.value.settings == exchange.cluster.settings
     }
     guard isKnown else { throw .refused(.settingsUnknown(exchange.subject)) }
   }

@@ -9,11 +9,12 @@ struct FollowerReports: Worker {
 
   let values: ValueService
   let notices: RuleNotices
+  let settings: SettingsCopy
 
   private var followed: FollowedPrefixes { values.current.value.followed }
 
   var pace: Duration { followed.secondSites.isEmpty ? Self.idlePace : .seconds(5) }
-  var events: [Event] { [values.peerRequests.layouts.settings.copy.changes] }
+  var events: [Event] { [settings.changes] }
 
   func begin() async { await step() }
 

@@ -21,10 +21,15 @@ struct SettingsRecord: Sendable {
   private static let resendsMax = 3
 
   let values: ValueService
+  let exchange: SettingsExchange
+  let founding: Founding
   /// The client that changes it; nil for this host itself.
   var author: AdministrativeChange.Author?
 
-  var exchange: SettingsExchange { values.peerRequests.layouts.settings }
+  /// Returns a copy of this record that attributes its changes to `author`.
+  func attributed(to author: AdministrativeChange.Author?) -> SettingsRecord {
+    SettingsRecord(values: values, exchange: exchange, founding: founding, author: author)
+  }
 
   /// Makes a change, and returns once all hosts that can be reached use it. The result names the others.
   ///
@@ -119,7 +124,7 @@ struct SettingsRecord: Sendable {
       ? (.secondSites, "second sites")
       : features.contains(.following) ? (.following, "imports") : (.versions, "versions")
     let absent = await exchange.absentHosts(for: latest)
-    if absent.isEmpty, features.contains(.versions), await !values.peerRequests.layouts.founding.prepareForVersions() {
+    if absent.isEmpty, features.contains(.versions), await !founding.prepareForVersions() {
       let reason = "versions need the hosts to have agreed on a list (kvctl status); then repeat the request"
       throw .refused(Failure(.unavailable, "\(subject): \(reason)", outcome: WriteOutcome.none))
     }

@@ -9,6 +9,7 @@ import KVStore
 /// Answers `/?tokens`, `/?rules` and `/?changes`. No answer has a secret or a hash.
 struct SettingsService: Sendable {
   let record: SettingsRecord
+  let settingsGate: SettingsGate
   /// Nil on a node without a status.
   let notices: RuleNotices?
 
@@ -17,7 +18,7 @@ struct SettingsService: Sendable {
     _ request: SettingsRequest, from caller: Caller, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Response {
     let (subject, isConfined) = (request.name, !allowed.permit(Need(.manage)))
-    if request.isListing, record.values.peerRequests.layouts.lacksSettings {
+    if request.isListing, settingsGate.lacksSettings {
       throw .refused(.settingsUnknown(subject))
     }
     switch request {
@@ -55,7 +56,9 @@ struct SettingsService: Sendable {
     }
   }
 
-  private var reports: FollowerReports? { notices.map { FollowerReports(values: record.values, notices: $0) } }
+  private var reports: FollowerReports? {
+    notices.map { FollowerReports(values: record.values, notices: $0, settings: record.exchange.copy) }
+  }
 
   /// Returns the hosts that do not use the rules yet. The client that has a prefix follow is its follower.
   private func set(

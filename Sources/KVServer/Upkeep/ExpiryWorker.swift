@@ -57,6 +57,8 @@ struct ExpiryWorker: Worker {
   }
 
   private let versions: VersionedValues
+  private let exchange: SettingsExchange
+  private let layoutStatus: LayoutStatus
   /// Those of the stores that this host has now.
   private let feeds: @Sendable () -> [ChangeFeed]
   private let notices: RuleNotices
@@ -72,15 +74,14 @@ struct ExpiryWorker: Worker {
   private var standstill = Standstill()
 
   init(
-    values: LargeValues, feeds: @escaping @Sendable () -> [ChangeFeed], notices: RuleNotices, metrics: Metrics,
-    logger: Logger
+    values: LargeValues, feeds: @escaping @Sendable () -> [ChangeFeed], exchange: SettingsExchange,
+    layoutStatus: LayoutStatus, notices: RuleNotices, metrics: Metrics, logger: Logger
   ) {
-    (self.feeds, self.notices) = (feeds, notices)
+    (self.feeds, self.exchange, self.layoutStatus, self.notices) = (feeds, exchange, layoutStatus, notices)
     (versions, self.metrics, self.logger) = (VersionedValues(values: values), metrics, logger)
   }
 
   private var values: ValueService { versions.singleFiles }
-  private var exchange: SettingsExchange { values.peerRequests.layouts.settings }
 
   var events: [Event] { [exchange.copy.changes] }
 
@@ -267,7 +268,7 @@ struct ExpiryWorker: Worker {
   private func safeTime() async -> HTTPDate? {
     if !exchange.isConfirmed { await exchange.confirm() }
     // After a restore, a majority may have an older state than the latest backup.
-    guard exchange.allowsExpiry, !values.peerRequests.layouts.status.needsComparison else { return nil }
+    guard exchange.allowsExpiry, !layoutStatus.needsComparison else { return nil }
     return exchange.passedTime
   }
 

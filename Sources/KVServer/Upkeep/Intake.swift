@@ -39,6 +39,7 @@ struct Intake: Sendable {
 
   let current: CurrentCluster
   let values: LargeValues
+  let settingsGate: SettingsGate
   let pace: MovePace
   /// Whether a client waits for a key's value.
   let isAwaited: @Sendable (Key) -> Bool

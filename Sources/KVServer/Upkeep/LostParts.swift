@@ -15,20 +15,19 @@ struct LostParts: Worker {
   private static let retryPause = Duration.seconds(5)
 
   let values: ValueService
-  let acceptors: Acceptors
+  let store: Store
+  let layoutChanges: Event
   let logger: Logger
   private var quarantinedCount: Int?
   private var isUnfinished = true
   private var notBefore = Instant.now
 
-  init(values: ValueService, acceptors: Acceptors, logger: Logger) {
-    (self.values, self.acceptors, self.logger) = (values, acceptors, logger)
+  init(values: ValueService, store: Store, layoutChanges: Event, logger: Logger) {
+    (self.values, self.store, self.layoutChanges, self.logger) = (values, store, layoutChanges, logger)
   }
 
-  private var store: Store { acceptors.store }
-
   var pace: Duration { Instant.now < notBefore ? notBefore.since(.now) : Self.retryPause }
-  var events: [Event] { [values.peerRequests.layouts.changes] }
+  var events: [Event] { [layoutChanges] }
   var delay: Duration { .seconds(1) }
 
   mutating func step() async {

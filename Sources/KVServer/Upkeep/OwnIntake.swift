@@ -1,6 +1,7 @@
 import KVCore
 import KVHTTP
 import KVLinux
+import KVReplica
 import KVStore
 
 /// A shortcut for values whose only owner is this host: the new file can share the blocks of the waiting one.
@@ -12,7 +13,7 @@ extension Intake {
     let byteCount = value.head.byteCount
     guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
       !ownership.isShared, value.adoptedWhole == nil,
-      await singleFiles.peerRequests.layouts.mayChange(key), !request.changesHistory(singleFiles.own.versionRules()),
+      await settingsGate.mayChange(key), !request.changesHistory(singleFiles.own.versionRules()),
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
       ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil

@@ -25,7 +25,9 @@ struct PartListCheck: Worker {
   }
 
   let values: LargeValues
-  let layouts: LayoutStore
+  let store: Store
+  let layoutStatus: LayoutStatus
+  let reports: PeerReports
   let peers: any PeerQuestions
   let logger: Logger
   let pace: Duration
@@ -39,11 +41,14 @@ struct PartListCheck: Worker {
   private var unreviewed: [Key] = []
   private var trouble = RepeatedError()
 
-  init(values: LargeValues, layouts: LayoutStore, peers: any PeerQuestions, logger: Logger, pace: Duration) {
-    (self.values, self.layouts, self.peers, self.logger, self.pace) = (values, layouts, peers, logger, pace)
+  init(
+    values: LargeValues, store: Store, layoutStatus: LayoutStatus, reports: PeerReports, peers: any PeerQuestions,
+    logger: Logger, pace: Duration
+  ) {
+    (self.values, self.store, self.layoutStatus, self.reports) = (values, store, layoutStatus, reports)
+    (self.peers, self.logger, self.pace) = (peers, logger, pace)
   }
 
-  private var store: Store { layouts.store }
   private var incomplete: IncompleteValues { values.singleFiles.listing.incomplete }
 
   mutating func step() async {
@@ -53,12 +58,12 @@ struct PartListCheck: Worker {
     let quarantined = isRequested ? await store.verifier.noteAllQuarantined() : []
     for key in incomplete.takeSuspects().union(quarantined) { await examine(key) }
     let layout = values.current.value.topology.layout
-    let now = Circumstances(layoutVersion: layout?.version, processes: layouts.heard.processes)
+    let now = Circumstances(layoutVersion: layout?.version, processes: reports.processes)
     // While values move, the layout changes all the time.
     let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
     // After a restore, a read may confirm an older list than the latest backup has.
-    guard isRequested || isDue && Instant.now >= earliestPass && !layouts.status.needsComparison else { return }
+    guard isRequested || isDue && Instant.now >= earliestPass && !layoutStatus.needsComparison else { return }
     if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }
     do throws(SystemError) { try await store.publish(report) } catch {

@@ -9,20 +9,23 @@ struct SettingsKeeper: Worker {
   private static let savingInterval = Duration.seconds(600)
 
   let record: SettingsRecord
+  private let settingsGate: SettingsGate
+  private let layoutChanges: Event
   private var nextComparison = Instant.after(Self.period)
   private var nextSaving = Instant.after(Self.savingInterval)
 
-  init(record: SettingsRecord) { self.record = record }
+  init(record: SettingsRecord, settingsGate: SettingsGate, layoutChanges: Event) {
+    (self.record, self.settingsGate, self.layoutChanges) = (record, settingsGate, layoutChanges)
+  }
 
-  private var layouts: LayoutStore { record.values.peerRequests.layouts }
   private var copy: SettingsCopy { record.exchange.copy }
 
-  var events: [Event] { [copy.changes, layouts.changes, record.exchange.news] }
+  var events: [Event] { [copy.changes, layoutChanges, record.exchange.news] }
 
   private var hasRestoreToSettle: Bool { copy.isRestored || record.exchange.unprovenStamp != nil }
 
   var pace: Duration {
-    if layouts.lacksSettings { return Self.retryPause }
+    if settingsGate.lacksSettings { return Self.retryPause }
     return hasRestoreToSettle ? Self.retryPause * 4 : max(nextComparison.since(.now), .zero)
   }
 
@@ -35,7 +38,7 @@ struct SettingsKeeper: Worker {
     let isDue = Instant.now >= nextComparison
     if isDue { nextComparison = .after(Self.period) }
     // Clients that need the record are told why it cannot be read.
-    if layouts.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
+    if settingsGate.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
     if hasRestoreToSettle { try? await record.settleRestore() }
     // This also repeats a write that has failed.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }

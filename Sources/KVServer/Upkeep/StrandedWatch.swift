@@ -8,22 +8,24 @@ import Synchronization
 /// Counts the values that no GET finds, because the layout or the peer list gives them to other nodes: after the start and
 /// whenever one of these has changed.
 struct StrandedWatch: Worker {
-  private let layouts: LayoutStore
+  private let store: Store
+  private let current: CurrentCluster
+  private let sweeps: SweepQueue
+  /// Signalled when the layout changes and when a sweep ends.
+  let events: [Event]
   private let stranded: StrandedValues
   private let logger: Logger
   private var countedFor: String?
   private var trouble = RepeatedError()
 
-  init(layouts: LayoutStore, stranded: StrandedValues, logger: Logger) {
-    (self.layouts, self.stranded, self.logger) = (layouts, stranded, logger)
+  init(
+    store: Store, current: CurrentCluster, sweeps: SweepQueue, stranded: StrandedValues, logger: Logger, events: [Event]
+  ) {
+    (self.store, self.current, self.sweeps) = (store, current, sweeps)
+    (self.stranded, self.logger, self.events) = (stranded, logger, events)
   }
 
-  private var store: Store { layouts.store }
-  private var current: CurrentCluster { layouts.current }
-
   var pace: Duration { countedFor == nil ? .seconds(1) : Self.idlePace }
-  /// The end of a sweep is news.
-  var events: [Event] { [layouts.changes, layouts.heard.news] }
   var delay: Duration { .milliseconds(250) }
 
   mutating func begin() async { await step() }
@@ -31,7 +33,7 @@ struct StrandedWatch: Worker {
   mutating func step() async {
     let topology = current.value.topology
     // While values move, what lies where it does not belong is on its way, and every GET finds it.
-    guard topology.layout?.next == nil, layouts.sweeps.isEmpty else {
+    guard topology.layout?.next == nil, sweeps.isEmpty else {
       (countedFor, stranded.last) = (nil, nil)
       return
     }

@@ -15,6 +15,8 @@ struct UploadCollector: Worker {
   private static let leasesMax = 100_000
 
   private let survey: UploadSurvey
+  private let exchange: SettingsExchange
+  private let layoutStatus: LayoutStatus
   private let metrics: Metrics
   private let logger: Logger
   private var unneeded = UnneededParts()
@@ -22,14 +24,14 @@ struct UploadCollector: Worker {
   private var leases: [Key: (renewedAt: HTTPDate, since: Instant)] = [:]
   private var partsSweptAt: Instant?
 
-  init(values: LargeValues, metrics: Metrics, logger: Logger) {
+  init(values: LargeValues, exchange: SettingsExchange, layoutStatus: LayoutStatus, metrics: Metrics, logger: Logger) {
+    (self.exchange, self.layoutStatus) = (exchange, layoutStatus)
     (survey, self.metrics, self.logger) = (UploadSurvey(values: values, isOwnOnly: true), metrics, logger)
   }
 
   var pace: Duration { min(partPause, Self.recordPause) }
 
   private var values: LargeValues { survey.values }
-  private var exchange: SettingsExchange { values.singleFiles.peerRequests.layouts.settings }
   private var configuration: Configuration { values.current.value.configuration }
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
@@ -39,7 +41,7 @@ struct UploadCollector: Worker {
 
   mutating func step() async {
     // After a restore, a majority may have an older state than the latest backup.
-    guard !values.singleFiles.peerRequests.layouts.status.needsComparison else { return }
+    guard !layoutStatus.needsComparison else { return }
     await sweepRecords()
     if let partsSweptAt, Instant.now.since(partsSweptAt) < partPause { return }
     partsSweptAt = .now

@@ -126,7 +126,7 @@ extension ReplicatedValues {
   /// request; one that hangs has stopped reporting.
   func silentOwners(of request: ValueRequest, after words: String = "") -> String {
     let names = otherOwners(of: request, current.value).filter {
-      relay.peers.health.state(of: $0) >= .failing || !writes.layouts.heard.hasReportedLately($0.name)
+      relay.peers.health.state(of: $0) >= .failing || !reports.hasReportedLately($0.name)
     }.map(\.name)
     return names.isEmpty ? "" : " (\(words)\(names.sorted().joined(separator: ", ")))"
   }

@@ -26,6 +26,7 @@ struct ReplicatedValues: Sendable {
   let coordinator: Coordinator
   let writes: Writes
   let current: CurrentCluster
+  let reports: PeerReports
   /// What this node lacks is to be had from others.
   let relay: Relay
 

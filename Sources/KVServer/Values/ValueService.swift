@@ -24,14 +24,20 @@ final class ValueService: Sendable {
   /// How many `DiskVisit`s there are.
   let visitCount = Atomic(0)
   private let suspects: Suspects
+  private let layoutStatus: LayoutStatus
+  private let reports: PeerReports
+  private let joining: JoiningRecord
+  private let settings: SettingsExchange
+  private let settingsGate: SettingsGate
 
   init(
     current: CurrentCluster, own: LocalValues, shared: ReplicatedValues, relay: Relay, cached: CachedValues,
-    listing: Listing,
-    peerRequests: PeerRequestHandler
+    listing: Listing, peerRequests: PeerRequestHandler, layoutStatus: LayoutStatus, reports: PeerReports,
+    joining: JoiningRecord, settings: SettingsExchange, settingsGate: SettingsGate
   ) {
     (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
-    (self.cached, self.listing, self.peerRequests) = (cached, listing, peerRequests)
+    (self.cached, self.listing, self.peerRequests, self.layoutStatus) = (cached, listing, peerRequests, layoutStatus)
+    (self.reports, self.joining, self.settings, self.settingsGate) = (reports, joining, settings, settingsGate)
     slotFiles = SlotFiles(own.store)
     suspects = Suspects(own.store, shared.coordinator.backgroundTasks)
   }
@@ -102,7 +108,6 @@ final class ValueService: Sendable {
       _ = try checkKnowsOwners(cluster, about: subject)
     }
     // The rules arrive a moment after the layout.
-    let settings = peerRequests.layouts.settings
     if current.value.topology.layout != nil, !settings.isConfirmed { await settings.confirm() }
   }
 
@@ -110,10 +115,9 @@ final class ValueService: Sendable {
   private func checkKnowsOwners(_ cluster: Cluster, about subject: @autoclosure () -> String) throws(ExchangeError)
     -> Bool
   {
-    let layouts = peerRequests.layouts
     let mayBeUnknown =
-      layouts.heard.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
-    if mayBeUnknown, let reason = layouts.status.reasonNotServing {
+      reports.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
+    if mayBeUnknown, let reason = layoutStatus.reasonNotServing {
       throw .staleLayout(Failure(.unavailable, "\(subject()): \(reason)"))
     }
     return mayBeUnknown
@@ -122,7 +126,7 @@ final class ValueService: Sendable {
   /// Without a layout, a host does not know which disks it would have to ask.
   private func checkKnowsDisks(_ request: ListRequest, _ cluster: Cluster) throws(ExchangeError) {
     guard cluster.topology.layoutVersion == nil, !request.isOfOneDisk, !cluster.configuration.diskPatterns.isEmpty,
-      let reason = peerRequests.layouts.status.reasonNotServing
+      let reason = layoutStatus.reasonNotServing
     else { return }
     throw .staleLayout(Failure(.unavailable, "LIST: \(reason)"))
   }
@@ -158,7 +162,7 @@ final class ValueService: Sendable {
   ) async throws(ExchangeError) -> Cluster {
     let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
-    if peerRequests.layouts.joining.mayHave(request) { try await takeWaiting(request) }
+    if joining.mayHave(request) { try await takeWaiting(request) }
     // What was found out above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster
   }
@@ -166,9 +170,9 @@ final class ValueService: Sendable {
   /// Has the cluster take the key's value first, if this host stored one before it joined. While that is not possible, nothing can be
   /// said of the key; an unconditional PUT needs nothing to be said.
   private func takeWaiting(_ request: ValueRequest) async throws(ExchangeError) {
-    if await peerRequests.layouts.joining.takeFirst(request.key) { return }
+    if await joining.takeFirst(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
-    let reason = peerRequests.layouts.joining.trouble.map { ": \($0)" } ?? ""
+    let reason = joining.trouble.map { ": \($0)" } ?? ""
     throw .refused(
       Failure(
         .unavailable,
@@ -180,7 +184,7 @@ final class ValueService: Sendable {
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
-    if case .own = route, !request.operation.isRead, await !peerRequests.layouts.mayChange(request.key) {
+    if case .own = route, !request.operation.isRead, await !settingsGate.mayChange(request.key) {
       throw .refused(.settingsUnknown(request.subject))
     }
     switch route {
@@ -216,7 +220,7 @@ final class ValueService: Sendable {
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)
       // A failed disk stays behind until it is taken out of service. The sender asks the next owner.
-      if isCurrent(cluster), cluster.topology.layout?.hasCopies == true, peerRequests.layouts.failsToFollow {
+      if isCurrent(cluster), cluster.topology.layout?.hasCopies == true, layoutStatus.failsToFollow {
         let reason = "\(cluster.configuration.nodeName) cannot record the new layout"
         throw .refused(Failure(.unavailable, "\(request.subject): \(reason)"))
       }

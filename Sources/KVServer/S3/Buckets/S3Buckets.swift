@@ -12,13 +12,12 @@ struct S3Buckets: Sendable {
 
   let catalog: S3Catalog
   let access: AccessControl
+  let record: SettingsRecord
   let logger: Logger
 
   var values: LargeValues { catalog.values }
 
-  func settings(_ exchange: S3Exchange) -> SettingsRecord {
-    SettingsRecord(values: values.singleFiles, author: exchange.author)
-  }
+  func settings(_ exchange: S3Exchange) -> SettingsRecord { record.attributed(to: exchange.author) }
 
   /// Makes a change of a bucket that returns whether it was made, and logs it.
   @discardableResult
