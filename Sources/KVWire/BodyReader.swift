@@ -2,30 +2,32 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Follows a message's body through a stream, by whatever framing it has. It moves nothing itself: it says how many bytes are the
-/// body's, and is told how many were moved.
+/// Tracks a message body within a stream, for any framing. The reader reports how many of the next bytes belong to the
+/// body; the caller transfers them and reports the result to `advance`.
 package struct BodyReader: Sendable {
-  /// What the next bytes are.
+  /// The kind of input that comes next in the stream.
   package enum Step: Equatable, Sendable {
-    /// The body's, as far as they have come: at most so many may be moved.
+    /// Body data. Up to `bytesMax` bytes may be transferred, although they may not have arrived yet.
     case data(bytesMax: Int)
-    /// Framing that has not come yet: the stream must become readable first.
+    /// More input is needed, so the caller must wait until the stream is readable.
     case wouldBlock
-    /// Another message's: the body has ended as its framing says.
+    /// The body has ended. Any further bytes belong to another message.
     case complete
   }
 
-  /// What comes next of a body that this process supplies.
+  /// The next event of a body that this process supplies itself.
   package enum Supply {
     case bytes(ArraySlice<UInt8>)
     case end
-    /// The body breaks off.
+    /// The supplier failed, so the body is incomplete.
     case failed
   }
 
-  /// Safe to send, since a supplied body is only lent `inout` for one call, and so stays with the task that supplies it.
+  /// The closure that supplies a body. It is safe to send, because a supplied body is only lent `inout` for one call
+  /// and therefore stays with the supplying task.
   private struct Supplier: @unchecked Sendable { let next: () async -> Supply }
 
+  /// The body's framing and the position within it.
   private enum State {
     case supplied(Supplier)
     case length(remaining: Int)
@@ -35,17 +37,17 @@ package struct BodyReader: Sendable {
     case complete
   }
 
-  /// How much is read ahead in search of a chunk's head.
+  /// The number of bytes to read ahead when looking for a chunk header.
   private static let framingReadBytes = 16 * 1024
 
   private var state: State
-  /// Whether the body goes on behind the bytes that `pause(after:)` has allowed, which have all been moved.
+  /// Whether the limit set by `pause(after:)` has been reached and the body has more data.
   package private(set) var isPaused = false
-  /// The lines of the fields after the last chunk.
+  /// The raw trailer lines that followed the last chunk.
   package private(set) var trailerLines: [UInt8] = []
   private var bytesBeforePause = Int.max
 
-  /// Begins a body.
+  /// Starts reading a body with the given framing.
   package init(_ framing: BodyFraming) {
     state =
       switch framing {
@@ -57,14 +59,14 @@ package struct BodyReader: Sendable {
       }
   }
 
-  /// Begins a body that `next` supplies. Its stream has no socket, and only holds the piece that is being moved. The reader
+  /// Starts reading a body that `next` supplies. Its stream has no socket and only holds the current piece. The reader
   /// must not leave the calling task.
   package init(suppliedBy next: @escaping () async -> Supply) { state = .supplied(Supplier(next: next)) }
 
   /// Whether this process supplies the bytes.
   package var isSupplied: Bool { if case .supplied = state { true } else { false } }
 
-  /// Waits until there is more of the body, by default within the stream's idle limit.
+  /// Waits until more of the body is available, by default for up to the stream's idle timeout.
   nonisolated(nonsending) package mutating func wait(
     in stream: inout Stream, until deadline: Instant? = nil, by interrupter: Interrupter? = nil
   ) async throws(BodyError) {
@@ -82,18 +84,18 @@ package struct BodyReader: Sendable {
     }
   }
 
-  /// Whether the next byte of the stream belongs to another message, or the reader is paused.
+  /// Whether the body has ended or the reader is paused.
   package var isComplete: Bool {
     if case .complete = state { true } else { isPaused }
   }
 
-  /// Has a longer body seem to end after so many further bytes, until `resume`.
+  /// Makes a longer body appear to end after `byteCount` more bytes, until `resume` is called.
   package mutating func pause(after byteCount: Int) { bytesBeforePause = byteCount }
 
-  /// Goes on to the real end of the body.
+  /// Removes the limit set by `pause(after:)`.
   package mutating func resume() { (bytesBeforePause, isPaused) = (.max, false) }
 
-  /// How many bytes are still to come, as far as that is known.
+  /// The number of bytes that remain of the declared length, or 0 if the length is unknown.
   package var announcedBytes: Int {
     switch state {
     case .length(let remaining), .exactly(let remaining): max(remaining, 0)
@@ -101,7 +103,7 @@ package struct BodyReader: Sendable {
     }
   }
 
-  /// Tells what the next bytes are; framing ahead of them is taken off the stream.
+  /// Returns the next step, after consuming any framing that precedes it.
   package mutating func next(in stream: inout Stream) throws(BodyError) -> Step {
     guard bytesBeforePause > 0 else {
       let step = try look(in: &stream)
@@ -114,7 +116,7 @@ package struct BodyReader: Sendable {
     return .data(bytesMax: min(bytesMax, bytesBeforePause))
   }
 
-  /// Like `next`, but says `.data` only if a byte of the body has arrived, whatever the framing lets one expect.
+  /// Like `next`, but returns `.data` only if a byte of the body has actually arrived.
   package mutating func look(in stream: inout Stream) throws(BodyError) -> Step {
     let step = try nextByFraming(in: &stream)
     guard case .data = step, stream.unread.isEmpty else { return step }
@@ -141,7 +143,8 @@ package struct BodyReader: Sendable {
     }
   }
 
-  /// Says what moving the bytes came to; the end of the stream is the end of the body only where its framing says so.
+  /// Records the result of a transfer. The end of the stream completes the body only if the framing allows that, and is
+  /// an error otherwise.
   package mutating func advance(_ result: TransferResult) throws(BodyError) {
     if case .moved(let count) = result, bytesBeforePause != .max { bytesBeforePause -= count }
     switch (result, state) {
@@ -160,7 +163,8 @@ package struct BodyReader: Sendable {
     }
   }
 
-  /// Hands over the next bytes of the body, if some have arrived: nil if they must be waited for, 0 at its end.
+  /// Passes the next available body bytes to `consume` and returns their number. Returns nil if the caller must wait,
+  /// and 0 at the end of the body.
   @inline(__always)
   package mutating func pass(
     from stream: inout Stream, at offset: Int = 0, bytesMax limit: Int = .max, to consume: (RawSpan) -> Void
@@ -184,12 +188,12 @@ package struct BodyReader: Sendable {
     }
   }
 
-  /// How long the end of the stream, or a byte too many, is waited for after the last byte that was stated. Most clients send
-  /// either at once; this is as long as TCP needs on a local network to send once more what was lost.
+  /// How long to wait, after the last declared byte, for the end of the stream or an excess byte. Most clients send
+  /// either at once; this allows for one TCP retransmission on a local network.
   package static let endWait = Duration.milliseconds(250)
 
-  /// Finds out whether more comes than was stated: a file may grow while it is sent. What is whole by its length needs no word
-  /// that it has ended, since some clients cannot give it.
+  /// Checks whether more bytes follow the declared length, which happens if a file grows while it is being sent. A body
+  /// that has reached its length is complete even without an end of stream, because some clients cannot signal one.
   private mutating func stepBehindLast(in stream: inout Stream) throws(BodyError) -> Step {
     if !stream.unread.isEmpty { return .data(bytesMax: 1) }
     var result = TransferResult.end
@@ -237,6 +241,6 @@ package enum BodyError: Error, Equatable {
   case stream(StreamError)
   /// The stream ended before the body did.
   case brokenOff
-  /// The framing is not what RFC 9112 section 7.1 says.
+  /// The chunked framing violates RFC 9112 section 7.1.
   case malformed(HTTPSyntaxError)
 }

@@ -2,20 +2,21 @@ import KVCore
 import KVLinux
 
 extension Stream {
-  /// How long an address may be silent before the next one is tried beside it: the Connection Attempt Delay of
-  /// RFC 8305 section 5.
+  /// How long to wait for one address before also trying the next: the Connection Attempt Delay of RFC 8305 section 5.
   private static let attemptDelay = Duration.milliseconds(250)
-  /// The most addresses that are tried.
+  /// The maximum number of addresses to try.
   private static let addressesMax = 16
 
+  /// An event of one of the concurrent connection attempts.
   private enum Attempt: Sendable {
     case connected(Handoff<Stream>)
     case failed(StreamError)
-    /// The address with that number has been silent for a while.
+    /// `attemptDelay` has passed for an attempt, identified by the number of addresses that follow it.
     case isLate(Int)
   }
 
-  /// Connects to the first of the addresses that answers, all of them within the time given (RFC 8305 section 5).
+  /// Connects to whichever address responds first, with staggered attempts (RFC 8305 section 5). `timeout` covers all
+  /// attempts together.
   package static func connect(
     to addresses: [SocketAddress], within timeout: Duration, idleTimeout: Duration
   ) async throws(StreamError) -> Stream {
@@ -49,7 +50,7 @@ extension Stream {
           underWay -= 1
           failure = error
         case .isLate(let number):
-          // Of an address that has failed, or is not the last one tried, the next has been tried already.
+          // Ignore the timer of an earlier attempt, because the next address has already been tried.
           guard number == rest.count else { continue }
         }
         if let next = rest.popFirst() {

@@ -2,12 +2,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Moves a body from one stream to several at once, as fast as the slowest of them: what one does not take is held back,
-/// one piece at most, and nothing is read meanwhile. One that fails, or takes next to nothing for too long, is left out, as
-/// long as enough remain.
+/// Copies a body from one stream to several sinks, at the speed of the slowest. At most one piece is buffered per sink,
+/// and nothing is read while a sink is behind. A sink that fails or stays too slow is dropped, as long as enough others
+/// remain.
 ///
-/// `tap` sees each piece, and says whether to go on; the sinks get it through pipes where those are to be had, without
-/// copying, else through the thread's buffer.
+/// The caller's `tap` sees each piece and decides whether to continue. The sinks receive the piece through pipes
+/// without copying if pipes are available, and otherwise through the thread's buffer.
 package struct Fan {
   /// Why a fan stopped.
   package enum Failure: Error, Equatable {
@@ -15,30 +15,30 @@ package struct Fan {
     case source(BodyError)
     /// Too few sinks are left.
     case tooFew
-    /// The tap has said so.
+    /// `tap` returned false.
     case stopped
   }
 
-  /// What is held for a slow sink of each piece, in memory and in a pipe. Pieces twice as large cost a twentieth less, since
-  /// there is half as much waiting for each other.
+  /// The maximum size of a piece when it is copied and when it is spliced, which bounds what is buffered for a slow
+  /// sink. Doubling the size saves about 5 %, because the sinks wait for each other half as often.
   private static let copiedBytesMax = 256 << 10
   private static let splicedBytesMax = 512 << 10
-  /// Below so many bytes left, pipes cost more than copies.
+  /// If fewer bytes than this remain, copying is cheaper than splicing.
   private static let spliceBytesMin = 64 << 10
 
   private let sinks: [Sink]
   private let pipes: PipePool?
-  /// Whether the body goes out in chunks.
+  /// Whether the body is sent with chunked framing.
   private let framesChunks: Bool
-  /// The length of the body, if its framing guarantees one. Then one chunk holds all of it.
+  /// The length of the body, if its framing guarantees one. The body is then sent as a single chunk.
   package var bodyBytes: Int?
-  /// How many sinks must remain.
+  /// The minimum number of sinks that must remain.
   private let countMin: Int
-  /// For how long one that takes nothing, or next to nothing, holds up the others, where enough remain without it.
+  /// How long a stalled or very slow sink may delay the others, if enough sinks remain without it. Nil means no limit.
   private let lagMax: Duration?
   private let began = Instant.now
 
-  /// A fan to those sinks, of which so many must remain; nil for the pipes copies everything.
+  /// Creates a fan that fails if fewer than `countMin` sinks remain. Without `pipes`, all bytes are copied.
   package init(to sinks: [Sink], pipes: PipePool?, framesChunks: Bool, countMin: Int, lagMax: Duration? = nil) {
     self.sinks = sinks
     self.pipes = pipes
@@ -47,8 +47,8 @@ package struct Fan {
     self.lagMax = lagMax
   }
 
-  /// Moves the body to its end and returns how many bytes it has; `tap` sees them all, in order. After each piece `pace` gets
-  /// their number so far, and may hold the next one back. `end` must follow.
+  /// Transfers the whole body and returns its length. `tap` sees all bytes in order. After each piece, `pace` receives
+  /// the total so far and may delay the next piece. The caller must call `end` afterwards.
   package func run(
     _ body: inout BodyReader, from source: inout Stream, tap: (RawSpan) -> Bool, pace: (Int) async -> Void = { _ in }
   ) async throws(Failure) -> Int {
@@ -75,7 +75,8 @@ package struct Fan {
     }
   }
 
-  /// Sends the last chunk of a body of so many bytes, if it goes out in chunks.
+  /// Sends the last chunk to the sinks that use chunked framing, and flushes all sinks. `byteCount` is the body's
+  /// length.
   package func end(after byteCount: Int, trailers: HTTPFields = [:]) async throws(Failure) {
     for sink in sinks { sink.sendEnd(trailers: trailers, isChunked: framesChunks) }
     try await flush(byteCount)
@@ -88,7 +89,7 @@ package struct Fan {
   private func move(
     _ bytesMax: Int, from source: inout Stream, at offset: Int, _ tap: (RawSpan) -> Bool
   ) throws(Failure) -> TransferResult {
-    // What was read along with the head is in memory already.
+    // Bytes that were read along with the head are already in memory, so they are copied.
     if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, !sinks.isEmpty, source.fillsPipes, let pipes,
       var pipe = pipes.take()
     {
@@ -111,11 +112,11 @@ package struct Fan {
     return result
   }
 
-  /// Moves what has arrived through a pipe, of which each sink gets a duplicate. They go first: an owner that receives may be at
-  /// work while this thread is.
+  /// Transfers the received bytes through a pipe, which is duplicated for each sink. The sinks are served before `tap`,
+  /// so that the receiving owners can work in parallel with this thread.
   ///
-  /// The kernel passes on the pages themselves. A client that sends from the same host could change them in between, and each
-  /// sink then gets other bytes: so each has to check what it got.
+  /// The kernel passes on the pages themselves. A client on the same host could modify them in transit, so that the
+  /// sinks receive different bytes. Each receiver must therefore verify what it got.
   private func share(
     _ pipe: inout Pipe, _ bytesMax: Int, from source: borrowing Stream, at offset: Int, _ tap: (RawSpan) -> Bool
   ) -> Result<TransferResult, Failure> {
@@ -135,7 +136,7 @@ package struct Fan {
     }
   }
 
-  /// The sinks that get a piece, each with what goes out ahead of it.
+  /// Returns the sinks that receive a piece, each with the framing to send before it.
   private func framings(ofPiece byteCount: Int, at offset: Int) -> [(Sink, [UInt8])] {
     sinks.filter { !$0.isWaiting }.map {
       ($0, $0.framing(ofPiece: byteCount, restBytes: bodyBytes.map { $0 - offset }, isChunked: framesChunks))
@@ -145,7 +146,7 @@ package struct Fan {
   private var countLeft: Int { sinks.count { !$0.isLeftOut } }
 
   private func flush(_ byteCount: Int) async throws(Failure) {
-    // A sink that gets nothing does not show that this host's own link is fast.
+    // A sink that has not joined yet counts as behind, because it is no evidence that this host's own link is fast.
     let behindCount = sinks.count { $0.isBehind || $0.isWaiting }
     for sink in sinks where sink.isBehind {
       let patience = countLeft > countMin ? lagMax : nil
@@ -161,7 +162,7 @@ package struct Fan {
 }
 
 extension Pipe {
-  /// Moves all that it holds into the buffer, and returns how much that is.
+  /// Moves the pipe's contents into the buffer, and returns their length.
   fileprivate mutating func emptied(into buffer: inout MutableRawSpan) throws(StreamError) -> Int {
     do throws(SystemError) { return try empty(into: &buffer) } catch { throw .failed(error) }
   }

@@ -3,26 +3,27 @@ import KVHTTP
 import KVLinux
 
 extension Fan {
-  /// A stream that takes part. It belongs to the fan until it is released.
+  /// One destination of a `Fan`. It owns its stream until `release` is called.
   package final class Sink {
     private var stream: Stream?
     private var outbox: Outbox
     private var lag = Lag()
     private let meter: WaitMeter?
     private let holdMax: (Duration) -> Duration?
-    /// Whether it was left out.
+    /// Whether the sink was dropped, because it failed, responded early or was too slow.
     package private(set) var isLeftOut = false
-    /// Whether it gets no bytes yet. It counts among those that remain all the same.
+    /// Whether the sink receives no bytes yet because `join` has not been called. It still counts as a remaining sink.
     package private(set) var isWaiting: Bool
-    /// Whether its body is in chunks even if those of the others are not.
+    /// Whether the sink starts only at `join`. Its body is then chunked even if those of the other sinks are not.
     private let joinsLate: Bool
-    /// Framing that goes out ahead of the next chunk.
+    /// The bytes to send before the next chunk header.
     private var lead: [UInt8] = []
     /// How many bytes of the current chunk are still to come.
     private var chunkRestBytes = 0
 
-    /// A connection that waits for the body. If it has a meter, `holdMax` may limit for how long it holds up the others in all,
-    /// given the time that they have needed so far. One that `joinsLate` gets nothing before `join`.
+    /// Wraps a connection that is ready for the body. With a `meter`, `holdMax` may limit the total time for which this
+    /// sink delays the others, given the time that the transfer has taken apart from those delays. A sink that
+    /// `joinsLate` receives nothing until `join` is called.
     package init(
       _ stream: consuming Stream, pipes: PipePool?, meter: WaitMeter? = nil, joinsLate: Bool = false,
       holdMax: @escaping (Duration) -> Duration? = { _ in nil }
@@ -32,10 +33,10 @@ extension Fan {
       outbox = Outbox(pipes: pipes)
     }
 
-    /// Has it get all bytes from now on, after these whole chunks.
+    /// Makes a late sink receive all further bytes, preceded by `chunks`, which must be complete encoded chunks.
     package func join(after chunks: [UInt8]) { (isWaiting, lead) = (false, chunks) }
 
-    /// What goes out ahead of a piece. If it is known how many bytes are left, one chunk holds them all.
+    /// Returns the framing to send before a piece. If the remaining length is known, a single chunk covers all of it.
     func framing(ofPiece byteCount: Int, restBytes: Int?, isChunked: Bool) -> [UInt8] {
       guard isChunked || joinsLate else { return [] }
       defer { chunkRestBytes -= byteCount }
@@ -48,31 +49,32 @@ extension Fan {
       if isChunked || joinsLate { (lead + ChunkHead.lastChunk(with: trailers)).withBytes { send([], $0) } }
     }
 
-    /// Gives the stream back.
+    /// Returns the stream to the caller. Call it only once.
     package func release() -> Stream {
       guard let stream = stream.take() else { preconditionFailure("a sink was released twice") }
       return stream
     }
 
-    /// Leaves it out if it has something to say before it has all: that can only be that it takes no more.
+    /// Drops the sink if it responds before it has received the whole body, which can only be a refusal.
     func heed() {
       if !isLeftOut, stream?.hasArrived == true { leaveOut() }
     }
 
-    /// What it holds is of no use any more, and the pipe may be of use to others.
+    /// Drops the sink, and discards its buffered bytes so that its pipe no longer counts against the pool.
     private func leaveOut() {
       isLeftOut = true
       outbox = Outbox(pipes: nil)
     }
 
-    /// Sends a piece as far as the kernel takes it.
+    /// Sends as much of a piece as the socket accepts, and buffers the rest.
     func send(_ framing: [UInt8], _ bytes: RawSpan) {
       guard !isLeftOut, let taken = stream.take() else { return }
       do throws(StreamError) { try outbox.send(framing, bytes, on: taken) } catch { leaveOut() }
       stream = consume taken
     }
 
-    /// Sends what a pipe holds as well, as far as the kernel takes it; false if it has to be copied.
+    /// Duplicates the pipe's contents and sends as much as the socket accepts. Returns false if the piece must be
+    /// copied instead.
     func send(_ framing: [UInt8], sharing pipe: borrowing Pipe) -> Bool {
       guard !isLeftOut, let taken = stream.take() else { return true }
       let isShared = taken.drainsPipes && outbox.share(pipe, framing: framing)
@@ -85,7 +87,7 @@ extension Fan {
 
     func count(_ byteCount: Int) { meter?.moved(byteCount) }
 
-    /// How long the next wait may take.
+    /// Returns the time limit for the next wait.
     private func waitMax(_ patience: Patience, at now: Instant) -> Duration {
       guard let held = meter?.total, let holdMax = holdMax(now.since(patience.began) - held) else {
         return patience.lagMax
@@ -93,10 +95,10 @@ extension Fan {
       return min(patience.lagMax, holdMax - held)
     }
 
-    /// Whether it has yet to take what it was sent.
+    /// Whether the sink has buffered bytes that its socket has not accepted yet.
     var isBehind: Bool { !isLeftOut && !outbox.isEmpty }
 
-    /// Sends what is left, waiting as often as needed. Where it can be left out, only as long as its patience lasts.
+    /// Sends all buffered bytes, waiting as needed. Drops the sink if it fails or exceeds the limits of `patience`.
     func flush(_ patience: Patience?) async {
       guard isBehind, let taken = stream.take() else { return }
       do throws(StreamError) {
@@ -121,13 +123,13 @@ extension Fan {
     }
   }
 
-  /// How long one sink may hold up the others.
+  /// The inputs for deciding whether a slow sink has delayed the others for too long.
   struct Patience {
-    /// For how long without taking anything, or in all.
+    /// The limit on a single wait, and on the total delay that `Lag` tolerates.
     let lagMax: Duration
-    /// Whether it is the only one that the others wait for.
+    /// Whether this is the only sink that the transfer is waiting for.
     let isAlone: Bool
-    /// Since when, and how many bytes have been moved since.
+    /// When the transfer began, and how many bytes it has moved since then.
     let began: Instant
     let byteCount: Int
   }

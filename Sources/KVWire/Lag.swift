@@ -1,21 +1,21 @@
 import KVCore
 
-/// How long one sink of several has held up all others, and whether that is too much.
+/// Tracks how long one sink of a `Fan` has delayed all the others, and decides whether to drop it.
 ///
-/// Where several lag at once, the network or the disks are as slow for one as for another, and none is to blame. Who
-/// merely takes longer than others is waited for: only one that keeps a value from getting anywhere is not.
+/// If several sinks lag at once, the network or the disks are slow for all of them, and the delay is not counted. A
+/// sink that is merely slower than the others is tolerated; only one that nearly stalls the transfer is dropped.
 struct Lag {
-  /// A receiver that takes so many bytes a second is fast enough, whatever the others do.
+  /// A sink that accepts this many bytes per second is fast enough, however fast the others are.
   static let bytesPerSecondMin = 8 << 20
 
-  /// For how long the others have waited for it alone.
+  /// The total time for which the transfer has waited for this sink alone.
   private(set) var held = Duration.zero
 
-  /// Takes note that the others have waited for it.
+  /// Records a wait for this sink alone.
   mutating func waited(_ duration: Duration) { held += duration }
 
-  /// Whether it is too slow, having taken so many bytes in that time: it has held up the others for longer than that, for
-  /// more than half of the time, and is far from as fast as it could be.
+  /// Returns whether the sink is too slow: it has delayed the others for more than `lagMax` and for more than half of
+  /// `elapsed`, and its throughput is below `bytesPerSecondMin`.
   func isTooMuch(of byteCount: Int, in elapsed: Duration, lagMax: Duration) -> Bool {
     held > lagMax && held * 2 > elapsed
       && Double(byteCount) < Double(Self.bytesPerSecondMin) * elapsed.inSeconds

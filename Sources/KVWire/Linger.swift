@@ -1,23 +1,24 @@
 import KVLinux
 
-/// How long a closing connection may send what no request wants before it is cut, and how much of it is taken: in proportion to
-/// what it has announced, for many clients read no answer before they have sent all of that.
+/// The limits on how long, and how much, a closing connection's unwanted input is read and discarded. They grow with
+/// the announced body size, because many clients read no response until they have sent the whole body.
 struct Linger: Equatable {
-  /// How long it may be silent.
+  /// How long the client may be silent.
   static let idleTimeout = Duration.seconds(5)
   private static let timeoutMin = Duration.seconds(30)
-  /// How long any connection may take to close.
+  /// The maximum time that any connection may take to close.
   static let timeoutMax = Duration.seconds(600)
-  /// What a client must at least manage of what it has announced, so that no client keeps a closing connection for long.
+  /// The minimum rate at which a client must send its announced bytes, so that it cannot keep a closing connection open
+  /// for long.
   private static let bytesPerSecond = 8 << 20
-  /// How much more than it has announced: another request or two may have been sent behind it already.
+  /// The allowance beyond the announced size, for further requests that the client may already have pipelined.
   private static let excessBytesMax = 64 << 20
-  /// Up to so many bytes, such as the end of a TLS session, are not yet a transfer.
+  /// Input up to this size, such as a TLS close_notify alert, is not treated as a bulk transfer.
   private static let promptBytesMax = 4 << 10
 
-  /// How long it may go on.
+  /// The time limit for discarding input.
   let timeout: Duration
-  /// How many bytes are taken; nil if nothing was announced, and only time tells.
+  /// The maximum number of bytes to discard. Nil if no size was announced, in which case only the time limit applies.
   let bytesMax: Int?
 
   init(announcedBytes: Int) {
@@ -27,8 +28,8 @@ struct Linger: Equatable {
     self.bytesMax = announcedBytes == 0 ? nil : isTooMuch ? .max : bytesMax
   }
 
-  /// Usually only the end is still to come. A busy node accepts connections faster than it serves tasks in bulk: if closing
-  /// were one, clients that have left would fill `MaxConnections=`.
+  /// Returns the priority of a closing connection, which usually only awaits the end of the stream. A busy node accepts
+  /// connections faster than it runs bulk tasks, so at bulk priority, departed clients would fill `MaxConnections=`.
   static func urgency(afterBytes takenBytes: Int) -> IOExecutor.Urgency {
     takenBytes <= promptBytesMax ? .prompt : .bulk
   }

@@ -2,28 +2,27 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The one loop that reads heads: of requests from clients and monitors, and of the answers of other nodes.
+/// Reads message heads from a stream: requests from clients and monitors, and responses from other nodes.
 package struct Messages {
-  /// How long a head may take.
+  /// The time limit for receiving a head.
   package enum Patience: Sendable {
-    /// All of it, so long from now.
+    /// The whole head must arrive within this time from now.
     case whole(Duration)
-    /// All of it, so long from its first byte on. That one may take `pauseMax`, by default as long as the stream may be idle, and
-    /// is not waited for once the process stops.
+    /// The whole head must arrive within this time from its first byte. The wait for the first byte is limited by
+    /// `pauseMax`, or by default by the stream's idle timeout, and ends when the process stops.
     case fromFirstByte(Duration, pauseMax: Duration? = nil)
   }
 
-  /// How many bytes are asked of the kernel at a time.
+  /// The maximum number of bytes per read.
   private static let readBytes = 16 * 1024
 
-  /// Ends the reading from another task.
+  /// Lets another task interrupt the reading.
   private let interrupter: Interrupter?
 
-  /// A loop that may be interrupted.
   package init(interrupter: Interrupter? = nil) { self.interrupter = interrupter }
 
-  /// Reads until `parse` has found a head at the start of the unread bytes: it says whether it has, and then has taken it
-  /// off. False at the end of the stream: what is unread then is the beginning of a head.
+  /// Reads until `parse` finds a head at the start of the unread bytes. `parse` must then consume the head and return
+  /// true. Returns false if the stream ends first; any unread bytes are then an incomplete head.
   nonisolated(nonsending) package func head(
     from stream: inout Stream, within patience: Patience, parse: (inout Stream) -> Bool
   ) async throws(StreamError) -> Bool {
@@ -46,7 +45,7 @@ package struct Messages {
     }
   }
 
-  /// The next head of a request in HTTP.
+  /// Reads the next HTTP request head. Returns nil if the stream ends first.
   nonisolated(nonsending) package func request(
     from stream: inout Stream, within patience: Patience
   ) async throws(StreamError) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
@@ -58,7 +57,7 @@ package struct Messages {
     return found
   }
 
-  /// The next head of a response in HTTP.
+  /// Reads the next HTTP response head. Returns nil if the stream ends first.
   nonisolated(nonsending) package func response(
     from stream: inout Stream, within patience: Patience
   ) async throws(StreamError) -> Result<HTTPResponseHead, HTTPSyntaxError>? {
@@ -72,7 +71,7 @@ package struct Messages {
 }
 
 extension Stream {
-  /// Takes a request's head off the unread bytes, if there is a whole one.
+  /// Parses and consumes a request head from the unread bytes. Returns nil if the head is incomplete.
   package mutating func takeRequestHead(
     limits: HTTPHeadLimits = .ofClients
   ) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
@@ -87,7 +86,7 @@ extension Stream {
     }
   }
 
-  /// Takes a response's head off the unread bytes, if there is a whole one.
+  /// Parses and consumes a response head from the unread bytes. Returns nil if the head is incomplete.
   package mutating func takeResponseHead() -> Result<HTTPResponseHead, HTTPSyntaxError>? {
     do throws(HTTPSyntaxError) {
       guard case .head(let head, let byteCount) = try HTTPResponseHead.parse(unread.span) else { return nil }

@@ -1,7 +1,7 @@
 import KVLinux
 
-/// What is still to be sent on a stream: the rest of a piece that the kernel did not take at once, and then what
-/// a pipe holds. It has memory or a pipe only while there is something to send.
+/// The output that is pending on a stream: first the bytes that the socket did not accept, then the contents of a pipe.
+/// It holds memory or a pipe only while there is something to send.
 struct Outbox: ~Copyable {
   private let pipes: PipePool?
   private var pending: ArraySlice<UInt8> = []
@@ -12,7 +12,8 @@ struct Outbox: ~Copyable {
   /// Whether everything has been sent.
   var isEmpty: Bool { pending.isEmpty && pipe == nil }
 
-  /// Sends the bytes, after their framing, as far as the kernel takes them, and keeps the rest.
+  /// Sends the framing and then the bytes, as far as the socket accepts them, and keeps the rest. The outbox must be
+  /// empty.
   mutating func send(_ framing: [UInt8], _ bytes: RawSpan, on sink: borrowing Stream) throws(StreamError) {
     precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
     var sent = 0
@@ -23,7 +24,8 @@ struct Outbox: ~Copyable {
     pending = rest[...]
   }
 
-  /// Takes what has arrived on the source into a pipe, to be sent after its framing; nil if no pipe is to be had.
+  /// Splices received bytes from `source` into a pipe, to be sent after their framing. Returns nil if no pipe is
+  /// available.
   mutating func take(
     from source: borrowing Stream, bytesMax: Int, framing: (Int) -> [UInt8]
   ) throws(StreamError) -> TransferResult? {
@@ -45,7 +47,8 @@ struct Outbox: ~Copyable {
     return result
   }
 
-  /// Takes what a pipe holds too, to be sent after its framing; false if no pipe is to be had for it.
+  /// Duplicates the contents of `other` into a pipe, to be sent after `framing`. Returns false if no pipe is available
+  /// or the contents do not fit.
   mutating func share(_ other: borrowing Pipe, framing: [UInt8]) -> Bool {
     precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
     guard let pipes, var pipe = pipes.take() else { return false }
@@ -58,7 +61,7 @@ struct Outbox: ~Copyable {
     return true
   }
 
-  /// Sends what is left, as far as the kernel takes it now.
+  /// Sends as much of the pending output as the socket accepts, without waiting.
   mutating func flush(on sink: borrowing Stream) throws(StreamError) {
     while !pending.isEmpty {
       guard case .moved(let count) = try sink.sendNow(pending, more: pipe != nil) else { return }
@@ -78,7 +81,7 @@ struct Outbox: ~Copyable {
   }
 
   deinit {
-    // A pipe that is still here holds bytes, and is closed with them.
+    // A remaining pipe still holds bytes, so it is closed instead of being returned to the pool.
     if pipe != nil { pipes?.forget() }
   }
 }

@@ -1,8 +1,8 @@
 import KVLinux
 import Synchronization
 
-/// The pipes that relays share. One is lent only while it holds bytes, and only so many are made: an
-/// unprivileged user whose pipes take 64 MiB gets none of a useful size any more.
+/// A bounded pool of pipes for splicing. A transfer borrows a pipe only while the pipe holds bytes. The bound exists
+/// because an unprivileged user whose pipes total 64 MiB can create no more pipes of a useful size.
 package final class PipePool: Sendable {
   private struct State {
     var idle: [Handoff<Pipe>] = []
@@ -10,15 +10,14 @@ package final class PipePool: Sendable {
     var refusedCount = 0
   }
 
-  /// With a pipe of 1 MiB each, three quarters of what an unprivileged user gets.
+  /// At 1 MiB per pipe, this is three quarters of an unprivileged user's allowance.
   private static let pipesMax = 48
 
   private let state = Mutex(State())
 
-  /// A pool without pipes yet.
   package init() {}
 
-  /// A pipe that holds nothing, or nil if none is to be had: the transfer that asks copies instead.
+  /// Borrows an empty pipe. Returns nil if none is available, in which case the caller copies the bytes instead.
   package func take() -> Pipe? {
     let (idle, mayMake) = state.withLock { state -> (Handoff<Pipe>?, Bool) in
       if let pipe = state.idle.popLast() { return (pipe, false) }
@@ -31,7 +30,7 @@ package final class PipePool: Sendable {
     }
     if let idle { return idle.take() }
     guard mayMake else { return nil }
-    // Without descriptors or room for pipes the bytes are copied; nothing fails.
+    // Running out of descriptors or pipe memory is not an error, because the caller can copy the bytes.
     if let made = (try? Pipe.make()) ?? nil { return made }
     state.withLock { state in
       state.madeCount -= 1
@@ -40,19 +39,20 @@ package final class PipePool: Sendable {
     return nil
   }
 
-  /// How often bytes had to be copied because no pipe was to be had.
+  /// How often bytes had to be copied because no pipe was available.
   package var refusedCount: Int { state.withLock { $0.refusedCount } }
 
-  /// Takes a pipe back. One that still holds bytes is closed: they must never reach another client.
+  /// Returns a pipe to the pool. A pipe that still holds bytes is closed instead, because they must never reach another
+  /// client.
   package func put(_ pipe: consuming Pipe) {
     guard pipe.byteCount == 0 else { return forget() }
     let idle = Handoff(pipe)
     state.withLock { $0.idle.append(idle) }
   }
 
-  /// How many pipes there are, and how many of them no transfer has borrowed.
+  /// The number of existing pipes, and how many of them are not borrowed.
   package var counts: (made: Int, idle: Int) { state.withLock { ($0.madeCount, $0.idle.count) } }
 
-  /// Says that a lent pipe is not coming back.
+  /// Records that a borrowed pipe will not be returned.
   package func forget() { state.withLock { $0.madeCount -= 1 } }
 }

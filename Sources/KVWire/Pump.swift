@@ -2,52 +2,54 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Moves a body from one stream to another, as fast as the slower of them: through a pipe where one is to be
-/// had, without copying, else through the thread's buffer.
+/// Copies a body from one stream to another, at the speed of the slower one. It splices through a pipe if one is
+/// available, and otherwise copies through the thread's buffer.
 ///
-/// What the sink does not take at once, one piece at most, is held back, and nothing is read meanwhile.
+/// At most one piece is buffered, and nothing is read until the sink has accepted it.
 package struct Pump {
   /// How a run ended.
   package enum End: Equatable {
-    /// The whole body, of so many bytes, is on its way.
+    /// The whole body, of `byteCount` bytes, has been sent.
     case complete(byteCount: Int)
-    /// The sink spoke up, or failed, before it had everything: it may have an answer already.
+    /// The sink responded or failed before it had received the whole body. A response may be waiting to be read.
     case sinkSpoke
-    /// The source crawls. All that was taken from it has been sent on.
+    /// The source is too slow, as judged by `isCrawling`. All bytes read from it have been forwarded.
     case crawled
   }
 
-  /// Whether the sink has something to say.
+  /// Whether the sink has responded or failed.
   private enum Sink {
     case quiet
     case spoke
   }
 
-  /// Below so many bytes left, a pipe costs more than a copy.
+  /// If fewer bytes than this remain, copying is cheaper than splicing.
   private static let spliceBytesMin = 64 << 10
-  /// From so many bytes on, it pays to have packets filled.
+  /// After this many bytes, the sink's socket is corked so that it sends full packets.
   private static let largeBytesMin = 256 << 10
-  /// How much is copied at a time: what a slow sink does not take of it is held in memory, and such sinks may be many.
+  /// The maximum size of a copied piece. The part that a slow sink does not accept stays in memory, and there may be
+  /// many slow sinks.
   private static let copyBytesMax = 128 << 10
 
-  /// The pipes to use; nil copies everything.
+  /// The pool of pipes for splicing. If it is nil, all bytes are copied.
   package let pipes: PipePool?
-  /// Whether the body goes out in chunks.
+  /// Whether the body is sent with chunked framing.
   package let framesChunks: Bool
-  /// Whether the sink may have something to say meanwhile. Then its failure is its answer too.
+  /// Whether to watch for an early response from the sink. If so, a failure of the sink also ends the run with
+  /// `.sinkSpoke`.
   package let heedsSink: Bool
-  /// Checks the size as it grows; nil if the source's framing is trusted.
+  /// The size limits to enforce while the body arrives, or nil if the source's framing is trusted.
   package let size: ValueSize?
-  /// For how long nothing may come from the source; nil for its own idle limit.
+  /// How long the source may be silent. If it is nil, the source's idle timeout applies.
   package var stallMax: Duration?
 
-  /// They time the waits for one end.
+  /// Meters for the time spent waiting for the source and for the sink.
   package var sourceMeter: WaitMeter?
   package var sinkMeter: WaitMeter?
-  /// Whether to stop after this piece of the source's meter.
+  /// Decides from each completed sample of `sourceMeter` whether the source is too slow to continue.
   package var isCrawling: @Sendable (WaitMeter.Sample) -> Bool = { _ in false }
 
-  /// A pump for one body or several.
+  /// Creates a pump, which can be reused for several bodies.
   package init(pipes: PipePool?, framesChunks: Bool, heedsSink: Bool, size: ValueSize?) {
     self.pipes = pipes
     self.framesChunks = framesChunks
@@ -55,7 +57,7 @@ package struct Pump {
     self.size = size
   }
 
-  /// Moves the body to its end.
+  /// Transfers the body until it ends, the sink responds, or the source proves too slow.
   package func run(
     _ body: inout BodyReader, from source: inout Stream, to sink: borrowing Stream
   ) async throws(PumpError) -> End {
@@ -99,14 +101,15 @@ package struct Pump {
     do throws(BodyError) { return try body.next(in: &source) } catch { throw .source(error) }
   }
 
-  /// Moves what has arrived, at most so many bytes, into the outbox, and a copied piece as far as the sink takes it. Where
-  /// that fails, the error is the sink's.
+  /// Moves up to `bytesMax` received bytes into the outbox. A copied piece is also sent as far as the sink accepts it,
+  /// and an error in sending is stored in `sinkError`.
   private func move(
     _ bytesMax: Int, _ framing: Framing, from source: inout Stream, to sink: borrowing Stream,
     _ outbox: inout Outbox, _ sinkError: inout StreamError?
   ) throws(PumpError) -> TransferResult {
     do throws(StreamError) {
-      // What was read along with the head is in memory already, and little is copied sooner than spliced.
+      // Bytes that were read along with the head are already in memory, and small amounts are cheaper to copy than to
+      // splice.
       if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, source.fillsPipes, sink.drainsPipes,
         let result = try outbox.take(from: source, bytesMax: bytesMax, framing: framing.bytes)
       {
@@ -124,8 +127,8 @@ package struct Pump {
     }
   }
 
-  /// What goes out ahead of so many bytes. The end of a chunk travels with the head of the next, which saves
-  /// a system call for each.
+  /// Produces the chunk framing that precedes a piece. The end of one chunk is sent with the header of the next, which
+  /// saves a system call per chunk.
   private struct Framing {
     let isChunked: Bool
     let isFirst: Bool
@@ -169,7 +172,7 @@ package struct Pump {
     return heedsSink ? try listen(to: sink) : .quiet
   }
 
-  /// Waits for the source; nil if the run goes on.
+  /// Waits for the source. Returns how the run ends, or nil if it continues.
   private func pause(
     for body: inout BodyReader, in source: inout Stream, _ sink: borrowing Stream
   ) async throws(PumpError) -> End? {
@@ -190,7 +193,7 @@ package struct Pump {
       do throws(BodyError) { try await body.wait(in: &source, until: stallMax.map { .after($0) }) } catch {
         throw .source(error)
       }
-      // A sink that knows the length may answer before the supplier has reported its end.
+      // A sink that knows the length may respond before the supplier has reported the end of the body.
       if body.isComplete, !framesChunks { return .quiet }
       return heedsSink ? try listen(to: sink) : .quiet
     }
@@ -204,7 +207,8 @@ package struct Pump {
     do throws(StreamError) { return try sink.peek() ? .spoke : .quiet } catch { return try heed(error) }
   }
 
-  /// A sink that has failed may have answered before; not one that the kernel has given up for its silence.
+  /// Treats an error of a watched sink as a possible early response, because the sink may have responded before it
+  /// closed the connection. A TCP timeout is thrown instead.
   private func heed(_ error: StreamError) throws(PumpError) -> Sink {
     guard heedsSink else { throw .sink(error) }
     if case .failed(let cause) = error, cause.isTimeout { throw .sink(.timedOut) }
@@ -221,12 +225,12 @@ package struct Pump {
   }
 }
 
-/// Why a pump stopped. The cases divide by which end it was.
+/// Why a pump failed, distinguished by the side that caused the failure.
 package enum PumpError: Error {
   /// The body could not be read to its end.
   case source(BodyError)
   /// What was read could not be sent.
   case sink(StreamError)
-  /// The value is not what was stated or is allowed.
+  /// The body's size differs from the declared size or exceeds the limit.
   case refused(Failure)
 }

@@ -1,28 +1,28 @@
 import KVCore
 import KVLinux
 
-/// A connection that a task can await: the waiting with an idle limit, and what has been received but not yet used.
-/// What carries its bytes, a plain socket today, is its own affair.
+/// A connection with asynchronous reads and writes, an idle timeout, and a buffer of received bytes. It hides whether
+/// the socket is plain or uses TLS.
 ///
-/// It belongs to one task at a time, which runs on an `IOExecutor`.
+/// A stream belongs to one task at a time, which must run on an `IOExecutor`.
 @frozen package struct Stream: ~Copyable, Sendable {
   let socket: Socket
-  /// What encrypts its bytes; nil if they go as they are.
+  /// The TLS session, or nil if the connection is not encrypted.
   package internal(set) var session: TLSSession?
-  /// How long a call waits without a byte being moved.
+  /// How long a call waits without any byte being transferred.
   package var idleTimeout: Duration
-  /// Until when more bytes are waited for although none need come. A wait for them then ends as if some had.
+  /// The deadline of a wait for optional input. When it passes, the wait ends as if input had arrived, instead of
+  /// timing out.
   var silenceEnd: Instant?
-  /// Bytes received beyond what has been used, oldest first.
+  /// The bytes that have been received but not yet consumed, oldest first.
   package internal(set) var unread: ArraySlice<UInt8> = []
 
-  /// A stream over a connected socket.
   package init(_ socket: consuming Socket, idleTimeout: Duration) {
     self.socket = socket
     self.idleTimeout = idleTimeout
   }
 
-  /// A stream of nothing but these bytes, which takes none.
+  /// Creates a stream without a socket that contains only `bytes`. Sending on it fails.
   package init(of bytes: [UInt8]) {
     self.init(Socket(owning: .none), idleTimeout: .zero)
     unread = bytes[...]
@@ -31,12 +31,12 @@ import KVLinux
   /// The other side's address, or nil once the connection is gone.
   package var peer: SocketAddress? { socket.peer }
 
-  /// This side's address, if it can still be told.
+  /// This side's address, or nil if it is no longer available.
   package var local: SocketAddress? { socket.local }
 
-  /// Waits until something arrives and adds it to the unread bytes, at most so many.
+  /// Waits for input and appends up to `bytesMax` bytes to `unread`. Returns false at the end of the stream.
   ///
-  /// False at the end of the stream. The interrupter, or for an interruptible wait `IOExecutor.interruptWaits`, ends it.
+  /// The wait can be ended by `interrupter` or, if it is `interruptible`, by `IOExecutor.interruptWaits`.
   nonisolated(nonsending) package mutating func fill(
     bytesMax: Int, until deadline: Instant? = nil, interruptible: Bool = false, by interrupter: Interrupter? = nil
   ) async throws(StreamError) -> Bool {
@@ -50,7 +50,7 @@ import KVLinux
     }
   }
 
-  /// Adds what has arrived to the unread bytes, at most so many, without waiting.
+  /// Appends up to `bytesMax` received bytes to `unread`, without waiting.
   package mutating func fetch(bytesMax: Int) throws(StreamError) -> TransferResult {
     var received: [UInt8] = []
     let result = try ThreadBuffer.withBytes { bytes throws(StreamError) in
@@ -62,22 +62,22 @@ import KVLinux
     return result
   }
 
-  /// Takes unread bytes out.
+  /// Removes and returns up to `byteCount` bytes from the front of `unread`.
   package mutating func takeUnread(_ byteCount: Int) -> ArraySlice<UInt8> {
     let taken = unread.prefix(byteCount)
     dropUnread(byteCount)
     return taken
   }
 
-  /// Forgets unread bytes that have been used where they stood.
+  /// Discards `byteCount` bytes from the front of `unread`.
   package mutating func dropUnread(_ byteCount: Int) {
-    // An empty slice would keep what it was cut from, and many connections wait with nothing unread.
+    // An empty slice would retain its array, and many idle connections have no unread bytes.
     unread = byteCount >= unread.count ? [] : unread.dropFirst(byteCount)
   }
 
-  /// Hands over the next bytes, at most so many: unread ones first, else what has arrived. Does not wait.
+  /// Passes up to `bytesMax` bytes to `consume`, from `unread` or else from the socket, without waiting.
   ///
-  /// `consume` is called at most once, with at least one byte, and must take them all.
+  /// `consume` is called at most once, with at least one byte, and must use all of them.
   @inline(__always)
   package mutating func pass(
     bytesMax: Int, at offset: Int = 0, to consume: (RawSpan) -> Void
@@ -107,12 +107,12 @@ import KVLinux
     }
   }
 
-  /// Sends all the bytes, waiting as often as needed; `more` says that others follow at once.
+  /// Sends all the bytes, waiting as needed. Set `more` if further bytes follow immediately.
   nonisolated(nonsending) package func send(_ bytes: [UInt8], more: Bool = false) async throws(StreamError) {
     try await send(bytes[...], more: more)
   }
 
-  /// Sends all the bytes, waiting as often as needed; `more` says that others follow at once.
+  /// Sends all the bytes, waiting as needed. Set `more` if further bytes follow immediately.
   nonisolated(nonsending) package func send(_ bytes: ArraySlice<UInt8>, more: Bool = false) async throws(StreamError) {
     var rest = bytes
     while !rest.isEmpty {
@@ -124,10 +124,10 @@ import KVLinux
     }
   }
 
-  /// What encrypts bytes before the socket gets them; nil if it takes them as they are.
+  /// The session that must encrypt outgoing bytes, or nil if the socket accepts plaintext (no TLS, or kernel TLS).
   private var encryption: TLSSession? { session.flatMap { $0.takesPlainBytes ? nil : $0 } }
 
-  /// Gives bytes to the kernel as far as it takes them; `more` says that others follow at once.
+  /// Sends as many bytes as the socket accepts, without waiting. Set `more` if further bytes follow immediately.
   package func sendNow(_ bytes: ArraySlice<UInt8>, more: Bool = false) throws(StreamError) -> TransferResult {
     if let encryption { return try bytes.withBytes { bytes throws(StreamError) in try encryption.sendNow(bytes) } }
     do throws(SystemError) {
@@ -137,7 +137,7 @@ import KVLinux
     }
   }
 
-  /// Gives a head and what follows it to the kernel as if they were one, as far as it takes them.
+  /// Sends `head` followed by `body`, as far as the socket accepts them, without waiting.
   package func sendNow(_ head: [UInt8], _ body: RawSpan) throws(StreamError) -> TransferResult {
     if let encryption {
       let sent = head.isEmpty ? .moved(0) : try sendNow(head[...])
@@ -157,8 +157,8 @@ import KVLinux
     }
   }
 
-  /// Sends bytes of a file, without copying them where they go as they are, as far as the kernel takes them, and moves the
-  /// offset past them.
+  /// Sends as many bytes of a file as the socket accepts, and advances `offset` past them. The bytes are not copied
+  /// unless OpenSSL has to encrypt them.
   package func sendNow(
     _ file: borrowing File, at offset: inout Int, bytesMax: Int
   ) throws(StreamError) -> TransferResult {
@@ -170,7 +170,8 @@ import KVLinux
     }
   }
 
-  /// Whether the socket is full, by what came of sending so many bytes of a file. Encrypted bytes go out in pieces anyway.
+  /// Returns whether the result of sending `byteCount` bytes of a file means that the socket's buffer is full. A short
+  /// write through OpenSSL does not, because OpenSSL always sends in pieces.
   package func isFull(after result: TransferResult, of byteCount: Int) -> Bool {
     switch result {
     case .moved(let count): encryption == nil && count < byteCount
@@ -179,34 +180,33 @@ import KVLinux
     }
   }
 
-  /// Whether no host on the way can read its bytes.
+  /// Whether the connection uses TLS.
   package var isEncrypted: Bool { session != nil }
 
-  /// Whether it began with that context, or without any.
+  /// Returns whether the stream uses this TLS context, or no TLS if `context` is nil.
   package func isEncrypted(with context: TLSContext?) -> Bool { session?.context === context }
 
-  /// Whether the other side has shown a certificate that is for one of the hosts.
+  /// Returns whether the other side presented a node certificate for one of `hosts`.
   package func isFrom(_ hosts: [PeerAddress.Host]) -> Bool { session?.isFrom(hosts) ?? false }
 
-  /// The name in the certificate that the other side has shown as a client.
+  /// The name in the other side's client certificate, if it presented one.
   package var clientName: String? { session?.clientName }
 
-  /// What the next connection to the same host can go on with.
+  /// The state with which the next connection to this host can resume the TLS session.
   package var resumption: TLSResumption? { session?.resumption }
 
-  /// Whether what arrives can go into a pipe: encrypted bytes would do so as they are on the wire.
+  /// Whether input can be spliced into a pipe. With TLS it cannot, because the pipe would receive ciphertext.
   package var fillsPipes: Bool { session == nil }
 
-  /// Whether it can send what is in a pipe.
+  /// Whether output can be spliced from a pipe.
   package var drainsPipes: Bool { encryption == nil }
 
-  /// Moves what has arrived, at most so many bytes, into an empty pipe without copying. To be called only while nothing
-  /// is unread.
+  /// Splices up to `bytesMax` received bytes into an empty pipe. Call it only while `unread` is empty.
   package func fill(_ pipe: inout Pipe, bytesMax: Int) throws(StreamError) -> TransferResult {
     do throws(SystemError) { return try pipe.fill(from: socket, bytesMax: bytesMax) } catch { throw .failed(error) }
   }
 
-  /// Sends what a pipe holds, as far as the kernel takes it.
+  /// Sends as much of the pipe's contents as the socket accepts.
   package func drain(_ pipe: inout Pipe) throws(StreamError) -> TransferResult {
     do throws(SystemError) { return try pipe.drain(to: socket, more: false) } catch { throw .failed(error) }
   }
@@ -214,38 +214,40 @@ import KVLinux
   /// Whether something can be read: bytes, the end of the stream or an error.
   package var hasArrived: Bool { (try? peek()) ?? true }
 
-  /// Like `hasArrived`, but throws the error of a plain connection: the kernel tells that once, and then only an end.
+  /// Like `hasArrived`, but throws the error of a plain connection. The kernel reports that error only once, and only
+  /// an end of stream afterwards.
   package func peek() throws(StreamError) -> Bool {
     if !unread.isEmpty { return true }
     if let session { return session.hasArrived() }
     do throws(SystemError) { return try socket.peek() != .wouldBlock } catch { throw .failed(error) }
   }
 
-  /// Tells the other side that nothing more will come.
+  /// Closes the sending direction, so that the other side sees the end of the stream.
   package func shutdownSending() throws(StreamError) {
     do throws(SystemError) { try socket.shutdownSending() } catch { throw .failed(error) }
   }
 
-  /// Whether the closing of this connection, by whatever closes it, is a reset: the other side then sees an error and
-  /// no clean end.
+  /// Sets whether closing this connection, for whatever reason, resets it. After a reset, the other side sees an error
+  /// instead of a clean end of stream.
   package func setResetOnClose(_ resets: Bool) { socket.setResetOnClose(resets) }
 
-  /// Whether bytes wait until they fill a packet: for as long as a large value is being sent. What waits goes out when that
-  /// ends.
+  /// Corks the socket while a large value is being sent, so that only full packets go out. Uncorking flushes the held
+  /// bytes.
   package func setFillsPackets(_ fills: Bool) { socket.setFillsPackets(fills) }
 
-  /// How long what was sent may stay unacknowledged before the connection is given up. A closed window counts too.
+  /// Sets how long sent data may stay unacknowledged before the connection is dropped. Time with a closed receive
+  /// window counts too.
   package func setAcknowledgementTimeout(_ timeout: Duration) { socket.setAcknowledgementTimeout(timeout) }
 
   private static let discardBytesMax = 1 << 20
 
-  /// Closes the connection so that the other side gets all that was sent.
+  /// Closes the connection gracefully, so that the other side receives everything that was sent.
   ///
-  /// Closing a socket with unread bytes resets it, and the other side may lose the answer: so what it still
-  /// sends is read and dropped until it has closed its half too, within limits that follow what it has announced.
+  /// Closing a socket with unread input resets it, and the other side may then lose the response. Input is therefore
+  /// read and discarded until the other side closes too, within the limits that `Linger` derives from `announcedBytes`.
   package consuming func closeInOrder(announcedBytes: Int = 0, by interrupter: Interrupter? = nil) async {
     guard await announceEnd(by: interrupter) else { return }
-    // What still comes is dropped as it is.
+    // Further input is discarded without being decrypted.
     (session, silenceEnd) = (nil, nil)
     guard (try? socket.shutdownSending()) != nil else { return }
     let linger = Linger(announcedBytes: announcedBytes)

@@ -1,20 +1,19 @@
 import KVLinux
 
-/// Why a stream cannot go on.
+/// Why an operation on a stream failed.
 package enum StreamError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// No byte moved within the limit.
+  /// No byte was transferred within the time limit.
   case timedOut
-  /// This process is stopping, or has no more time for this connection.
+  /// The wait was interrupted or cancelled, for example because the process is stopping.
   case stopped
   /// The connection failed, most often because the other side reset it.
   case failed(SystemError)
-  /// Its encryption failed, or it ended without the other side saying so.
+  /// TLS failed, or the connection ended without a close_notify alert.
   case tls(TLSError)
 
-  /// What the system says of a connection, it says of an encrypted one too.
+  /// Converts a TLS error. An underlying system error becomes `.failed`, as it would on a plain connection.
   init(_ error: TLSError) { self = error.systemError.map { .failed($0) } ?? .tls(error) }
 
-  /// The reason in a few words.
   package var description: String {
     switch self {
     case .timedOut: "timed out"
@@ -26,7 +25,7 @@ package enum StreamError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension IOExecutor.Wakeup {
-  /// Turns a wait that did not end well into an error.
+  /// Throws the corresponding error unless the wait ended with `.ready`.
   package func check() throws(StreamError) {
     switch self {
     case .ready: return

@@ -1,19 +1,20 @@
 import KVCore
 import KVLinux
 
-/// How a stream becomes an encrypted one, and ends as one.
+/// The TLS handshake and shutdown of a stream.
 extension Stream {
-  /// How TLS begins: the type of a record with a handshake (RFC 8446 section 5.1). No request begins so.
+  /// The first byte of a TLS connection: the content type of a handshake record (RFC 8446 section 5.1). No plaintext
+  /// request starts with it.
   private static let handshakeType: UInt8 = 0x16
 
-  /// A socket for so many bytes counts as writable while a third is free. The kernel has held back up to 91 KiB of records where
-  /// that was measured.
+  /// The send buffer size for closing a kernel TLS connection. A socket is writable while a third of its buffer is
+  /// free, and that third must hold the kernel's pending records, which reached 91 KiB in measurements.
   private static let endingBytes: CInt = 384 << 10
 
-  /// How long it takes at first, and at most, until the stream looks again whether all has been delivered.
+  /// The initial and the maximum interval at which `awaitDelivery` polls.
   private static let looks = (first: Duration.milliseconds(1), max: Duration.milliseconds(500))
 
-  /// Waits for the first byte, and goes through the handshake if the other side begins one.
+  /// Waits for the first byte, and performs the TLS handshake if the client starts one.
   package mutating func acceptTLS(
     _ context: TLSContext, until deadline: Instant, by interrupter: Interrupter?
   ) async throws(StreamError) {
@@ -31,7 +32,7 @@ extension Stream {
     session = begun
   }
 
-  /// Encrypts a connection that was made to that host, going on with an earlier one if it can.
+  /// Performs the TLS handshake on an outgoing connection to `host`, resuming the `earlier` session if possible.
   package mutating func connectTLS(
     _ context: TLSContext, to host: PeerAddress.Host, resuming earlier: TLSResumption? = nil, until deadline: Instant
   ) async throws(StreamError) {
@@ -57,8 +58,8 @@ extension Stream {
     }
   }
 
-  /// Says that nothing more will be sent, so that the other side can tell the end from a connection that was cut off. False
-  /// where the connection is to be reset, as the other side has not taken all that was sent before.
+  /// Sends TLS's close_notify alert, so that the other side can distinguish a clean end from a truncation. Returns
+  /// false if the connection must be reset, because the other side has not accepted all earlier output.
   borrowing func announceEnd(by interrupter: Interrupter?) async -> Bool {
     guard let session else { return true }
     if session.takesPlainBytes { return await announceEndBehindRecords(session) }
@@ -69,16 +70,19 @@ extension Stream {
     return true
   }
 
-  /// The same, as far as that takes no waiting and loses nothing.
+  /// Sends close_notify on a best-effort basis, without waiting. With kernel TLS it does wait, because pending records
+  /// would otherwise be lost.
   package borrowing func announceEndAtOnce() async {
     guard let session else { return }
     if session.takesPlainBytes { _ = await announceEndBehindRecords(session) } else { _ = session.announceEnd() }
   }
 
-  /// The kernel takes bytes that the socket has no room for, and keeps them as records. It forgets these when the socket is
-  /// closed, and cannot send them behind the end of the stream. They go out ahead of the next record, which is this one, as far
-  /// as there is room; so that is waited for, as long as for any other bytes, and even if another wants this one's place. What is
-  /// held back even then follows as the other side takes what is ahead of it.
+  /// Sends close_notify on a kernel TLS connection without losing pending output.
+  ///
+  /// The kernel accepts more bytes than the socket's buffer holds, and keeps the excess as pending records. It discards
+  /// these when the socket is closed, and cannot send them after a shutdown. Sending the alert flushes them as far as
+  /// the buffer has space. So this waits for space with the normal idle timeout, and cannot be interrupted even to
+  /// admit another connection. Any records that are still pending are sent as the other side acknowledges earlier data.
   private borrowing func announceEndBehindRecords(_ session: TLSSession) async -> Bool {
     socket.widenSending(toBytes: Self.endingBytes)
     repeat {
@@ -91,8 +95,8 @@ extension Stream {
     return true
   }
 
-  /// Waits until the other side's system has all that was sent, for as long as it goes on taking some. Nothing tells when that
-  /// is so.
+  /// Waits until the other side's TCP has acknowledged all sent bytes, for as long as it makes progress. The kernel has
+  /// no event for this, so the socket is polled.
   private borrowing func awaitDelivery() async {
     let end = Instant.after(Linger.timeoutMax)
     var (left, deadline, pause) = (Int.max, end, Self.looks.first)

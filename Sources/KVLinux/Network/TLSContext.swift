@@ -2,60 +2,61 @@ import CCrypto
 import Glibc
 import KVCore
 
-/// With what connections are encrypted: a certificate, its key, and what is accepted (SSL_CTX_new(3)).
+/// The TLS configuration that connections share: a certificate, its key, and the accepted versions and authorities
+/// (SSL_CTX_new(3)).
 ///
-/// OpenSSL counts its owners and locks what they share, its stores of authorities too, and nothing here changes it once it has
-/// been made: so it may be used on all threads.
+/// All threads may use a context: it is not modified after initialization, and OpenSSL counts references and locks its
+/// shared state, including the certificate stores.
 package final class TLSContext: @unchecked Sendable {
-  /// How much of what has arrived is read at a time, so that several records cost one call: four whole ones of TLS 1.3, and
-  /// room for alignment. More would cost more, since OpenSSL moves the rest forward after each record.
+  /// The size of the read buffer, which lets one system call read several records: four full TLS 1.3 records, plus
+  /// padding for alignment. A larger buffer would be slower, because OpenSSL moves the remaining bytes forward after
+  /// each record.
   private static let readBytes = 4 * (TLSRecordBatch.recordBytes + 22) + 8
-  /// What is spoken here, as ALPN (RFC 7301) writes it, each with its length before it.
+  /// The supported protocols in ALPN wire format (RFC 7301), each prefixed with its length.
   private static let http: StaticString = "\u{08}http/1.1\u{08}http/1.0"
-  /// HTTP too, by a name under which the clients that have a certificate to show are asked for it, and others are not: a browser
-  /// would ask its user.
+  /// A private ALPN name for HTTP. Clients that have a certificate offer it and are then asked for the certificate.
+  /// Other clients are not asked, because a browser would prompt its user.
   private static let certified: StaticString = "\u{06}kvnode"
-  /// Both, in the order of preference.
+  /// The protocols that such a client offers, in order of preference.
   private static let certifiedFirst: StaticString = "\u{06}kvnode\u{08}http/1.1"
 
-  /// What is spoken by TLS 1.2: no key outlives its connection, and nothing is authenticated before it is encrypted
-  /// (RFC 9325 section 4.2). TLS 1.3 knows no other.
+  /// The cipher suites for TLS 1.2: only those with forward secrecy and authenticated encryption (RFC 9325 section
+  /// 4.2). All TLS 1.3 suites have both.
   private static let ciphers = "ECDHE+AESGCM:ECDHE+CHACHA20"
 
-  /// How sessions reach their sockets. It is made once and never changed.
+  /// The OpenSSL BIO method through which sessions access their sockets. It is created once and never modified.
   private nonisolated(unsafe) static let usualSocketMethod = ccrypto_socket_method()
-  /// The same where the kernel may encrypt what is sent; that is made once and never changed, too.
+  /// The BIO method for sessions that may use kernel TLS for sending. It is created once and never modified.
   private nonisolated(unsafe) static let kernelSocketMethod = ccrypto_kernel_socket_method()
 
-  /// Says the time, in seconds since 1970.
+  /// Returns the current time, in seconds since 1970.
   package typealias Clock = @Sendable () -> Int
 
-  /// The host's.
+  /// The host's wall clock.
   package static let wallClock: Clock = { Int(Instant.wallNanoseconds / 1_000_000_000) }
 
   let context: OpaquePointer
-  /// Whether the kernel is to encrypt what is sent, wherever it can.
+  /// Whether outgoing data is encrypted by the kernel when possible.
   let usesKernel: Bool
   private let now: Clock
   private let ticketKeys = TLSTicketKeys()
-  /// Whose certificates the clients that connect may show.
+  /// The authorities whose certificates connecting clients and peers may present.
   private let authorities: [TLSAuthorities]
-  /// When the certificate ends, in seconds since 1970; nil if none is shown.
+  /// When this host's certificate expires, in seconds since 1970. Nil in a context for outgoing connections.
   package let expiresAtSeconds: Int?
-  /// The certificates for clients that ask for one of their names.
+  /// Additional certificates, presented to clients that request one of their names (SNI).
   package let sites: [CertificateChain]
 
-  /// The two files of a certificate, in PEM, the first with its chain.
+  /// The paths of two PEM files: a certificate with its chain, and its private key.
   package struct Certificate: Sendable {
     let file: String
     let privateKeyFile: String
 
-    /// The files at those paths.
     package init(file: String, privateKeyFile: String) { (self.file, self.privateKeyFile) = (file, privateKeyFile) }
   }
 
-  /// For the clients that connect to this host. One that shows a certificate must have it from one of the authorities in one of the
-  /// files; showing one is optional. The kernel may encrypt what is sent only if the process ignores SIGPIPE.
+  /// Creates a context for incoming connections. A client certificate is optional, but if one is presented, it must
+  /// come from an authority in one of the two files. Set `usesKernel` only if the process ignores SIGPIPE.
   package init(
     accepting certificate: Certificate, minimumVersion: TLSVersion, peerAuthoritiesFile: String?,
     clientAuthoritiesFile: String?, sitesFile: String? = nil, usesKernel: Bool = false, now: @escaping Clock = wallClock
@@ -72,20 +73,23 @@ package final class TLSContext: @unchecked Sendable {
     }
     self.authorities = authorities
     expiresAtSeconds = SSL_CTX_get0_certificate(context).flatMap(CertificateChain.end)
-    // Each session holds on to its context, and nothing is called but by a session.
+    // The reference can be unretained: only sessions invoke the callbacks, and each session retains its context.
     let this = Unmanaged.passUnretained(self).toOpaque()
     SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, this)
     if !sites.isEmpty { SSL_CTX_set_client_hello_cb(context, Self.chooseCertificate, this) }
     ccrypto_set_ticket_keys(context, this, Self.prepareTicket)
     if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.takeTicket, this) }
-    // Sessions that are taken up again must be ours, where certificates are looked at (SSL_CTX_set_session_id_context(3)).
+    // When certificates are verified, OpenSSL resumes only sessions with a matching ID context
+    // (SSL_CTX_set_session_id_context(3)).
     SSL_CTX_set_session_id_context(context, "kvnode", 6)
   }
 
-  /// For connections that this host makes. The other side's certificate must come from one of the authorities in the file,
-  /// in PEM, or without one from those that the system trusts or that are in `furtherAuthoritiesFile`, if that can be read. It
-  /// may be shown one too. With `asksForHosts`, a node shows its host's certificate although a site's has the name too. The kernel
-  /// may encrypt what is sent only where the process ignores SIGPIPE.
+  /// Creates a context for outgoing connections.
+  ///
+  /// The server's certificate must come from an authority in the PEM file `authoritiesFile`. If that is nil, the
+  /// system's authorities are trusted, along with those in `furtherAuthoritiesFile` if it is readable. `certificate` is
+  /// an optional client certificate. With `asksForHosts`, a node presents its host certificate even if a site
+  /// certificate has the same name. Set `usesKernel` only if the process ignores SIGPIPE.
   package init(
     connectingTo authoritiesFile: String?, furtherAuthoritiesFile: String? = nil, minimumVersion: TLSVersion = .tls12,
     showing certificate: Certificate? = nil, asksForHosts: Bool = false,
@@ -112,28 +116,28 @@ package final class TLSContext: @unchecked Sendable {
 
   deinit { SSL_CTX_free(context) }
 
-  /// Whether the certificate that it shows is for that name or address.
+  /// Returns whether this context's certificate is valid for the name or address.
   package func isFor(_ host: PeerAddress.Host) -> Bool {
     SSL_CTX_get0_certificate(context).map(host.isNamed(in:)) ?? false
   }
 
-  /// How its sessions reach their sockets.
+  /// The BIO method through which this context's sessions access their sockets.
   var socketMethod: OpaquePointer? { usesKernel ? Self.kernelSocketMethod : Self.usualSocketMethod }
 
-  /// What the side that has connected counts as, by the certificate that was shown.
+  /// Returns the roles that the connecting side's certificate grants.
   func trust(in session: OpaquePointer) -> TLSTrust {
     guard SSL_get_verify_result(session) == X509_V_OK, let certificate = SSL_get0_peer_certificate(session),
       let current = SSL_get_session(session)
     else { return [] }
-    // A session that is taken up again has the certificate without those that led to the authority.
+    // A resumed session has the certificate but not its intermediates, so the roles are read from the ticket.
     if let known = TLSTrust(in: current) { return known }
     guard SSL_session_reused(session) == 0 else { return [] }
     let chain = SSL_get_peer_cert_chain(session)
     return authorities.filter { $0.vouch(for: certificate, chain) }.reduce(into: []) { $0.formUnion($1.trust) }
   }
 
-  // Spelled out: modules that import this class would import OpenSSL's headers with a type of theirs, and with _FORTIFY_SOURCE these
-  // contradict Glibc's.
+  // The callback types are spelled out. With OpenSSL's own type names, modules that import this class would also import
+  // OpenSSL's headers, which conflict with Glibc's under _FORTIFY_SOURCE.
   private static let prepareTicket:
     @convention(c) (
       OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?, CInt
@@ -149,7 +153,8 @@ package final class TLSContext: @unchecked Sendable {
     return this.trust(in: session).write(in: current) ? 1 : 0
   }
 
-  /// A client that comes with a ticket that can be read is known again; others go through the whole handshake.
+  /// Resumes a session if its ticket can be decrypted and its certificate has not expired. Other clients get a full
+  /// handshake.
   private static let takeTicket:
     @convention(c) (
       OpaquePointer?, OpaquePointer?, UnsafePointer<UInt8>?, Int, SSL_TICKET_STATUS, UnsafeMutableRawPointer?
@@ -160,8 +165,9 @@ package final class TLSContext: @unchecked Sendable {
       return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW
     }
 
-  /// Whether the certificate that the other side showed when the session began, if any, is still good. Nothing else looks: each
-  /// connection that takes a session up brings another ticket, and so they would go on for ever.
+  /// Returns whether a session may be resumed: the certificate that the other side originally presented, if any, must
+  /// not have expired. Nothing else checks this, and each resumption issues a new ticket, so a session could otherwise
+  /// be extended forever.
   func mayGoOn(_ session: OpaquePointer) -> Bool {
     guard let certificate = SSL_SESSION_get0_peer(session) else { return true }
     return CertificateChain.end(of: certificate).map { $0 > now() } ?? false
@@ -177,7 +183,7 @@ package final class TLSContext: @unchecked Sendable {
       let version = minimumVersion == .tls13 ? ccrypto_tls13() : ccrypto_tls12()
       guard ccrypto_set_minimum_version(context, version) == 1 else { throw .last("MinimumVersion=") }
       guard SSL_CTX_set_cipher_list(context, ciphers) == 1 else { throw .last("SSL_CTX_set_cipher_list") }
-      // No user is there to be asked for a key's pass phrase.
+      // Never prompt for a key's pass phrase, because no user is present.
       SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in -1 }
       try prepare(context)
     } catch {
@@ -199,20 +205,22 @@ package final class TLSContext: @unchecked Sendable {
     }
   }
 
-  /// Other hosts trust only the cluster's authority, also under a name that a site's certificate has.
+  /// Selects a site certificate by the requested server name. Other nodes always get the host's certificate, even if a
+  /// site certificate has the same name, because they trust only the cluster's authority.
   private static let chooseCertificate:
     @convention(c) (OpaquePointer?, UnsafeMutablePointer<CInt>?, UnsafeMutableRawPointer?) -> CInt = {
       session, _, argument in
       guard let session, let argument, let name = TLSHello(session: session).serverName else { return 1 }
       let (this, host) = (Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue(), PeerAddress.Host.name(name))
       if TLSHello(session: session).prefers(certified), this.isFor(host) { return 1 }
-      // Of two for a name, the one that lasts longer has replaced the other.
+      // If several certificates match, the one that expires last is taken to be the renewal.
       let site = this.sites.filter { $0.isFor(host) }.max { $0.endSeconds < $1.endSeconds }
       return site?.show(in: session) == false ? 0 : 1
     }
 
-  /// A client that offers other protocols alone is turned away (RFC 7301 section 3.2): it takes this for another server, or
-  /// a client wants it to. One that offers none shows by its first line what it speaks.
+  /// Negotiates the application protocol. A client that offers only unsupported protocols is rejected (RFC 7301 section
+  /// 3.2), because it mistook this server for another one or was misdirected. If a client offers none, the protocol is
+  /// detected from its first line.
   private static let chooseProtocol:
     @convention(c) (
       OpaquePointer?, UnsafeMutablePointer<UnsafePointer<UInt8>?>?, UnsafeMutablePointer<UInt8>?,

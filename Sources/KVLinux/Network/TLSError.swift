@@ -2,33 +2,31 @@ import CCrypto
 import Glibc
 import KVCore
 
-/// Why something about TLS did not work, in OpenSSL's words.
+/// A failure of a TLS connection or of loading certificates, usually with OpenSSL's error text.
 package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// What it is about: a file, or a call.
+  /// The file or call that failed.
   package let subject: String
-  /// What was wrong.
   package let reason: String
-  /// Whether all that was sent has come, as far as it did, and only the word that it is all is missing.
+  /// Whether the connection ended without a close_notify alert. The bytes received before that are intact.
   package var isUnannouncedEnd = false
-  /// Whether the other side's certificate is from none of the trusted authorities.
+  /// Whether the other side's certificate was not issued by a trusted authority.
   package var isOfUnknownAuthority = false
-  /// Whether that certificate, or its authority's, has expired or is not valid yet.
+  /// Whether the other side's certificate, or its issuer's, has expired or is not yet valid.
   package var isOutOfDate = false
-  /// What the system has said, where the connection failed and not its encryption.
+  /// The underlying system error, if a system call failed and not TLS itself.
   package private(set) var systemError: SystemError?
 
-  /// Both, for people.
   package var description: String { "\(subject): \(reason)" }
 
-  /// What is wrong with what.
   package init(subject: String, reason: String, isUnannouncedEnd: Bool = false) {
     (self.subject, self.reason, self.isUnannouncedEnd) = (subject, reason, isUnannouncedEnd)
   }
 
-  /// What the system has said of a call or a file.
+  /// Wraps the error of a system call.
   init(_ error: SystemError) { (subject, reason, systemError) = (error.call, error.reason, error) }
 
-  /// What OpenSSL said last on this thread (ERR_get_error(3)); the first of several errors says most.
+  /// Returns the first error in this thread's OpenSSL error queue, which is the most specific, and clears the queue
+  /// (ERR_get_error(3)).
   static func last(_ subject: String) -> TLSError {
     let code = ERR_get_error()
     ERR_clear_error()
@@ -37,7 +35,8 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     return TLSError(subject: subject, reason: ERR_reason_error_string(code).map { String(cString: $0) } ?? "no reason")
   }
 
-  /// The same after a file in PEM could not be loaded. OpenSSL only says that it found nothing, so the file is asked why.
+  /// Returns the error after a PEM file failed to load. OpenSSL only reports that it found nothing, so the file is
+  /// inspected for a more helpful reason.
   static func last(reading path: String) -> TLSError {
     let error = last(path)
     guard error.systemError == nil, let contents = try? File(path: path).contents(bytesMax: 1 << 16) else {
@@ -46,7 +45,7 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     return TLSError(subject: path, reason: flaw(ofPEM: contents) ?? error.reason)
   }
 
-  /// Why contents cannot be PEM; nil if they may be.
+  /// Returns why `contents` cannot be PEM, or nil if they might be.
   static func flaw(ofPEM contents: [UInt8]) -> String? {
     if let problem = TextFile.encodingProblem(of: contents) { return problem }
     if contents.isEmpty { return "the file is empty; expected PEM" }

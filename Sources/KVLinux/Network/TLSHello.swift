@@ -1,16 +1,19 @@
 import CCrypto
 
-/// What a client says before the server has chosen its certificate (SSL_CTX_set_client_hello_cb(3)).
+/// A client's ClientHello message, which the server inspects to select its certificate
+/// (SSL_CTX_set_client_hello_cb(3)).
 struct TLSHello {
   let session: OpaquePointer
 
-  /// The name that it asks for (RFC 6066 section 3): a list's length, a kind and a name's length come first.
+  /// The requested server name (SNI, RFC 6066 section 3). Five bytes precede it: the list's length, the name's type and
+  /// the name's length.
   var serverName: String? {
     let name = bytes(ofExtension: TLSEXT_TYPE_server_name).dropFirst(5)
     return name.isEmpty || name.first == UInt8(ascii: ".") ? nil : String(validating: name, as: UTF8.self)?.lowercased()
   }
 
-  /// Whether it prefers that protocol (RFC 7301 section 3.1), which is written with its length.
+  /// Returns whether `name`, which includes its length prefix, is the client's first ALPN protocol (RFC 7301 section
+  /// 3.1).
   func prefers(_ name: StaticString) -> Bool {
     name.withUTF8Buffer {
       bytes(ofExtension: TLSEXT_TYPE_application_layer_protocol_negotiation).dropFirst(2).starts(with: $0)

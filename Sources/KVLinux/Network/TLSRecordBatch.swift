@@ -2,12 +2,13 @@ import CCrypto
 import CLinux
 import Glibc
 
-/// The TLS records of one connection that share a send(2). By itself OpenSSL makes a call for each 16 KiB.
+/// Collects several TLS records of one connection, so that they are sent with one send(2). OpenSSL alone makes one call
+/// per 16 KiB.
 struct TLSRecordBatch {
-  /// The plain bytes of a full record (RFC 8446 section 5.1).
+  /// The plaintext size of a full record (RFC 8446 section 5.1).
   static let recordBytes = 16 << 10
   private static let recordsMax = 16
-  /// More than any of the ciphers adds to a record.
+  /// An upper bound on the bytes that any cipher adds to a record.
   private static let recordOverheadBytes = 64
 
   private let session: OpaquePointer
@@ -17,12 +18,13 @@ struct TLSRecordBatch {
 
   var isEmpty: Bool { unsent.isEmpty }
 
-  /// How many plain bytes the next batch should have. What the socket does not take stays in memory, and slow clients may be many.
+  /// The maximum plaintext size of the next batch. It follows the free space in the socket's send buffer, because
+  /// unsent bytes stay in memory and there may be many slow clients.
   var plainBytesMax: Int {
     min(max(clinux_send_room(SSL_get_fd(session)) / Self.recordBytes, 1), Self.recordsMax) * Self.recordBytes
   }
 
-  /// The records that the session makes while `encrypt` gives it so many plain bytes.
+  /// Collects the records that the session produces while `encrypt` writes `plainBytes` bytes to it.
   init(of session: OpaquePointer, plainBytes: Int, by encrypt: () -> Void) {
     self.session = session
     let capacity = plainBytes + (Self.recordsMax + 1) * Self.recordOverheadBytes
@@ -38,12 +40,12 @@ struct TLSRecordBatch {
       }[...]
   }
 
-  /// Sends as much as the socket takes. Until that is all, the session cannot write.
+  /// Sends as much as the socket accepts. The session cannot write again until the whole batch has been sent.
   mutating func flush() throws(SystemError) {
     let result = try transferCall("send") {
       unsent.withUnsafeBytes { send(SSL_get_fd(session), $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL)) }
     }
-    // A copy, so that a small rest does not keep the whole batch.
+    // Copy the remainder, so that a small slice does not retain the whole batch.
     if case .moved(let count) = result { unsent = Array(unsent.dropFirst(count))[...] }
     if unsent.isEmpty { ccrypto_collect_records(session, nil) }
   }

@@ -1,8 +1,9 @@
 import CCrypto
 
-/// What a client keeps of a session, so that the next one needs no certificates (RFC 8446 section 2.2).
+/// The state that a client keeps to resume a TLS session, so that the next handshake needs no certificates (RFC 8446
+/// section 2.2).
 ///
-/// It is a copy that no connection uses, and nothing changes it: so all threads may copy it once more.
+/// It is an immutable copy that no connection uses, so any thread may copy it again.
 package final class TLSResumption: @unchecked Sendable {
   let context: TLSContext
   private let session: OpaquePointer
@@ -16,10 +17,10 @@ package final class TLSResumption: @unchecked Sendable {
 
   deinit { SSL_SESSION_free(session) }
 
-  /// Lets a connection that has not begun yet go on with it.
+  /// Makes a connection try to resume this session. Call it before the handshake starts.
   func take(up connection: OpaquePointer) {
     guard context.mayGoOn(session), let copy = SSL_SESSION_dup(session) else { return }
-    // Where that fails the whole handshake is gone through.
+    // If this fails, the connection performs a full handshake.
     SSL_set_session(connection, copy)
     SSL_SESSION_free(copy)
   }

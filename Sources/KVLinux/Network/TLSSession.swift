@@ -2,52 +2,53 @@ import CCrypto
 import Glibc
 import KVCore
 
-/// The encryption of one connection (SSL_new(3)). Its calls never block: each says what to wait for.
+/// The TLS state of one connection (SSL_new(3)). Its calls never block; they report what to wait for instead.
 ///
-/// It belongs to the stream that it was made for, and so to one task at a time; that is why it may go from thread to thread.
+/// A session belongs to one stream, and therefore to one task at a time, which makes it safe to move between threads.
 package final class TLSSession: @unchecked Sendable {
-  /// How far a handshake has got.
+  /// The progress of a handshake.
   package enum Handshake: Equatable, Sendable {
     case done
     case awaitsReadable
     case awaitsWritable
   }
 
-  /// How much of what has arrived one call takes from the socket.
+  /// The maximum number of bytes that one call reads from the socket.
   private static let arrivedBytesMax: CInt = 256 << 10
 
   private let session: OpaquePointer
-  /// What the session calls while it lives.
+  /// The context, retained because the session invokes its callbacks.
   package let context: TLSContext
-  /// What the other side counts as, for as long as the connection lasts; asked for once the handshake is over.
+  /// The roles of the other side, fixed for the life of the connection. Access it only after the handshake.
   private lazy var trust = context.trust(in: session)
-  /// Whether what has been read from the socket may hold bytes that have not been asked for: then nothing need arrive for the
-  /// next read to succeed.
+  /// Whether OpenSSL may have buffered input, so that the next read can succeed although the socket is not readable.
   package private(set) var mayHoldMore = true
-  /// Whether the last read, or write, waits for the other direction alone: for a change of keys (RFC 8446 section 4.6.3).
+  /// Whether the last read needs the socket to become writable, or the last write needs it to become readable. This
+  /// happens during a key update (RFC 8446 section 4.6.3).
   package private(set) var isCrossed = false
-  /// What went wrong behind bytes that had to be taken first.
+  /// An error that is deferred until the caller has consumed the bytes received before it.
   private var failure: TLSError?
-  /// After a failure nothing may be sent any more (SSL_shutdown(3)).
+  /// Whether a fatal error has occurred, after which nothing more may be sent (SSL_shutdown(3)).
   private var hasFailed = false
-  /// Whether the kernel has the keys for what is sent.
+  /// Whether the kernel encrypts outgoing data (kernel TLS).
   private var isSentByKernel = false
   private lazy var batch = TLSRecordBatch(of: session)
-  /// How many plain bytes of the batch have not been reported as sent. One is held back, so that the caller comes again.
+  /// The plaintext bytes of the batch that have not yet been reported as sent. One byte is withheld until the batch is
+  /// fully sent, so that the caller calls `send` again.
   private var unreportedBytes = 0
 
-  /// Whether the socket takes plain bytes, which the kernel encrypts. All of them must go that way then: OpenSSL would change
-  /// its keys when it writes, if the other side has asked for that, and the kernel's would stay.
+  /// Whether plaintext is written directly to the socket, for the kernel to encrypt. If so, all data must be sent that
+  /// way: a write through OpenSSL could update its keys at the other side's request, and leave the kernel's keys stale.
   package var takesPlainBytes: Bool { isSentByKernel && !hasFailed }
 
-  /// For a connection that a client has made to this host. The socket must outlive it.
+  /// Creates the server side of an incoming connection. The socket must outlive the session.
   package init(accepting socket: borrowing Socket, _ context: TLSContext) throws(TLSError) {
     (session, self.context) = (try Self.make(socket, context), context)
     SSL_set_accept_state(session)
   }
 
-  /// For a connection that this host has made to another, whose certificate must be for that name or address. The socket
-  /// must outlive it. Where an earlier session is taken up again, the certificate was looked at then.
+  /// Creates the client side of an outgoing connection. The server's certificate must be valid for `host`; a resumed
+  /// session relies on the original check. The socket must outlive the session.
   package init(
     connecting socket: borrowing Socket, _ context: TLSContext, to host: PeerAddress.Host,
     resuming earlier: TLSResumption? = nil
@@ -76,7 +77,7 @@ package final class TLSSession: @unchecked Sendable {
 
   deinit { SSL_free(session) }
 
-  /// Goes on with the handshake.
+  /// Advances the handshake as far as possible without blocking.
   package func handshake() throws(TLSError) -> Handshake {
     ERR_clear_error()
     begin()
@@ -104,18 +105,18 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// What the next connection to the same host can go on with; nil if the other side has offered nothing.
+  /// The state with which the next connection to this host can resume, or nil if the server has offered none.
   package var resumption: TLSResumption? { TLSResumption(of: session, context) }
 
-  /// Whether an earlier session was taken up again.
+  /// Whether an earlier session was resumed.
   package var isResumed: Bool { SSL_session_reused(session) == 1 }
 
-  /// The name in the certificate that a client has shown, from one of the authorities for clients.
+  /// The common name in the client's certificate, if an authority for clients issued it.
   package var clientName: String? {
     certificate(trustedAs: .client).flatMap { Self.commonName(in: X509_get_subject_name($0)) }
   }
 
-  /// Whether the other side has shown a certificate, from one of the authorities for nodes, that is for one of the hosts.
+  /// Returns whether the other side presented a certificate that an authority for nodes issued for one of `hosts`.
   package func isFrom(_ hosts: [PeerAddress.Host]) -> Bool {
     guard let certificate = certificate(trustedAs: .peer) else { return false }
     return hosts.contains { $0.isNamed(in: certificate) }
@@ -125,7 +126,7 @@ package final class TLSSession: @unchecked Sendable {
     self.trust.contains(trust) ? SSL_get0_peer_certificate(session) : nil
   }
 
-  /// The one that there is; two could be read in two ways.
+  /// Returns the subject's common name, or nil unless there is exactly one; several would be ambiguous.
   private static func commonName(in subject: OpaquePointer?) -> String? {
     let first = X509_NAME_get_index_by_NID(subject, NID_commonName, -1)
     guard first >= 0, X509_NAME_get_index_by_NID(subject, NID_commonName, first) < 0 else { return nil }
@@ -137,8 +138,8 @@ package final class TLSSession: @unchecked Sendable {
     return String(decoding: UnsafeBufferPointer(start: text, count: Int(count)), as: UTF8.self)
   }
 
-  /// Moves bytes that have arrived into the buffer, at most so many. The end is one that the other side has announced; a
-  /// connection that ends without that is a failure.
+  /// Decrypts up to `bytesMax` received bytes into the buffer. Returns `.end` only after a close_notify alert; a
+  /// connection that ends without one is an error.
   package func receive(into bytes: inout MutableRawSpan, bytesMax: Int) throws(TLSError) -> TransferResult {
     if let failure { throw failure }
     begin()
@@ -151,12 +152,13 @@ package final class TLSSession: @unchecked Sendable {
         let result = SSL_read_ex(session, buffer.baseAddress?.advanced(by: received), wanted - received, &count)
         received += count
         guard result == 1 else {
-          // What follows the bytes is told when they have been taken.
+          // An end or error that follows some bytes is reported by the next call.
           guard received > 0 else { return try after(result, isRead: true) }
           do throws(TLSError) { _ = try after(result, isRead: true) } catch { failure = error }
           return .moved(received)
         }
-        // After a short message another recv(2) would be in vain. Amid a value, only OpenSSL's buffer has ended.
+        // After a short message, another recv(2) would find nothing. Within a large value, more data is likely to be
+        // waiting.
         if received < TLSRecordBatch.recordBytes, SSL_has_pending(session) == 0 {
           mayHoldMore = false
           return .moved(received)
@@ -167,10 +169,10 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// Encrypts bytes and gives them to the kernel, as far as it takes them. The bytes that it does not take must come
-  /// again, or more that begin with them.
+  /// Encrypts and sends as many bytes as the socket accepts. The next call must start with the bytes that were not
+  /// accepted.
   package func send(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
-    // A change of keys that has come in part is read to its end first, and what is behind it may come along.
+    // A write first finishes reading a partly received key update, which may also buffer the data behind it.
     begin()
     defer { if ccrypto_has_read(session, Self.arrivedBytesMax) == 1 { mayHoldMore = true } }
     guard batch.isEmpty else { return try flushBatch() }
@@ -186,7 +188,7 @@ package final class TLSSession: @unchecked Sendable {
     return result == .end ? .end : flushed
   }
 
-  /// How many bytes the next `send` takes at most.
+  /// The maximum number of bytes that the next `send` accepts.
   package var sendableBytes: Int { batch.isEmpty ? batch.plainBytesMax : 1 }
 
   private func flushBatch() throws(TLSError) -> TransferResult {
@@ -216,7 +218,7 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// Whether something can be read, an end or an error included, without taking it.
+  /// Returns whether data, the end of the stream or an error can be read, without consuming it.
   package func hasArrived() -> Bool {
     if failure != nil { return true }
     ERR_clear_error()
@@ -231,9 +233,9 @@ package final class TLSSession: @unchecked Sendable {
     return (try? after(result, isRead: true)) != .wouldBlock
   }
 
-  /// Says that nothing more will be sent (close_notify); false if that must be said again once the socket is writable.
+  /// Sends the close_notify alert. Returns false if the call must be repeated once the socket is writable.
   package func announceEnd() -> Bool {
-    // A message that was given up halfway gets no clean end.
+    // A partly sent message must not be followed by a clean end.
     guard !hasFailed, batch.isEmpty else { return true }
     ERR_clear_error()
     let result = SSL_shutdown(session)
@@ -241,13 +243,13 @@ package final class TLSSession: @unchecked Sendable {
     return result >= 0 || SSL_get_error(session, result) != SSL_ERROR_WANT_WRITE
   }
 
-  /// Lets a call, whichever direction it is for, take what has arrived, within limits.
+  /// Prepares a read or write, either of which may read up to `arrivedBytesMax` bytes from the socket.
   private func begin() {
     isCrossed = false
     ccrypto_allow_reading(session, Self.arrivedBytesMax)
   }
 
-  /// What a call came to that moved nothing.
+  /// Interprets the result of an OpenSSL read or write that transferred nothing.
   private func after(_ result: CInt, isRead: Bool) throws(TLSError) -> TransferResult {
     let error = SSL_get_error(session, result)
     switch error {
@@ -267,7 +269,7 @@ package final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// The other direction may go on.
+  /// Returns the error for an end without close_notify. It does not set `hasFailed`, because sending may continue.
   private static func ended(_ subject: String) -> TLSError {
     TLSError(subject: subject, reason: "the connection ended without a word", isUnannouncedEnd: true)
   }

@@ -2,26 +2,29 @@ import CCrypto
 import KVCore
 import Synchronization
 
-/// The keys that encrypt session tickets, by which clients resume sessions. A stolen key reveals the sessions of its tickets,
-/// so each makes tickets for a day, and is accepted for another (RFC 9325).
+/// The rotating keys that encrypt TLS session tickets. A stolen key exposes the sessions of its tickets, so each key
+/// issues tickets for one day and is accepted for one more (RFC 9325).
 final class TLSTicketKeys: Sendable {
   static let secondsMax = 86_400
 
+  /// One ticket key: its identifying name, an encryption key and an HMAC key.
   private struct Key {
     let name = [UInt8].random(count: 16)
     let cipher = [UInt8].random(count: 32)
     let code = [UInt8].random(count: 32)
     let madeAtSeconds: Int
 
-    /// A clock that was set back makes no key live longer.
+    /// Returns whether the key's age is below `seconds`. A negative age counts as expired, so that setting the clock
+    /// back cannot extend a key's life.
     func isYounger(than seconds: Int, at now: Int) -> Bool { (0..<seconds).contains(now - madeAtSeconds) }
   }
 
-  /// The newest first; two at most.
+  /// At most two keys, the newest first.
   private let keys = Mutex<[Key]>([])
 
-  /// Says by which key a ticket is made or read (SSL_CTX_set_tlsext_ticket_key_evp_cb(3)), and returns what OpenSSL wants to hear:
-  /// 1 for the present key, 2 for one whose ticket is to be replaced, 0 for none, and less if something fails.
+  /// Sets up the key for encrypting or decrypting a ticket (SSL_CTX_set_tlsext_ticket_key_evp_cb(3)). Returns OpenSSL's
+  /// result code: 1 for the current key, 2 for an older key whose ticket must be renewed, 0 for an unknown key, and -1
+  /// on failure.
   func prepare(
     _ name: UnsafeMutablePointer<UInt8>, _ vector: UnsafeMutablePointer<UInt8>, _ cipher: OpaquePointer,
     _ code: OpaquePointer, encrypts: Bool, at now: Int
@@ -41,7 +44,7 @@ final class TLSTicketKeys: Sendable {
     return ccrypto_use_ticket_key(cipher, code, key.cipher, key.code, vector, 1) == 1 ? 1 : -1
   }
 
-  /// The keys after a change, if it is time for one.
+  /// Rotates the keys if that is due, and returns them.
   private func current(_ now: Int) -> [Key] {
     keys.withLock { keys in
       if keys.first?.isYounger(than: Self.secondsMax, at: now) != true {

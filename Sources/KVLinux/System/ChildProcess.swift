@@ -2,19 +2,20 @@ import CLinux
 import Glibc
 import KVCore
 
-/// Another program that was run to its end (posix_spawnp(3)). No shell takes part, and the calling thread waits.
+/// Runs another program to completion and holds its result (posix_spawnp(3)). No shell is involved, and the calling
+/// thread blocks.
 package struct ChildProcess: Sendable {
-  /// The most that a program may write to each of its outputs.
+  /// The maximum size of a program's standard output, and of its standard error.
   private static let outputBytesMax = 1 << 20
   private static let pauseMicroseconds: UInt32 = 10_000
 
-  /// Its exit status, or 128 and the number of the signal that ended it.
+  /// The exit status, or 128 plus the number of the signal that terminated the program.
   package let status: Int
   package let output: [UInt8]
   package let errors: [UInt8]
 
-  /// Runs the program that the first argument names, with these bytes as its standard input; they never touch a disk. A program
-  /// that takes longer or writes too much is killed, and that is an error.
+  /// Runs the program that the first argument names, with `input` as its standard input; the input never touches a
+  /// disk. If the program exceeds `timeout` or the output limit, it is killed and an error is thrown.
   package init(running arguments: [String], input: [UInt8] = [], within timeout: Duration) throws(SystemError) {
     let source = try Self.memoryFile()
     let output = try Self.memoryFile()
@@ -38,8 +39,9 @@ package struct ChildProcess: Sendable {
     self.errors = try errors.contents(bytesMax: Self.outputBytesMax)
   }
 
-  /// Runs a program that may work for days, and passes each line of its output on as it comes; `output` stays empty. A carriage
-  /// return ends a line too. A program that is silent for too long is killed. If this process dies, the program's next write fails.
+  /// Runs a program that may take days, and passes each line of its output to `onLine` as it arrives; `output` stays
+  /// empty. A carriage return also ends a line. The program is killed if it is silent for `silenceMax`. If this process
+  /// dies, the program's next write fails.
   package init(
     running arguments: [String], input: [UInt8] = [], silenceMax: Duration, onLine: (String) -> Void
   ) throws(SystemError) {
@@ -62,7 +64,7 @@ package struct ChildProcess: Sendable {
     self.errors = try errors.contents(bytesMax: Self.outputBytesMax)
   }
 
-  /// Reads lines until the program has ended, and returns its status.
+  /// Reads lines until the program has exited, and returns its status.
   private static func follow(
     _ child: pid_t, _ output: borrowing FileDescriptor, _ errors: borrowing File, _ silenceMax: Duration,
     _ onLine: (String) -> Void
@@ -73,7 +75,7 @@ package struct ChildProcess: Sendable {
     while true {
       if !hasEnded { hasEnded = try systemCall("waitpid") { waitpid(child, &state, WNOHANG) } != 0 }
       guard line.count <= outputBytesMax else { throw SystemError(call: "read", code: EFBIG) }
-      // The first errors say why, so they are returned.
+      // Too much error output kills the program but does not throw, because the first messages explain the failure.
       if !hasEnded, try errors.status().byteCount > outputBytesMax { kill(child, SIGKILL) }
       guard try systemCall("poll", { poll(&request, 1, hasEnded ? 0 : CInt(pauseMicroseconds / 1000)) }) > 0 else {
         if hasEnded { return status(of: state) }
@@ -83,7 +85,7 @@ package struct ChildProcess: Sendable {
       let count = try systemCall("read") {
         buffer.withUnsafeMutableBytes { read(request.fd, $0.baseAddress, $0.count) }
       }
-      // The program has shut its end down. poll(2) skips a negative descriptor.
+      // The program has shut down its end. poll(2) skips a negative descriptor.
       if count == 0 { request.fd = -1 }
       deadline = .after(silenceMax)
       for byte in buffer[..<count] {
@@ -97,7 +99,7 @@ package struct ChildProcess: Sendable {
     }
   }
 
-  /// WIFEXITED and the like are macros, which Swift does not see.
+  /// Decodes a wait status by hand, because Swift cannot import macros such as WIFEXITED.
   private static func status(of state: CInt) -> Int {
     let signal = Int(state & 0x7F)
     return signal == 0 ? Int(state >> 8) & 0xFF : 128 + signal

@@ -3,10 +3,10 @@ import KVCore
 import KVHTTP
 
 extension Instant {
-  /// The time now, by CLOCK_MONOTONIC (clock_gettime(2)).
+  /// The current time of CLOCK_MONOTONIC (clock_gettime(2)).
   package static var now: Instant { Instant(nanoseconds: read(CLOCK_MONOTONIC)) }
 
-  /// The time so long after now.
+  /// Returns the current time plus `duration`.
   package static func after(_ duration: Duration) -> Instant { now.advanced(by: duration) }
 
   /// Nanoseconds since 1970-01-01T00:00:00Z by the wall clock.
@@ -14,25 +14,25 @@ extension Instant {
 
   package static var wallMilliseconds: Int64 { wallNanoseconds / 1_000_000 }
 
-  /// Microseconds since 1970 by the wall clock; 0 where it stands before that.
+  /// Microseconds since 1970 by the wall clock, or 0 if the clock is set before 1970.
   package static var wallMicroseconds: UInt64 { UInt64(max(wallNanoseconds, 0) / 1000) }
 
   private static func read(_ clock: clockid_t) -> Int64 {
     var time = timespec()
-    // Neither clock can fail: both exist on every kernel, and the pointer is ours.
+    // The call cannot fail: both clocks exist on every kernel, and the pointer is valid.
     clock_gettime(clock, &time)
     return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
   }
 }
 
 extension HTTPDate {
-  /// The time now, by the wall clock.
+  /// The current wall-clock time.
   package static var now: HTTPDate { HTTPDate(nanosecondsSince1970: Instant.wallNanoseconds) }
 }
 
-/// The wall clock's time as log lines bear it.
+/// Formats the wall-clock time for log lines.
 package enum Timestamp {
-  /// The time now, by the host's time zone: `2026-11-28T16:44:56+0000`.
+  /// The current time in the host's time zone, such as `2026-11-28T16:44:56+0000`.
   package static var now: String {
     var seconds = time_t(Instant.wallNanoseconds / 1_000_000_000)
     var parts = tm()

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Facts about this process and its host.
+/// Properties of this process and its host, and operations on them.
 package enum Process {
   /// The host's name (gethostname(2)).
   package static var hostName: String {
@@ -12,7 +12,8 @@ package enum Process {
 
   package static var isRoot: Bool { geteuid() == 0 }
 
-  /// How many processors this process may use (sched_getaffinity(2)), and can keep busy within its control group's quota.
+  /// The number of processors that this process can use, limited by its affinity (sched_getaffinity(2)) and its control
+  /// group's CPU quota.
   package static var processorCount: Int {
     let count = Int(clinux_processor_count())
     let allowed = count > 0 ? count : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
@@ -23,13 +24,13 @@ package enum Process {
   package static let memoryBytes = min(
     Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))), ControlGroupLimits.own.memoryBytes ?? .max)
 
-  /// A variable of the environment; nil if it is not set, is empty or is not UTF-8 (getenv(3)).
+  /// Returns an environment variable, or nil if it is unset, empty or not valid UTF-8 (getenv(3)).
   package static func environment(_ name: String) -> String? {
     guard let value = getenv(name), let text = String(validatingCString: value), !text.isEmpty else { return nil }
     return text
   }
 
-  /// Raises the limit of open files to what the administrator allows at most, and returns it (getrlimit(2)).
+  /// Raises the soft limit on open files to the hard limit, and returns it (getrlimit(2)).
   package static func raiseOpenFilesLimit() throws(SystemError) -> Int {
     var limit = rlimit()
     _ = try systemCall("getrlimit") { getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) }
@@ -38,8 +39,8 @@ package enum Process {
     return Int(clamping: limit.rlim_cur)
   }
 
-  /// Whether every argument is UTF-8. One that is not reaches `CommandLine.arguments` with replacement characters
-  /// in it, and as a key it would be another key.
+  /// Whether every command-line argument is valid UTF-8. `CommandLine.arguments` substitutes replacement characters for
+  /// invalid bytes, so such an argument would name a different key.
   package static var argumentsAreText: Bool {
     (0..<Int(CommandLine.argc)).allSatisfy { index in
       guard let argument = CommandLine.unsafeArgv[index] else { return true }
@@ -47,15 +48,14 @@ package enum Process {
     }
   }
 
-  /// The path that a file's name stands for once symbolic links are followed, or nil if there is no such file
-  /// (realpath(3)).
+  /// Returns the absolute path with all symbolic links resolved, or nil if that fails (realpath(3)).
   package static func resolvedPath(_ path: String) -> String? {
     guard let resolved = clinux_real_path(path) else { return nil }
     defer { free(resolved) }
     return String(cString: resolved)
   }
 
-  /// Renames a file, replacing what has the new name, at once (rename(2)).
+  /// Atomically renames a file, replacing any file at `newPath` (rename(2)).
   package static func rename(_ path: String, to newPath: String) throws(SystemError) {
     _ = try systemCall("rename") { Glibc.rename(path, newPath) }
   }
@@ -74,10 +74,10 @@ package enum Process {
   /// Blocks the calling thread. A task waits through its executor instead.
   package static func sleep(milliseconds: Int) { usleep(UInt32(clamping: milliseconds * 1000)) }
 
-  /// Writes to standard error, as far as it goes.
+  /// Writes to standard error, ignoring errors and short writes.
   package static func writeError(_ text: String) { write(text, to: STDERR_FILENO) }
 
-  /// Writes to standard output, as far as it goes.
+  /// Writes to standard output, ignoring errors and short writes.
   package static func writeOutput(_ text: String) { write(text, to: STDOUT_FILENO) }
 
   private static func write(_ text: String, to number: CInt) {
@@ -86,16 +86,15 @@ package enum Process {
   }
 }
 
-/// What this process uses, as /proc/self and getrusage(2) tell.
+/// The resource usage of this process, from /proc/self and getrusage(2).
 package struct ProcessStatistics: Sendable {
   /// Processor time in user and kernel mode, in seconds.
   package let processorSeconds: Double
-  /// Memory in use, in bytes.
+  /// The resident set size.
   package let residentBytes: Int
-  /// Open descriptors.
   package let openDescriptorCount: Int
 
-  /// The figures now. What cannot be read is 0.
+  /// Reads the current usage. A figure that cannot be read is 0.
   package init() {
     var usage = rusage()
     getrusage(CInt(RUSAGE_SELF.rawValue), &usage)

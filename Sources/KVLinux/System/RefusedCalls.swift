@@ -2,9 +2,10 @@ import CLinux
 import Glibc
 
 extension Process {
-  /// The system calls that only make the node faster, and that a filter refuses although the kernel has them (seccomp(2)).
+  /// The optional system calls that a seccomp(2) filter blocks although the kernel supports them. The node works
+  /// without them, but more slowly.
   package static var refusedCalls: [String] {
-    // With no descriptor, a call that reaches the kernel fails with EBADF.
+    // The descriptor is invalid, so a call that passes the filter fails with EBADF.
     let probes: [(name: String, since: [Int], call: () -> Int)] = [
       ("openat2", [5, 12], { Int(clinux_open_cached(-1, "probe")) }),
       ("cachestat", [6, 5], { clinux_cached_pages(-1, 0, 1) }),
@@ -20,7 +21,7 @@ extension Process {
     }.map(\.name)
   }
 
-  /// The first two numbers of the kernel's release (uname(2)).
+  /// The kernel's major and minor version (uname(2)).
   private static var kernelVersion: [Int] {
     var system = utsname()
     guard uname(&system) == 0 else { return [] }

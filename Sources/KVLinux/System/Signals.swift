@@ -2,9 +2,9 @@ import CLinux
 import Glibc
 import KVCore
 
-/// Signals as something to await (signalfd(2)).
+/// Delivers signals to a task that awaits them (signalfd(2)).
 ///
-/// Made before any other thread starts, so that every thread inherits the blocked set.
+/// Create it before any other thread starts, so that every thread inherits the blocked signal mask.
 package final class Signals: Sendable {
   /// A signal that the daemon acts on.
   package enum Signal: Sendable {
@@ -16,8 +16,8 @@ package final class Signals: Sendable {
 
   private let descriptor: FileDescriptor
 
-  /// Blocks SIGTERM, SIGINT and SIGHUP for the process, and ignores SIGPIPE: splice(2) and sendfile(2) have
-  /// no flag against it.
+  /// Blocks SIGTERM, SIGINT and SIGHUP for the process. Also ignores SIGPIPE, because splice(2) and sendfile(2) have no
+  /// flag to suppress it.
   package init() throws(SystemError) {
     _ = signal(SIGPIPE, SIG_IGN)
     let signals = [SIGTERM, SIGINT, SIGHUP]
@@ -25,10 +25,10 @@ package final class Signals: Sendable {
       owning: try systemCall("signalfd") { clinux_signal_descriptor(signals, CInt(signals.count)) })
   }
 
-  /// Sends this process the signal for a reload.
+  /// Sends SIGHUP to this process.
   package func requestReload() { kill(getpid(), SIGHUP) }
 
-  /// The next signal, or nil when the task was cancelled.
+  /// Waits for the next signal. Returns nil if the task is cancelled.
   package func next() async -> Signal? {
     while true {
       switch clinux_signal_read(descriptor.number) {
@@ -42,7 +42,8 @@ package final class Signals: Sendable {
 }
 
 extension Process {
-  /// Ends the process by SIGINT, as if nothing had caught it: so a shell ends the loop or script too that runs it.
+  /// Terminates the process with the default action of SIGINT, so that a shell also aborts the enclosing loop or
+  /// script.
   package static func endByInterrupt() -> Never {
     var signals = sigset_t()
     sigemptyset(&signals)

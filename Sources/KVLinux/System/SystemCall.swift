@@ -2,92 +2,90 @@ import CLMDB
 import CLinux
 import Glibc
 
-/// A system call that failed, with what the kernel said (errno(3)).
+/// A failed system call and its error code (errno(3)).
 package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The call's name, as in section 2 of the manual.
   package let call: String
-  /// The value of errno right after the call, or a negative one of LMDB's own.
+  /// The value of errno right after the call, or a negative LMDB error code.
   package let code: CInt
 
-  /// Describes a failed call.
   package init(call: String, code: CInt) {
     self.call = call
     self.code = code
   }
 
-  /// What the code means, in English whatever the locale.
+  /// The text for the code, in English regardless of the locale.
   package var reason: String {
     if code < 0, let text = mdb_strerror(code) { return String(cString: text) }
     return String(cString: clinux_error_text(code))
   }
 
-  /// The same with the path that the call was about, as the names that lead to it.
+  /// Returns this error with a path, given as its components, appended to the call's name.
   package func naming(_ path: [String]) -> SystemError {
     SystemError(call: "\(call) \(path.joined(separator: "/"))", code: code)
   }
 
-  /// The call and the reason.
   package var description: String { "\(call): \(reason)" }
 
-  /// What a call that opens something says where there is nothing of that name.
+  /// Returns the error for a file that does not exist.
   package static func absent(call: String) -> SystemError { SystemError(call: call, code: ENOENT) }
 
-  /// Another process holds a lock.
+  /// Returns the error for a resource that another process has locked.
   package static func busy(call: String) -> SystemError { SystemError(call: call, code: EBUSY) }
 
-  /// What a call that makes or renames something says where the name is taken.
+  /// Returns the error for a name that already exists.
   package static func nameTaken(call: String) -> SystemError { SystemError(call: call, code: EEXIST) }
 
-  /// What a call says that may not be made.
+  /// Returns the error for a denied permission.
   package static func denied(call: String) -> SystemError { SystemError(call: call, code: EACCES) }
 
-  /// What a call that writes says where there is no room.
+  /// Returns the error for a full disk.
   package static func full(call: String) -> SystemError { SystemError(call: call, code: ENOSPC) }
 
-  /// What a call says that wants a regular file.
+  /// Returns the error for something that is not a regular file.
   package static func isNoFile(call: String) -> SystemError { SystemError(call: call, code: EINVAL) }
 
-  /// What a call says that finds a wrong checksum.
+  /// Returns the error for a checksum mismatch.
   package static func damaged(call: String) -> SystemError { SystemError(call: call, code: EBADMSG) }
 
-  /// What flock(2) says where another process has the lock.
+  /// The error of flock(2) when another process holds the lock.
   package static let locked = SystemError(call: "flock", code: EWOULDBLOCK)
 
-  /// There is nothing of that name.
+  /// Whether the file or directory does not exist.
   package var isAbsent: Bool { code == ENOENT }
-  /// The file system has no room or the user no quota left.
+  /// Whether the file system is full, the user's disk quota is exhausted, or the file is too large.
   package var isDiskFull: Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
-  /// The disk does not give what it holds, or the file system on it is damaged.
+  /// Whether the disk failed to return its data, or its file system is damaged.
   package var isDiskFault: Bool { code == EIO || code == EBADMSG || code == EUCLEAN || code == ENODATA }
   package var isReadOnly: Bool { code == EROFS }
   package var isConnectionRefused: Bool { code == ECONNREFUSED }
 
-  /// The other side acknowledges nothing.
+  /// Whether the kernel timed out, typically because the other side acknowledged nothing.
   package var isTimeout: Bool { code == ETIMEDOUT }
-  /// The kernel has no such address family.
+  /// Whether the kernel does not support the address family.
   package var isUnsupportedFamily: Bool { code == EAFNOSUPPORT }
-  /// Nothing but a hand makes the call succeed: a path, its rights or its file system are not as they must be.
+  /// Whether only an administrator can fix the error, because a path, its permissions or its file system are wrong.
   package var isForAdministrator: Bool {
     [EACCES, EPERM, EROFS, ENOTDIR, EISDIR, ELOOP, ENAMETOOLONG].contains(code)
   }
-  /// How link(2) and renameat2(2) say that the file system lacks them.
+  /// Whether the code is one with which link(2) and renameat2(2) report that the file system does not support them.
   package var isRejected: Bool { code == EINVAL || code == EPERM }
 
-  /// The file system cannot do this at all.
+  /// Whether the file system or the kernel does not support the operation.
   package var isUnsupported: Bool { code == EOPNOTSUPP || code == ENOSYS }
 }
 
-/// What a non-blocking transfer came to.
+/// The result of a non-blocking read or write.
 package enum TransferResult: Equatable, Sendable {
-  /// So many bytes were moved, at least one.
+  /// This many bytes were transferred, at least one.
   case moved(Int)
-  /// The other side has closed its half: no byte will follow.
+  /// The other side has closed its sending direction, so no more bytes will arrive.
   case end
-  /// Nothing can be moved before the descriptor is ready again.
+  /// Nothing can be transferred until the descriptor is ready again.
   case wouldBlock
 }
 
-/// The one way to the kernel: retries what a signal interrupted, and takes errno before anything can change it.
+/// Makes a system call, retrying on EINTR and capturing errno before anything can overwrite it.
 @inline(__always)
 func systemCall<Result: SignedInteger>(_ name: String, _ call: () -> Result) throws(SystemError) -> Result {
   while true {
@@ -98,7 +96,7 @@ func systemCall<Result: SignedInteger>(_ name: String, _ call: () -> Result) thr
   }
 }
 
-/// `systemCall` for reads and writes on descriptors that never block.
+/// Like `systemCall`, for reads and writes on non-blocking descriptors.
 @inline(__always)
 func transferCall(_ name: String, _ call: () -> Int) throws(SystemError) -> TransferResult {
   do throws(SystemError) {
@@ -109,27 +107,27 @@ func transferCall(_ name: String, _ call: () -> Int) throws(SystemError) -> Tran
   }
 }
 
-/// The one owner of an open file descriptor: it closes the descriptor, exactly once, when it goes away.
+/// The unique owner of an open file descriptor. It closes the descriptor exactly once, when it is destroyed.
 ///
-/// Every descriptor of the process is close-on-exec from birth.
+/// Every descriptor of the process is created with close-on-exec set.
 package struct FileDescriptor: ~Copyable, Sendable {
-  /// The number, for system calls while the owner lives.
+  /// The raw descriptor, valid only while this value is alive.
   let number: CInt
 
-  /// Becomes the owner of an open descriptor.
+  /// Takes ownership of an open descriptor.
   package init(owning number: CInt) {
     precondition(number >= 0, "a descriptor's number is never negative")
     self.number = number
   }
 
-  /// Stands where a descriptor belongs and none is needed: each system call on it fails.
+  /// A placeholder for code that requires a descriptor but does not use it. Every system call on it fails.
   package static var none: FileDescriptor { FileDescriptor() }
 
   private init() { number = -1 }
 
   deinit {
-    // close(2) frees the number even when it reports an error, so that there is nothing to retry; a file
-    // whose bytes matter has been synced before.
+    // close(2) releases the descriptor even when it reports an error, so there is nothing to retry. Files whose
+    // contents matter have been synced earlier.
     if number >= 0 { close(number) }
   }
 

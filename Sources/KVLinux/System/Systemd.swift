@@ -3,16 +3,17 @@ import CSystemd
 import Glibc
 import KVCore
 
-/// What systemd gives to a service and wants to hear from it (sd_listen_fds(3), sd_notify(3),
-/// sd_watchdog_enabled(3)). Where no service manager is, nothing is given and telling does nothing.
+/// The interface to systemd: socket activation, status notifications and the watchdog (sd_listen_fds(3), sd_notify(3),
+/// sd_watchdog_enabled(3)). Without a service manager, no sockets are passed and notifications do nothing.
 package enum ServiceManager {
-  /// A passed socket and its `FileDescriptorName=`.
+  /// A socket that systemd passed to this process.
   package struct PassedSocket: Sendable {
-    /// The name; `unknown` where the unit gives none.
+    /// The socket's `FileDescriptorName=`, or `unknown` if the unit sets none.
     package let name: String
     fileprivate let number: CInt
 
-    /// The socket, made non-blocking, or nil if it is no listening stream socket. To be called once.
+    /// Takes ownership of the socket and makes it non-blocking. Returns nil if it is not a listening stream socket.
+    /// Call it only once.
     package func takeListening() throws(SystemError) -> Socket? {
       let socket = Socket(owning: FileDescriptor(owning: number))
       guard sd_is_socket(number, AF_UNSPEC, CInt(CLINUX_STREAM), 1) > 0 else { return nil }
@@ -21,7 +22,8 @@ package enum ServiceManager {
     }
   }
 
-  /// The sockets that were passed to this process. The environment that says so is unset, so they come once.
+  /// Returns the sockets that were passed to this process. It unsets the environment variables that list them, so a
+  /// second call returns none.
   package static func passedSockets() throws(SystemError) -> [PassedSocket] {
     var names: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>?
     let count = sd_listen_fds_with_names(1, &names)
@@ -35,7 +37,7 @@ package enum ServiceManager {
     }
   }
 
-  /// Tells the service manager something, one `NAME=value` a line. What does not arrive cannot be helped.
+  /// Sends `NAME=value` assignments to the service manager. Errors are ignored.
   package static func notify(_ assignments: String...) {
     _ = sd_notify(0, assignments.joined(separator: "\n"))
   }
@@ -43,7 +45,7 @@ package enum ServiceManager {
   /// The time of CLOCK_MONOTONIC in microseconds, which `RELOADING=1` must carry.
   package static var monotonicMicroseconds: Int64 { Instant.now.nanoseconds / 1000 }
 
-  /// How often the service manager must hear `WATCHDOG=1` at the least, or nil if it does not care.
+  /// Returns the interval within which the service manager expects `WATCHDOG=1`, or nil if the watchdog is disabled.
   package static func watchdogTimeout() -> Duration? {
     var microseconds: UInt64 = 0
     guard sd_watchdog_enabled(0, &microseconds) > 0 else { return nil }
@@ -53,11 +55,11 @@ package enum ServiceManager {
 
 /// The system journal (sd_journal_sendv(3)).
 package enum Journal {
-  /// The most fields an entry has here; what is beyond is left out.
+  /// The maximum number of fields in an entry. Further fields are dropped.
   private static let fieldsMax = 64
 
-  /// Whether standard error goes to the journal, so that fields can be sent there instead (systemd.exec(5),
-  /// `JOURNAL_STREAM`).
+  /// Whether standard error is connected to the journal, so that structured entries can be sent instead
+  /// (systemd.exec(5), `JOURNAL_STREAM`).
   package static var isStandardError: Bool {
     guard let stream = getenv("JOURNAL_STREAM") else { return false }
     var status = stat()
@@ -65,7 +67,7 @@ package enum Journal {
     return String(cString: stream) == "\(status.st_dev):\(status.st_ino)"
   }
 
-  /// Sends an entry of `NAME=value` fields; false if the journal cannot take it.
+  /// Sends an entry of `NAME=value` fields. Returns false on failure.
   package static func send(_ fields: [String]) -> Bool {
     let fields = fields.prefix(fieldsMax).map { Array($0.utf8) }
     let total = fields.reduce(0) { $0 + $1.count }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What is known of the terminal, if there is one.
+/// Queries the process's terminal, if it has one, and prompts for passwords.
 package enum Terminal {
   /// Whether standard error goes to a terminal (isatty(3)) that can move its cursor.
   package static var isStandardError: Bool {
@@ -13,14 +13,14 @@ package enum Terminal {
   /// Whether standard output goes to a terminal.
   package static var isStandardOutput: Bool { isatty(STDOUT_FILENO) == 1 }
 
-  /// Whether the process has a terminal, whatever its standard input is.
+  /// Whether the process has a controlling terminal, even if its standard input is redirected.
   package static var isPresent: Bool {
     let number = open("/dev/tty", O_RDONLY | O_CLOEXEC)
     return number >= 0 && close(number) == 0
   }
 
-  /// Asks at the terminal for a line that is not shown; nil if there is no terminal. Ctrl-C ends the process, after the terminal's
-  /// settings are restored. getpass(3) would ignore it.
+  /// Prompts on the terminal for a line without echoing it. Returns nil if there is no terminal. Ctrl-C restores the
+  /// terminal's settings and then ends the process, whereas getpass(3) would ignore it.
   package static func password(prompt: String) -> String? {
     let number = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)
     guard number >= 0 else { return nil }
@@ -46,10 +46,10 @@ package enum Terminal {
     return String(decoding: line.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
   }
 
-  /// How many characters fit in a line of standard error's terminal; 80 if it does not say.
+  /// The width of standard error's terminal in characters, or 80 if it is unknown.
   package static var columns: Int { size(\.ws_col) ?? 80 }
 
-  /// How many lines it has; 24 if it does not say.
+  /// The height of standard error's terminal in lines, or 24 if it is unknown.
   package static var lines: Int { size(\.ws_row) ?? 24 }
 
   private static func size(_ side: KeyPath<winsize, UInt16>) -> Int? {

@@ -1,5 +1,6 @@
 extension Sequence where Element: Sendable {
-  /// What the work comes to for each of them, in their order. So many are at it at a time, on these threads.
+  /// Runs `work` for each element on `threads`, at most `countMax` at a time, and returns the results in the elements'
+  /// order.
   package func concurrentMap<Outcome: Sendable>(
     atOnce countMax: Int = .max, on threads: IOExecutor,
     _ work: @escaping @Sendable (Element) async -> Outcome

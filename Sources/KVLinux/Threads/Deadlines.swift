@@ -1,9 +1,10 @@
 import HeapModule
 import KVCore
 
-/// The deadlines of waits, the earliest first. A wait that ends before its own leaves its entry behind, to be dropped
-/// when it comes to the top, or when such entries have become the most.
+/// A min-heap of the deadlines of an executor's waits. A wait that ends early leaves a stale entry, which is removed
+/// when it reaches the top or when stale entries outnumber the live ones.
 struct Deadlines {
+  /// The deadline of the wait that `token` identifies.
   private struct Entry: Comparable {
     let at: Instant
     let token: UInt64
@@ -13,18 +14,18 @@ struct Deadlines {
     }
   }
 
-  /// How many entries of ended waits are let lie whatever the number of live ones.
+  /// The number of stale entries that is always tolerated, regardless of the number of live ones.
   private static let staleMax = 1024
 
   private var heap = Heap<Entry>()
 
-  /// How many entries there are, those of ended waits included.
+  /// The number of entries, including stale ones.
   var count: Int { heap.count }
 
-  /// Takes in the deadline of a wait.
+  /// Adds the deadline of a wait.
   mutating func insert(_ deadline: Instant, token: UInt64) { heap.insert(Entry(at: deadline, token: token)) }
 
-  /// Takes out the next wait whose deadline has passed, or returns nil if there is none.
+  /// Removes and returns the token of the next live wait whose deadline has passed, or nil if there is none.
   mutating func popOverdue(at now: Instant, isLive: (UInt64) -> Bool) -> UInt64? {
     while let entry = heap.min, entry.at <= now {
       heap.removeMin()
@@ -33,7 +34,7 @@ struct Deadlines {
     return nil
   }
 
-  /// The earliest deadline of a wait that goes on.
+  /// Returns the earliest deadline of a live wait.
   mutating func earliest(isLive: (UInt64) -> Bool) -> Instant? {
     while let entry = heap.min {
       if isLive(entry.token) { return entry.at }
@@ -42,8 +43,8 @@ struct Deadlines {
     return nil
   }
 
-  /// Drops the entries of ended waits once they are more than those of the live ones: so memory follows the waits, and
-  /// each entry is looked at a few times at most.
+  /// Removes the stale entries once they outnumber the live ones. This keeps memory proportional to the number of
+  /// waits, and visits each entry only a few times.
   mutating func compact(liveCount: Int, isLive: (UInt64) -> Bool) {
     guard heap.count > 2 * liveCount + Self.staleMax else { return }
     heap = Heap(heap.unordered.filter { isLive($0.token) })
@@ -51,7 +52,7 @@ struct Deadlines {
 }
 
 extension IOExecutor.State {
-  /// Takes out the waits whose deadline has passed.
+  /// Removes the waits whose deadline has passed, and returns their continuations.
   mutating func takeOverdue(at now: Instant) -> [UnsafeContinuation<IOExecutor.Wakeup, Never>] {
     var overdue: [UnsafeContinuation<IOExecutor.Wakeup, Never>] = []
     while let token = deadlines.popOverdue(at: now, isLive: { waiters[$0] != nil }) {

@@ -2,13 +2,14 @@ import CLinux
 import Glibc
 import KVCore
 
-/// An executor without threads: its tasks run on the thread that asks for it, one piece of work at a time, in the order that
-/// the caller chooses. A simulation drives the executors of many nodes so, and a clock of its own decides which waits end.
+/// Support for an executor without threads, whose jobs the caller runs one at a time and in an order of its choice. A
+/// simulation drives the executors of many nodes this way, and its own clock decides which waits time out.
 extension IOExecutor {
-  /// The number of a descriptor that is readable while one that a task waits for is ready.
+  /// The epoll descriptor, which is readable whenever a descriptor that a task waits for is ready.
   package var readinessNumber: CInt { epoll.number }
 
-  /// Queues the tasks whose deadlines have passed or that let others go first, and with `polling` those whose descriptors are ready.
+  /// Queues the tasks that have timed out, yielded or paused. With `polling`, also queues the tasks whose descriptors
+  /// are ready.
   package func gather(at now: Instant, polling: Bool) {
     var ready = polling ? readyTasks() : []
     let overdue = state.withLock { state in
@@ -21,17 +22,17 @@ extension IOExecutor {
     for continuation in overdue { continuation.resume(returning: .timedOut) }
   }
 
-  /// How many pieces of work have been queued.
+  /// The number of queued jobs.
   package var queuedCount: Int { state.withLock { $0.jobs.count } }
 
-  /// Runs the piece of work with that number.
+  /// Runs the queued job at `index` on the calling thread.
   package func runQueued(_ index: Int) {
     let job = state.withLock { $0.jobs.remove(at: index) }
     let context = ThreadContext(self)
     ThreadLocals.withContext(context) { job.runSynchronously(on: asUnownedTaskExecutor()) }
   }
 
-  /// When `gather` will next queue a task whose descriptor is not ready.
+  /// The earliest time at which `gather` will queue a task without a descriptor becoming ready.
   package var nextDeadline: Instant? {
     state.withLock { state in
       guard state.yielding.isEmpty, state.bulk.isEmpty else { return Instant(nanoseconds: 0) }

@@ -6,19 +6,19 @@ import Synchronization
 
 /// The loop that each of the executor's threads runs.
 extension IOExecutor {
-  /// What a thread does next.
+  /// The next action of an executor thread.
   private enum Step {
     case run(UnownedJob)
     case resume(UnsafeContinuation<Wakeup, Never>)
-    /// Looks at the descriptors and goes on.
+    /// Polls the descriptors without blocking.
     case look
-    /// Has nothing else to do; nor have some others.
+    /// Blocks in epoll_wait(2), because there is no work. `isAmongOthers` is true if other threads are sleeping too.
     case sleep(isAmongOthers: Bool)
   }
 
-  /// How many jobs a thread runs before it looks at the descriptors.
+  /// The maximum number of jobs that a thread runs before it polls the descriptors.
   private static let jobsPerLookMax = 16
-  /// How many jobs may go ahead of a task in bulk, one after the other.
+  /// The maximum number of consecutive jobs that may run ahead of a waiting bulk task.
   private static let jobsPerBulkMax = 64
 
   func runThread() {
@@ -41,22 +41,23 @@ extension IOExecutor {
         jobsSinceLook = look(eventsMax: CLINUX_TOKENS_MAX, isSleep: false, context)
         jobsSinceBulk += jobsSinceLook
       case .sleep(let isAmongOthers):
-        // Each event is for one of the sleepers, while there are several; the last of them takes what there is.
+        // While several threads sleep, each takes one event, which spreads the work. A sole sleeper takes all events.
         jobsSinceLook = look(eventsMax: isAmongOthers ? 1 : CLINUX_TOKENS_MAX, isSleep: true, context)
         jobsSinceBulk += jobsSinceLook
       }
     }
   }
 
-  /// Chooses the next step; counts this thread among the sleeping ones where that is it.
+  /// Chooses the next step. If that is `.sleep`, this thread is counted as sleeping.
   private func nextStep(jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     let (step, needsThread) = state.withLock { state -> (Step, Bool) in
       let step = Self.choose(&state, jobsSinceLook: jobsSinceLook, isBulkDue: isBulkDue)
-      // A thread that only polls runs one of them itself. Otherwise a transfer would change its thread after each turn.
+      // A thread that only polls will run the single queued task itself. Waking another thread would move a transfer to
+      // a different thread after each time slice.
       if case .look = step, state.jobs.count + state.bulk.count <= 1 { return (step, false) }
       return (step, state.sendsForThread())
     }
-    // A thread that has come sends for the next one while there is more than it can take.
+    // Each woken thread wakes the next one, for as long as there is queued work.
     if needsThread { wakeThread() }
     return step
   }
@@ -64,8 +65,8 @@ extension IOExecutor {
   private static func choose(_ state: inout State, jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     if isBulkDue, let continuation = state.bulk.popFirst() { return .resume(continuation) }
     if jobsSinceLook < jobsPerLookMax, let job = state.jobs.popFirst() { return .run(job) }
-    // A task that has been woken meanwhile goes ahead of tasks in bulk: a thread that the kernel would wake for it may have to
-    // wait for a processor.
+    // Poll before running a bulk task, so that a task that has become ready in the meantime goes first. Another thread
+    // that the kernel woke for that task might have to wait for a processor.
     if jobsSinceLook > 0 && !(state.jobs.isEmpty && state.bulk.isEmpty) || !state.yielding.isEmpty { return .look }
     if let continuation = state.bulk.popFirst() { return .resume(continuation) }
     state.sleepingCount += 1
@@ -77,13 +78,13 @@ extension IOExecutor {
     job.runSynchronously(on: asUnownedTaskExecutor())
   }
 
-  /// Resumes tasks whose descriptors are ready and goes on with the first of them on this very thread.
+  /// Resumes tasks whose descriptors are ready, runs the first on the current thread, and queues the others.
   private func dispatch(_ continuations: [UnsafeContinuation<Wakeup, Never>], _ context: ThreadContext) {
     context.isDispatching = true
     for continuation in continuations { continuation.resume(returning: .ready) }
     context.isDispatching = false
     guard let first = context.dispatched.first else { return }
-    // What else there is must not wait until this one comes to a wait: it may block on a disk.
+    // Wake another thread for the remaining jobs, because the first job may block on a disk.
     let needsThread = state.withLock { state in
       state.jobs.append(contentsOf: context.dispatched.dropFirst())
       return state.sendsForThread()
@@ -93,8 +94,8 @@ extension IOExecutor {
     run(first, context)
   }
 
-  /// Takes events from the kernel, queues the tasks that they are for and runs the first of the prompt ones: returns how
-  /// many it has run.
+  /// Collects events from epoll, queues the tasks that wait for them, and runs the first prompt task. Returns the
+  /// number of tasks that it ran, 0 or 1.
   private func look(eventsMax: Int, isSleep: Bool, _ context: ThreadContext) -> Int {
     var tokens = CLinuxTokens()
     let holdsBuffer = isSleep && group != nil && ThreadLocals.hasBuffer

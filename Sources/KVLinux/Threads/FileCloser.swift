@@ -1,10 +1,10 @@
 import KVCore
 import Synchronization
 
-/// Closes files on a thread of its own. The thread that is the last to close a file that has lost its name frees its space, which takes
-/// a tenth of a second where that is large and the machine busy, and no client need wait for it.
+/// Closes files on a dedicated thread, so that no client waits for it. The last close of an unlinked file frees its
+/// space, which takes a tenth of a second for a large file on a busy machine.
 package final class FileCloser: Sendable {
-  /// How many wait at most: until they are closed, their space is not free.
+  /// The maximum number of queued files. It is small because their space is not freed until they are closed.
   private static let filesMax = 4
 
   private let waiting = Mutex<[Handoff<File>]>([])
@@ -13,7 +13,7 @@ package final class FileCloser: Sendable {
   private let arrived = Semaphore()
   private let end: @Sendable (consuming File) -> Void
 
-  /// A thread that does that with each file; what is done with one is over when it is closed.
+  /// Starts the thread. It passes each file to `end`, which consumes and thereby closes it.
   package init(_ end: @escaping @Sendable (consuming File) -> Void = { _ in }) throws(SystemError) {
     self.end = end
     try Thread.start(named: "close") { [self] in
@@ -24,7 +24,7 @@ package final class FileCloser: Sendable {
     }
   }
 
-  /// Has the file closed soon; or closes it now, where too many wait.
+  /// Queues the file for closing, or closes it on the calling thread if the queue is full.
   package func close(_ file: Handoff<File>) {
     let isTaken = waiting.withLock { waiting in
       guard waiting.count < Self.filesMax else { return false }
@@ -34,7 +34,7 @@ package final class FileCloser: Sendable {
     if isTaken { arrived.signal() } else { end(file.take()) }
   }
 
-  /// Returns once all that wait now are closed.
+  /// Returns once all files that are currently queued have been closed.
   package func finish() {
     for _ in 0...Self.filesMax where !closeNext() { return }
   }

@@ -4,42 +4,44 @@ import Glibc
 import KVCore
 import Synchronization
 
-/// Threads that run Swift tasks and wait for descriptors: a `TaskExecutor` whose threads share one epoll(7).
+/// A `TaskExecutor` whose threads run Swift tasks and wait for descriptors on one shared epoll(7) instance.
 ///
-/// A task on such an executor does its system calls itself and, where one would block, awaits `wait`; the
-/// thread then runs another task. So a slow client costs descriptors and never a thread, a call that blocks
-/// on a disk holds up one thread and no other task, and the thread that the kernel wakes for a descriptor is
-/// the one that goes on with its task.
+/// A task makes its system calls itself. If a call would block, the task awaits `wait`, and the thread runs another
+/// task. So a slow client costs descriptors but never a thread, a call that blocks on a disk delays only its own
+/// thread, and the thread that the kernel wakes for a descriptor also runs the waiting task.
 ///
-/// Tasks that were woken for something prompt, such as a request's head, go ahead of those in bulk: transfers, and
-/// a task that pauses because its turn is over. So a small request waits for the turns that run, not for those that queue.
+/// Prompt tasks, such as one that reads a request's head, run before bulk tasks, which are transfers and tasks that
+/// have used up their time slice. So a small request waits only for the running time slices, not for the queued ones.
 ///
 /// Executors live as long as the process.
 package final class IOExecutor: TaskExecutor {
+  /// A task that is suspended in `wait`.
   struct Waiter {
     let continuation: UnsafeContinuation<Wakeup, Never>
     let urgency: Urgency
     let isInterruptible: Bool
   }
 
+  /// The queues and waits that the executor's threads share under one lock.
   struct State {
-    /// Jobs to be run at once, in order of arrival.
+    /// Runnable jobs, in order of arrival.
     var jobs = Deque<UnownedJob>()
-    /// Tasks in bulk that could go on.
+    /// Bulk tasks that are ready to continue.
     var bulk = Deque<UnsafeContinuation<Wakeup, Never>>()
-    /// Tasks that go on behind those that the next look at the descriptors finds.
+    /// Tasks that have yielded. They continue after the prompt tasks that the next poll finds.
     var yielding: [UnsafeContinuation<Wakeup, Never>] = []
     var waiters: [UInt64: Waiter] = [:]
     var deadlines = Deadlines()
-    /// When the timer goes off, or nil if it does not.
+    /// When the timer fires, or nil if it is not armed.
     var timerSetFor: Instant?
-    /// Threads inside epoll_wait, which need the wake descriptor to learn of a job.
+    /// The number of threads blocked in epoll_wait, which learn of a new job only through the wake descriptor.
     var sleepingCount = 0
-    /// Whether a sleeping thread has been sent for and none has come yet. The one that comes sends for the next one.
+    /// Whether a sleeping thread has been signalled but has not woken yet. That thread will wake the next one if
+    /// needed.
     var isWakeUnderway = false
     var isInterrupted = false
 
-    /// Whether to send for a sleeping thread now; the caller must then do so.
+    /// Returns whether a sleeping thread must be woken now. If so, the caller must call `wakeThread`.
     mutating func sendsForThread() -> Bool {
       guard sleepingCount > 0, !isWakeUnderway, !(jobs.isEmpty && bulk.isEmpty) else { return false }
       isWakeUnderway = true
@@ -47,20 +49,21 @@ package final class IOExecutor: TaskExecutor {
     }
   }
 
+  /// The epoll tokens of the executor's own descriptors. All other tokens identify waiters.
   enum Token {
     static let wake: UInt64 = 0
     static let timer: UInt64 = 1
     static let firstWaiter: UInt64 = 2
   }
 
-  /// Deadlines are met up to so much late, many with one timer.
+  /// Deadlines are rounded up to a multiple of this, so that one timer event serves many of them.
   private static let timerGrainNanoseconds: Int64 = 10_000_000
-  /// How long a task runs on before others of its threads must have had a turn.
+  /// The length of a time slice, after which a task should let the executor's other tasks run.
   private static let turnMax = Duration.microseconds(500)
 
-  /// Whether it has one thread at most: a call that blocks holds up all its tasks then.
+  /// Whether the executor has at most one thread, so that a blocking call delays all of its tasks.
   package let isSingle: Bool
-  /// Whether it has none: then `DrivenExecutor.swift` has what runs its tasks.
+  /// Whether the executor has no threads. A simulation then runs its tasks through `gather` and `runQueued`.
   private let isDriven: Bool
   package let group: ThreadGroup?
 
@@ -70,7 +73,7 @@ package final class IOExecutor: TaskExecutor {
   private let wake: FileDescriptor
   private let timer: FileDescriptor
 
-  /// Starts the threads. Without any, a simulation runs the tasks.
+  /// Starts the threads. With a `threadCount` of 0, a simulation must run the tasks.
   package init(name: String, threadCount: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     self.group = group
     isSingle = threadCount <= 1
@@ -85,22 +88,23 @@ package final class IOExecutor: TaskExecutor {
     }
   }
 
-  /// The executor whose thread this is. Code that waits runs on such a thread, or it is our mistake.
+  /// The executor that owns the current thread. Traps on any other thread, because waiting is possible only on an
+  /// executor.
   package static var current: IOExecutor {
     guard let context = ThreadLocals.context else { preconditionFailure("not on a thread of an IOExecutor") }
     return context.executor
   }
 
-  /// Whether this thread is one of the executor's.
+  /// Whether the current thread belongs to this executor.
   package var isCurrent: Bool { ThreadLocals.context?.executor === self }
 
-  /// Whether the task has run for so long that it should `pause`.
+  /// Whether the current task has used up its time slice and should call `pause`.
   package static var turnIsOver: Bool {
     guard let context = ThreadLocals.context else { return false }
     return Instant.now.since(context.turnBegan) >= turnMax
   }
 
-  /// Lets all others go first that are ready by now, and none that come later.
+  /// Lets the prompt tasks that are ready now run first, but not those that become ready later.
   nonisolated(nonsending) package static func yield() async {
     let executor = current
     _ = await withUnsafeContinuation { continuation in
@@ -108,16 +112,17 @@ package final class IOExecutor: TaskExecutor {
     }
   }
 
-  /// Lets the other tasks of these threads go first: those that are woken, and those in bulk that have waited longer.
+  /// Moves the current task to the end of the bulk queue, so that prompt tasks and earlier bulk tasks run first.
   nonisolated(nonsending) package static func pause() async {
     let executor = current
     _ = await withUnsafeContinuation { executor.queue(inBulk: $0) }
   }
 
-  /// Runs work on the executor's threads and holds this thread, which is none of them, until it is done.
+  /// Runs `work` on the executor, and blocks the calling thread until it is done. The caller must not be one of the
+  /// executor's threads.
   ///
-  /// A synchronous main does so: the main thread of an asynchronous one ends in sigsuspend(2) with no signal
-  /// blocked, and would be killed by what `Signals` is waiting for.
+  /// This allows a synchronous `main`. The main thread of an asynchronous `main` ends up in sigsuspend(2) with no
+  /// signal blocked, so the signals that `Signals` waits for would kill the process.
   package func runToEnd(_ work: @escaping @Sendable () async -> Void) {
     let done = Semaphore()
     Task(executorPreference: self) {
@@ -127,8 +132,8 @@ package final class IOExecutor: TaskExecutor {
     done.wait()
   }
 
-  /// Suspends the task until one of the descriptors may be ready, the deadline has passed or the task is
-  /// cancelled. At most one task waits for a descriptor on an executor at a time. Without a descriptor, it sleeps.
+  /// Suspends the task until one of the descriptors may be ready, the deadline has passed or the task is cancelled.
+  /// Without a descriptor, this is a sleep. Only one task at a time may wait for a given descriptor on an executor.
   nonisolated(nonsending) package func wait(
     for first: Interest? = nil, or second: Interest? = nil, until deadline: Instant?, urgency: Urgency = .prompt,
     interruptible: Bool = false, by interrupter: Interrupter? = nil
@@ -156,7 +161,7 @@ package final class IOExecutor: TaskExecutor {
     }
   }
 
-  /// Ends the waits that said they need not be finished, and every later one of them.
+  /// Ends all current and future waits that are marked `interruptible`.
   package func interruptWaits() {
     let waiters = state.withLock { state in
       state.isInterrupted = true
@@ -167,7 +172,7 @@ package final class IOExecutor: TaskExecutor {
     for waiter in waiters { waiter.resume(returning: .interrupted) }
   }
 
-  /// Takes a job of a task that prefers this executor.
+  /// Schedules a job of a task that prefers this executor.
   package func enqueue(_ job: consuming ExecutorJob) {
     let job = UnownedJob(job)
     if let context = ThreadLocals.context, context.isDispatching, context.executor === self {
@@ -181,13 +186,14 @@ package final class IOExecutor: TaskExecutor {
     if needsThread { wakeThread() }
   }
 
-  /// Ends a wait, unless it has ended.
+  /// Ends the wait that `token` identifies, unless it has already ended.
   func finish(_ token: UInt64, _ wakeup: Wakeup) {
     let waiter = state.withLock { $0.waiters.removeValue(forKey: token) }
     waiter?.continuation.resume(returning: wakeup)
   }
 
-  /// This thread goes on with it, unless it is one of several: then a sleeping one may as well.
+  /// Appends a task to the bulk queue. If it is the only one, the current thread will run it; otherwise a sleeping
+  /// thread is woken.
   private func queue(inBulk continuation: UnsafeContinuation<Wakeup, Never>) {
     let needsThread = state.withLock { state in
       state.bulk.append(continuation)
@@ -216,16 +222,16 @@ package final class IOExecutor: TaskExecutor {
 
   func wakeThread() {
     var one: UInt64 = 1
-    // Nothing reads the counter: the descriptor is watched for edges, and 2^64 wakes are out of reach.
+    // The counter is never read: the descriptor is edge-triggered, and 2^64 wake-ups cannot be reached.
     _ = write(wake.number, &one, MemoryLayout<UInt64>.size)
   }
 
-  /// Under the lock, so that no later setting can come before an earlier one.
+  /// Arms the timer. The caller must hold the state's lock, so that concurrent settings cannot be reordered.
   func setTimer(for deadline: Instant, _ state: inout State) {
     let grain = Self.timerGrainNanoseconds
     let late = Instant(nanoseconds: (deadline.nanoseconds / grain + 1) * grain)
     state.timerSetFor = late
-    // Fails only for a bad descriptor or time, and both are ours.
+    // The call fails only for an invalid descriptor or time, which would be a programming error.
     let result = clinux_timer_set(timer.number, late.nanoseconds)
     precondition(result == 0, "timerfd_settime failed")
   }

@@ -1,6 +1,7 @@
 import Synchronization
 
-/// Ends a wait of another task: the one that is under way, or else the next.
+/// Lets one task interrupt the waits of another. After `interrupt`, the current wait and all later waits that use this
+/// interrupter end with `.interrupted`.
 package final class Interrupter: Sendable {
   private struct State {
     var isAsked = false
@@ -10,10 +11,9 @@ package final class Interrupter: Sendable {
 
   private let state = Mutex(State())
 
-  /// One that has not been asked yet.
   package init() {}
 
-  /// Ends the wait that it was given to.
+  /// Ends the attached wait, if any, and all later ones.
   package func interrupt() {
     let (executor, token) = state.withLock { state in
       state.isAsked = true
@@ -22,7 +22,7 @@ package final class Interrupter: Sendable {
     executor?.finish(token, .interrupted)
   }
 
-  /// Takes note of a wait; false if it is to end at once.
+  /// Registers a wait. Returns false if `interrupt` was already called, in which case the wait must end immediately.
   func attach(_ executor: IOExecutor, token: UInt64) -> Bool {
     state.withLock { state in
       (state.executor, state.token) = (executor, token)

@@ -1,42 +1,40 @@
 import Synchronization
 
-/// Executors of one thread each, which share work between them: what has been given to one stays on its thread, and so
-/// mostly with one processor and what that has in its cache.
+/// A pool of single-threaded executors for large transfers. Work stays on the thread that it was assigned to, and
+/// therefore mostly on one processor and its cache.
 ///
-/// Where several threads wait at one epoll(7), whichever the kernel wakes goes on with a transfer. That costs a large GET a
-/// quarter of its speed.
+/// If several threads share one epoll(7) instance, whichever thread the kernel wakes continues a transfer. That costs a
+/// large GET a quarter of its throughput.
 package struct Lanes: Sendable {
-  /// One of the executors, and how much it was given.
+  /// One single-threaded executor and the number of tasks assigned to it.
   package final class Lane: Sendable {
-    /// The thread.
     package let executor: IOExecutor
     fileprivate let taskCount = Atomic<Int>(0)
 
     fileprivate init(_ executor: IOExecutor) { self.executor = executor }
 
-    /// To be called once for each time that it was entered, when that work is done.
+    /// Marks one task as finished. Call it once for each `enter` that returned this lane.
     package func leave() { taskCount.subtract(1, ordering: .relaxed) }
   }
 
   private let lanes: [Lane]
 
-  /// Starts so many threads.
+  /// Starts `count` lanes, each with one thread.
   package init(name: String, count: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     var lanes: [Lane] = []
     for index in 0..<count { lanes.append(Lane(try IOExecutor(name: "\(name)\(index)", threadCount: 1, in: group))) }
     self.lanes = lanes
   }
 
-  /// Lanes on executors that are there already.
+  /// Creates lanes from existing executors.
   package init(_ executors: [IOExecutor]) { lanes = executors.map { Lane($0) } }
 
-  /// All of the executors.
   package var executors: [IOExecutor] { lanes.map(\.executor) }
 
-  /// Whether this thread is one of theirs.
+  /// Whether the current thread belongs to one of the lanes.
   package var isCurrent: Bool { lanes.contains { $0.executor.isCurrent } }
 
-  /// Does work on the lane that has the least.
+  /// Runs `work` on the least loaded lane.
   package func run<Outcome, Failure>(
     _ work: () async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
@@ -45,7 +43,7 @@ package struct Lanes: Sendable {
     return try await withTaskExecutorPreference(lane.executor, operation: work)
   }
 
-  /// Gives work to the lane that has the least.
+  /// Assigns a task to the least loaded lane and returns that lane. The caller must call `leave` when the task is done.
   package func enter() -> Lane {
     var emptiest = lanes[0]
     for lane in lanes where lane.taskCount.load(ordering: .relaxed) < emptiest.taskCount.load(ordering: .relaxed) {
@@ -57,13 +55,13 @@ package struct Lanes: Sendable {
 }
 
 extension Lanes {
-  /// From so many bytes on a value is large.
+  /// The minimum size of a transfer that is moved to a lane.
   private static let largeBytesMin = 256 << 10
 
-  /// Whether so many bytes, or an unknown number, are better moved on a lane.
+  /// Returns whether a transfer of this size should run on a lane. An unknown size (nil) counts as large.
   package static func isForLarge(_ byteCount: Int?) -> Bool { byteCount ?? .max >= largeBytesMin }
 
-  /// Moves so many bytes: on a lane if they are many, and else where the caller is.
+  /// Runs a transfer of `byteCount` bytes: on a lane if it is large, and otherwise on the caller's executor.
   package func move<Outcome, Failure>(
     _ byteCount: Int?, _ work: () async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {

@@ -3,24 +3,25 @@ import Glibc
 import KVCore
 import Synchronization
 
-/// Log entries on their way to somewhere that may block: a pipe or a journal that no process reads must hold up nothing.
+/// A bounded queue of log entries that a dedicated thread writes out, so that a blocked pipe or journal never blocks a
+/// task.
 ///
-/// They wait in a queue for a thread of their own. Where it is full, an entry is dropped and counted, and once there is
-/// room again the log tells how many those were.
+/// If the queue is full, entries are dropped and counted. Once there is space again, the number of dropped entries is
+/// logged.
 package final class LogQueue<Entry: Sendable>: Sendable {
   private struct State {
     var entries = Deque<Entry>()
-    /// Dropped since the log last told of it.
+    /// The number of dropped entries that have not yet been reported in the log.
     var untoldCount = 0
     var droppedCount = 0
-    /// Whether the thread is awake and will look at the queue again.
+    /// Whether the thread is awake and will check the queue again.
     var isAwake = false
   }
 
   private static var entriesMax: Int { 1024 }
   private static var keptEntriesMax: Int { 16 * entriesMax }
   private static var flushNapMicroseconds: UInt32 { 1000 }
-  /// How long the thread lets entries gather: waking it for each would cost the task that logs more than the rest.
+  /// How long the thread lets entries accumulate. Waking it for each entry would be the main cost of logging.
   private static var gatherNapMicroseconds: UInt32 { 5000 }
 
   private let write: @Sendable (Entry) -> Void
@@ -28,7 +29,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private let state = Mutex(State())
   private let arrived = Semaphore()
 
-  /// A queue to what `write` writes to; `told` makes the entry that tells of dropped ones.
+  /// Starts the thread, which passes each entry to `write`. `told` creates the entry that reports dropped entries.
   package init(
     write: @escaping @Sendable (Entry) -> Void, told: @escaping @Sendable (_ droppedCount: Int) -> Entry
   ) throws(SystemError) {
@@ -37,10 +38,11 @@ package final class LogQueue<Entry: Sendable>: Sendable {
     try Thread.start(named: "log") { [self] in runThread() }
   }
 
-  /// How many entries have been dropped.
+  /// The total number of dropped entries.
   package var droppedCount: Int { state.withLock { $0.droppedCount } }
 
-  /// Takes an entry. Never waits. One that `isKept` has further room, so that no flood of others pushes it out.
+  /// Queues an entry without blocking. An entry with `isKept` has a higher queue limit, so that a flood of ordinary
+  /// entries does not cause it to be dropped.
   package func push(_ entry: Entry, isKept: Bool = false) {
     let wakesThread = state.withLock { state in
       guard state.entries.count < (isKept ? Self.keptEntriesMax : Self.entriesMax) else {
@@ -55,7 +57,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
     if wakesThread { arrived.signal() }
   }
 
-  /// Waits until all entries are written, for so long at most: to be called at the end of the process.
+  /// Blocks until all entries are written or `timeout` has passed. Call it before the process exits.
   package func flush(within timeout: Duration) {
     let deadline = Instant.after(timeout)
     while state.withLock({ $0.isAwake }), Instant.now < deadline { usleep(Self.flushNapMicroseconds) }
@@ -69,10 +71,11 @@ package final class LogQueue<Entry: Sendable>: Sendable {
     }
   }
 
-  /// The next entry to be written; nil if there is none, and the thread is to be woken for the next.
+  /// Returns the next entry to write. If there is none, returns nil and marks the thread as asleep, so that the next
+  /// `push` wakes it.
   private func next() -> Entry? {
     let (entry, untoldCount) = state.withLock { state -> (Entry?, Int) in
-      // What was dropped comes after what was ahead of it in the queue, and before what is to come.
+      // Report dropped entries as soon as the queue has space again.
       if state.untoldCount > 0, state.entries.count < Self.entriesMax {
         defer { state.untoldCount = 0 }
         return (nil, state.untoldCount)

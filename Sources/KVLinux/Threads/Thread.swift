@@ -1,17 +1,18 @@
 import CLinux
 import Glibc
 
-/// A thread of our own, which ends when its work does (pthread_create(3)).
+/// Starts detached POSIX threads, which exit when their work returns (pthread_create(3)).
 enum Thread {
   private static let stackBytes = 512 * 1024
 
+  /// Boxes a closure, so that it can be passed to pthread_create(3) as a pointer.
   private final class Work: Sendable {
     let run: @Sendable () -> Void
 
     init(_ run: @escaping @Sendable () -> Void) { self.run = run }
   }
 
-  /// Starts a thread; of a name of more than 15 characters nothing is seen.
+  /// Starts a thread. A name longer than 15 characters is not applied.
   static func start(named name: String, _ run: @escaping @Sendable () -> Void) throws(SystemError) {
     var attributes = pthread_attr_t()
     pthread_attr_init(&attributes)
@@ -35,10 +36,10 @@ enum Thread {
   }
 }
 
-/// Lets one thread wait for another (sem_init(3)).
+/// A counting semaphore, with which one thread blocks until another signals it (sem_init(3)).
 package final class Semaphore: Sendable {
-  /// Sharing the pointer is safe: it never changes, the semaphore stays where it was initialised until `deinit`, when
-  /// nothing holds this object any more, and sem_post(3) and sem_wait(3) may be called from any thread at any time.
+  /// Sharing the pointer is safe: it never changes, the semaphore stays at its address until `deinit`, and any thread
+  /// may call sem_post(3) and sem_wait(3) at any time.
   private nonisolated(unsafe) let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
 
   package init() {

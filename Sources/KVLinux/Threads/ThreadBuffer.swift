@@ -1,23 +1,24 @@
 import Glibc
 import KVCore
 
-/// A buffer that each thread lends to whatever it is doing between two waits.
+/// A per-thread transfer buffer, which a task may borrow between two suspension points.
 ///
-/// Bytes go through it within one step, from a socket to a file or another socket, and what is left over when
-/// the step must wait is copied out: so memory follows the number of threads, not of transfers.
+/// Bytes pass through it within one step, from a socket to a file or another socket. Any remainder is copied out before
+/// the task waits. Memory use therefore grows with the number of threads, not with the number of transfers.
 package enum ThreadBuffer {
-  /// Large enough that system calls cost little, small enough to stay in a core's cache while the checksum
-  /// reads what the socket just wrote.
+  /// The buffer's size: large enough to amortize system calls, and small enough to stay in a core's cache while the
+  /// checksum reads the received bytes.
   package static let byteCount = 1024 * 1024
-  /// How much of it a transfer should use at a time. The threads of disks are many, and pages that they never touch cost nothing.
+  /// How much of the buffer a transfer should use at a time. The threads of disks use less, because they are numerous
+  /// and untouched pages cost no memory.
   package static var pieceBytes: Int { ThreadLocals.context?.executor.group == nil ? byteCount : byteCount / 4 }
-  /// That of the pages that sockets and files keep bytes in.
+  /// The size of the kernel's pages for socket and file data.
   fileprivate static let pageByteCount = 4096
 
-  /// Lends the buffer for one step. The step must not lend it again.
+  /// Lends the buffer to `step`, which must not borrow it again.
   ///
-  /// What is on its way from a file to a file lies in the buffer as it does in their pages, if its offset there is told:
-  /// elsewhere the processor copies it several times as slowly.
+  /// Pass the file offset of the bytes as `offset` to give the buffer the same alignment within a page as the file.
+  /// Copying between different alignments is several times slower.
   @inline(__always)
   package static func withBytes<Result, Failure: Error>(
     at offset: Int = 0, _ step: (inout MutableRawSpan) throws(Failure) -> Result
@@ -29,25 +30,26 @@ package enum ThreadBuffer {
   }
 }
 
-/// What a thread of an `IOExecutor` is about. It belongs to that thread alone.
+/// The state of one thread of an `IOExecutor`. Only that thread accesses it.
 final class ThreadContext {
   unowned let executor: IOExecutor
-  /// Whether the thread is resuming tasks, whose jobs it takes itself.
+  /// Whether the thread is resuming tasks. Their jobs are then collected in `dispatched` instead of the shared queue.
   var isDispatching = false
-  /// The jobs of those tasks.
+  /// The jobs collected while `isDispatching` is set.
   var dispatched: [UnownedJob] = []
-  /// When the thread began the job that it runs.
+  /// When the thread started its current job.
   var turnBegan = Instant.now
 
   init(_ executor: IOExecutor) { self.executor = executor }
 }
 
-/// What each thread has of its own (pthread_getspecific(3)).
+/// Thread-local storage for the executor context and the transfer buffer (pthread_getspecific(3)).
 enum ThreadLocals {
   private static let contextKey = makeKey(freeing: nil)
   private static let bufferKey = makeKey(freeing: { $0?.deallocate() })
 
-  /// What the thread is about, if it belongs to an executor; retained for good, as executors live as long as the process.
+  /// The current thread's context, or nil if the thread belongs to no executor. It is never released, because executors
+  /// live as long as the process.
   static var context: ThreadContext? {
     get {
       pthread_getspecific(contextKey).map { Unmanaged<ThreadContext>.fromOpaque($0).takeUnretainedValue() }
@@ -57,7 +59,7 @@ enum ThreadLocals {
     }
   }
 
-  /// Runs work as a part of what the context says, on a thread that belongs to no executor.
+  /// Runs `work` with `context` temporarily installed, on a thread that belongs to no executor.
   static func withContext(_ context: ThreadContext, _ work: () -> Void) {
     pthread_setspecific(contextKey, Unmanaged.passUnretained(context).toOpaque())
     work()
@@ -65,7 +67,7 @@ enum ThreadLocals {
     withExtendedLifetime(context) {}
   }
 
-  /// The thread's transfer buffer, made at its first use and kept until it is freed, or the thread ends.
+  /// The thread's transfer buffer, allocated on first use and kept until `freeBuffer` is called or the thread exits.
   static var buffer: UnsafeMutableRawBufferPointer {
     let byteCount = ThreadBuffer.byteCount + ThreadBuffer.pageByteCount
     if let start = pthread_getspecific(bufferKey) {
@@ -78,7 +80,7 @@ enum ThreadLocals {
 
   static var hasBuffer: Bool { pthread_getspecific(bufferKey) != nil }
 
-  /// Only between two jobs, when nothing has borrowed it.
+  /// Frees the thread's buffer. Call it only between jobs, when the buffer is not borrowed.
   static func freeBuffer() {
     pthread_getspecific(bufferKey)?.deallocate()
     pthread_setspecific(bufferKey, nil)
@@ -95,17 +97,16 @@ enum ThreadLocals {
 }
 
 extension Array<UInt8> {
-  /// The bytes, copied.
   package init(copying bytes: RawSpan) {
     self = bytes.withUnsafeBytes { Array($0) }
   }
 
-  /// Adds a copy of the bytes at the end.
+  /// Appends a copy of the bytes.
   package mutating func append(copying bytes: RawSpan) {
     bytes.withUnsafeBytes { append(contentsOf: $0) }
   }
 
-  /// Lends the bytes to code that takes them from wherever they lie.
+  /// Calls `body` with the bytes as a `RawSpan`.
   @inline(__always)
   package func withBytes<Result, Failure: Error>(
     _ body: (RawSpan) throws(Failure) -> Result
@@ -115,7 +116,7 @@ extension Array<UInt8> {
 }
 
 extension Array<UInt8> {
-  /// Lends the bytes to code that writes them to wherever they lie.
+  /// Calls `body` with the bytes as a `MutableRawSpan`.
   @inline(__always)
   package mutating func withMutableBytes<Result, Failure: Error>(
     _ body: (inout MutableRawSpan) throws(Failure) -> Result
@@ -127,7 +128,7 @@ extension Array<UInt8> {
 }
 
 extension ArraySlice<UInt8> {
-  /// Lends the bytes to code that takes them from wherever they lie.
+  /// Calls `body` with the bytes as a `RawSpan`.
   @inline(__always)
   package func withBytes<Result, Failure: Error>(
     _ body: (RawSpan) throws(Failure) -> Result
@@ -137,7 +138,7 @@ extension ArraySlice<UInt8> {
 }
 
 extension MutableRawSpan {
-  /// Copies as many of the bytes as fit to the beginning, and returns how many those are.
+  /// Copies as many of the bytes as fit to the start of this span, and returns their number.
   package mutating func copy(_ bytes: RawSpan) -> Int {
     let count = min(byteCount, bytes.byteCount)
     withUnsafeMutableBytes { target in

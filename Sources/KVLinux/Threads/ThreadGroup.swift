@@ -1,29 +1,31 @@
 import CLinux
 
-/// The threads of one disk among many. They differ from others in two ways:
+/// The threads of one disk on a host with several disks. They differ from other threads in two ways:
 ///
-/// - If a page of a mapped file cannot be read, the thread stands still as if the disk hung. Otherwise SIGBUS would end the process,
-///   with all other disks.
-/// - They give their `ThreadBuffer` back while they have nothing to do, since they are hundreds.
+/// - If a page of a mapped file cannot be read, the thread blocks forever, as if the disk had hung. Otherwise SIGBUS
+///   would kill the process, and all other disks with it.
+/// - They free their `ThreadBuffer` while idle, because there are hundreds of them.
 package final class ThreadGroup: Sendable {
-  /// After so long without work.
+  /// The idle time after which a thread frees its buffer.
   static let bufferMilliseconds: CInt = 10_000
 
-  /// Sharing the pointer is safe: it is never freed, as threads live as long as the process, and leads only to an atomic flag.
+  /// Sharing the pointer is safe: it points only to an atomic flag, and is never freed because the threads live as long
+  /// as the process.
   private nonisolated(unsafe) let flag = clinux_bus_flag_create()
 
   package init() {}
 
-  /// Whether one of them stands still for good.
+  /// Whether one of the threads has received SIGBUS and is permanently blocked.
   package var hasBusError: Bool { clinux_bus_flag_is_raised(flag) }
 
   func addCurrentThread() { clinux_bus_flag_adopt(flag) }
 }
 
 extension Process {
-  /// Gives the memory back to the kernel that was freed amid memory in use.
+  /// Returns free heap pages to the kernel, including those between live allocations.
   package static func trimHeap() { clinux_trim_heap() }
 
-  /// Allows one heap for each processor, not eight: each keeps what was freed in it. To be called before threads are started.
+  /// Limits malloc to one arena per processor instead of eight, because each arena retains its freed memory. Call it
+  /// before starting threads.
   package static func limitHeaps() { clinux_limit_heaps(CInt(max(2, processorCount))) }
 }

@@ -1,14 +1,13 @@
-/// Keeps a connection whose other end is always ready from holding its thread for good: a turn ends after so long a
-/// time or so many bytes, whichever comes first.
+/// Prevents a connection that never has to wait from monopolizing its thread. A time slice ends after a fixed time or
+/// number of bytes, whichever comes first.
 package struct TimeSlice {
   private static let bytesMax = 8 << 20
 
   private var bytes = 0
 
-  /// A turn that begins now.
   package init() {}
 
-  /// Counts what was moved, and lets others go first when it is enough.
+  /// Counts transferred bytes, and lets other tasks run if the time slice is used up.
   @inline(__always)
   nonisolated(nonsending) package mutating func moved(_ byteCount: Int) async {
     bytes += byteCount

@@ -1,14 +1,14 @@
 import CLinux
 
-/// What a task waits for, and how its wait ends.
+/// The types that describe a wait and its result.
 extension IOExecutor {
   /// Why a wait ended.
   package enum Wakeup: Sendable, Equatable {
-    /// A descriptor may be ready; the system call will tell.
+    /// A descriptor may be ready. The caller must retry its system call to find out.
     case ready
     /// The deadline passed first.
     case timedOut
-    /// The process is stopping, and this wait said that it need not be finished; or its interrupter was asked to end it.
+    /// The process is stopping and the wait was `interruptible`, or the wait's `Interrupter` was triggered.
     case interrupted
     /// The task was cancelled.
     case cancelled
@@ -16,15 +16,15 @@ extension IOExecutor {
     case failed(SystemError)
   }
 
-  /// Whether a task that has been woken goes ahead of others.
+  /// The scheduling priority of a task after it is woken.
   package enum Urgency: Sendable {
-    /// What it does next is little, and a client waits for it.
+    /// The next step is short and a client is waiting for it, so the task runs before bulk tasks.
     case prompt
-    /// It moves much, and may take its turn.
+    /// The task transfers a lot of data, and runs after prompt tasks.
     case bulk
   }
 
-  /// A descriptor and what it is waited for.
+  /// A descriptor and the events to wait for.
   package struct Interest: Sendable {
     let number: CInt
     let events: UInt32
@@ -34,7 +34,7 @@ extension IOExecutor {
       Interest(number: descriptor.number, events: UInt32(CLINUX_READABLE))
     }
 
-    /// Waits for either.
+    /// Waits until the descriptor is readable or writable.
     package static func readableOrWritable(_ descriptor: borrowing FileDescriptor) -> Interest {
       Interest(number: descriptor.number, events: UInt32(CLINUX_READABLE) | UInt32(CLINUX_WRITABLE))
     }
