@@ -66,7 +66,7 @@ struct ConfigurationCheck {
   private var access: String? {
     let access = configuration.access
     guard access.isGuarded else { return nil }
-    var tokens = access.hasTokens ? Counted(access.tokens.count, "token").description : "no tokens"
+    var tokens = access.hasTokens ? Counted(access.tokens.count, "access key").description : "no access keys"
     if access.usesClusterTokens { tokens += " and those kept in the cluster" }
     return "\(tokens), without one: \(access.anonymous?.description ?? "all from this host, none from others")"
   }

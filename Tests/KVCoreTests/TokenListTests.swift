@@ -95,7 +95,7 @@ struct TokenListTests {
     let lines = (0...TokenList.countMax).map { index in
       "t\(index)=sha256:\(Hexadecimal.digits([UInt8(index >> 8), UInt8(index & 255)] + Self.digest.dropFirst(2))) read"
     }
-    #expect(Self.problems(lines.joined(separator: "\n")) == ["tokens: 1025 tokens: expected at most 1024"])
+    #expect(Self.problems(lines.joined(separator: "\n")) == ["tokens: 1025 access keys: expected at most 1024"])
     #expect(Self.problems(lines.dropLast().joined(separator: "\n")).isEmpty)
   }
 

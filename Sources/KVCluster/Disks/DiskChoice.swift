@@ -178,7 +178,7 @@ struct DiskChoice {
       for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
     }
     return loads(wish, rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
-      .map { "\($0.name) has no room for its values: delete values, grow the file system, or add a disk" }
+      .map { "\($0.name) has no free space for its values: delete values, grow the file system, or add a disk" }
   }
 }
 

@@ -80,8 +80,8 @@ extension LayoutPlan {
     }
     guard !full.isEmpty else { return LayoutProgress(text: text, cause: awaited.isEmpty ? nil : .waitingForHost) }
     return LayoutProgress(
-      text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move makes "
-        + "room for them: \(adviceOnRoom(known))",
+      text: "\(text); no space: \(Self.listing(full)) must get more values, and no other move frees "
+        + "space for them: \(adviceOnRoom(known))",
       cause: .moveBlocked)
   }
 

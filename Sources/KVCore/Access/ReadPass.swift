@@ -45,7 +45,7 @@ package struct ReadPass: Equatable, Sendable {
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
   /// What a pass is told that no token has signed. It does not tell which tokens there are.
-  package static let unsigned = "the pass is for another key, or its token is revoked or not known here"
+  package static let unsigned = "the pass is for another key, or its access key is revoked or not known here"
 
   /// Why it is good for nothing; nil if it is good. `recognises` says whether a code was made of a text for its holder.
   package func flaw(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {

@@ -65,7 +65,9 @@ package struct Token: Sendable, Equatable {
     guard let first = words.first, first.hasPrefix(Self.digestOpening),
       let digest = Hexadecimal.bytes(Array(first.utf8.dropFirst(Self.digestOpening.utf8.count))[...]),
       digest.count == Self.digestByteCount
-    else { throw SettingError(expected: "sha256: and the 64 hexadecimal digits of the token's hash, then permissions") }
+    else {
+      throw SettingError(expected: "sha256: and the 64 hexadecimal digits of the access key's hash, then permissions")
+    }
     var rest = words.dropFirst()
     var secret: String?
     if let word = rest.first, word.hasPrefix(Self.secretOpening) {
@@ -149,7 +151,7 @@ package struct TokenList: Sendable, Equatable {
     if tokens.count > Self.countMax {
       problems.append(
         ConfigurationProblem(
-          file: name, line: nil, message: "\(tokens.count) tokens: expected at most \(Self.countMax)"))
+          file: name, line: nil, message: "\(tokens.count) access keys: expected at most \(Self.countMax)"))
     }
     guard problems.problems.isEmpty else { throw ConfigurationError(problems: problems.problems) }
     self.init(tokens)

@@ -66,7 +66,8 @@ extension ConfigurationReader {
     if access.usesClusterTokens, configuration.peers.count > 1, deciding["Secret"] == nil,
       configuration.tls.betweenNodes != .required, let assignment = deciding["ClusterTokens"]
     {
-      let message = "expected Peers=required in [TLS] or Secret= in [Cluster] beside it: hosts send each other the keys"
+      let message =
+        "expected Peers=required in [TLS] or Secret= in [Cluster] beside it: hosts send each other the access keys"
       return errors.append(ConfigurationProblem(assignment, message))
     }
     guard access.isGuarded, configuration.peers.count > 1, deciding["AllowedPeers"] == nil,
@@ -74,7 +75,10 @@ extension ConfigurationReader {
       let assignment = deciding["Tokens"] ?? deciding["Anonymous"]
     else { return }
     let message =
-      "expected Secret= in [Cluster], Peers=required in [TLS] or AllowedPeers= beside it: anybody could pass for a node, which needs no token"
+      """
+      expected Secret= in [Cluster], Peers=required in [TLS] or AllowedPeers= beside it: anybody could pass for a \
+      node, which needs no access key
+      """
     errors.append(ConfigurationProblem(assignment, message))
   }
 
@@ -85,7 +89,7 @@ extension ConfigurationReader {
       errors.append(ConfigurationProblem(assignment, "expected Tokens= beside it"))
     }
     if configuration.tls.clientAuthoritiesFile != nil, let assignment = deciding["ClientAuthorities"] {
-      let message = "expected Tokens= in [Access] beside it: a certificate stands for the token of its name"
+      let message = "expected Tokens= in [Access] beside it: a certificate stands for the access key of its name"
       errors.append(ConfigurationProblem(assignment, message))
     }
   }

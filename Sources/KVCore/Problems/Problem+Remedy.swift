@@ -13,12 +13,13 @@ extension Problem {
     case .configurationChanged where isSet("invalid"), .configurationRefused:
       Remedy("Correct the error that the first command shows.", onHost("kvnode --check-config"), onHost(Self.reload))
     case .configurationChanged:
-      Remedy("The node goes on with its earlier configuration.", onHost(isSet("restart") ? Self.restart : Self.reload))
+      Remedy(
+        "The node is still using its earlier configuration.", onHost(isSet("restart") ? Self.restart : Self.reload))
     case .diskFailed: Remedy(wording.advice, onHost(disk == nil ? Self.restart : Self.reload))
     case .statusDenied where isSet("needs_root"):
       Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatus)
     case .commandUnfinished: Remedy(wording.advice, onHost("kvctl", arguments: targets))
-    case .following: Remedy(wording.advice).or("Or give the import up.", unfollowing)
+    case .following: Remedy(wording.advice).or("Or abandon the import.", unfollowing)
     case .followerBehind: Remedy(wording.advice).or("If the first site is lost, stop following it.", unfollowing)
     case .followerHolding: Remedy(wording.advice).or("If not, stop following, and undo them.", unfollowing)
     default: Remedy(wording.advice, usualCommand)
@@ -57,15 +58,15 @@ extension Problem {
     let removal = onHost("kvctl disk remove", arguments: [name])
     if isSet("readable") { return Remedy("It can still be read, so its values can move to other disks.", removal) }
     guard !targets.isEmpty else {
-      return Remedy("Mount it again, or remove it so that its copies are made again on other disks.", removal)
+      return Remedy("Mount it again, or remove it so that its copies are rebuilt on other disks.", removal)
     }
-    let mounting = code == .diskDown ? "Check the disk (dmesg). Mount it again, or" : "To fill its place,"
+    let mounting = code == .diskDown ? "Check the disk (dmesg). Mount it again, or" : "To rebuild the disk,"
     let advice =
       isSet("spare")
       ? "An empty disk is mounted that can take its place."
       : "\(mounting) mount an empty disk at its mount point and replace it."
     return Remedy(advice, onHost("kvctl disk replace", arguments: [name] + targets))
-      .or("Or do without the disk.", removal)
+      .or("Or remove the disk.", removal)
   }
 
   private func remedyForCertificate(isManaged: Bool) -> Remedy {

@@ -148,7 +148,7 @@ extension SharedSettings {
       return
     }
     let limit = "\(countMax) rules of \(Quantity.bytes(bytesMax)) in all"
-    let whose = isConfined ? "a key that manages only some prefixes may fill the cluster with" : "a cluster has"
+    let whose = isConfined ? "an access key that manages only some prefixes may fill the cluster with" : "a cluster has"
     throw Failure(.badRequest, "\(subject): \(whose) at most \(limit); remove some first")
   }
 

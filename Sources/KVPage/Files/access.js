@@ -16,10 +16,10 @@ async function refreshAccess() {
     cell("Allows", element("bdi", {}, key.allow), key.until && element("small", {}, `until ${key.until}`)),
     cell("Made", key.made ? dateText(key.made) : "–", key.made_by && element("small", {}, `by ${key.made_by}`)),
     cell("Last used", key.used ? dateText(key.used) : "never"),
-    element("td", {}, key.source === "file" ? element("small", {}, "in the hosts' file")
+    element("td", {}, key.source === "file" ? element("small", {}, "in the tokens file")
       : button("Revoke…", () => revokeKey(key), { class: "dangerous", "aria-label": `Revoke ${key.name}` })))));
-  byID("key-count").textContent = keys.error ? `The keys cannot be listed: ${keys.error.message}`
-    : `${counted(tokens.length, "key")}.${unreached.length > 0 ? ` No answer from ${listText(unreached)}, so a last use may be missing.` : ""}`;
+  byID("key-count").textContent = keys.error ? `The access keys cannot be listed: ${keys.error.message}`
+    : `${counted(tokens.length, "access key")}.${unreached.length > 0 ? ` No answer from ${listText(unreached)}, so a last use may be missing.` : ""}`;
   fillTable("change", (history.changes ?? []).map((change) => element("tr", {}, element("th", { scope: "row" }, element("bdi", {}, printable(change.what))),
     cell("Before", element("bdi", {}, printable(change.before))), cell("After", element("bdi", {}, printable(change.after))),
     cell("By", change.token ?? "–", change.client && element("small", {}, change.client)), cell("Time", dateText(change.time, "2-digit")))));
@@ -60,7 +60,7 @@ async function createKey() {
 async function revokeKey({ name, allow, used }) {
   const lines = [`It allows ${allow}.`, used ? `It was last used ${dateText(used)}.` : "It was never used."];
   if (!(await question(`Revoke ${name}?`, lines, "Its clients and its links are refused on all hosts at once. That cannot be undone.", "Revoke"))) return;
-  await administer(`${name} is revoked`, "The key may not be revoked", () => ask(`/?tokens&name=${name}`, { method: "DELETE" }));
+  await administer(`${name} is revoked`, "The access key may not be revoked", () => ask(`/?tokens&name=${name}`, { method: "DELETE" }));
 }
 
 const hexadecimal = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -88,7 +88,7 @@ function showFreshness() {
   banner.dataset.shown = what + then;
   fill(banner, element("p", {}, what, then), isDenied
     ? element("button", { type: "button", id: "give-token", onclick: async () => (await askForToken(error.message)) && refreshAll() },
-      "Enter a token")
+      "Enter an access key")
     : otherNodes());
 }
 

@@ -3,7 +3,7 @@
 /** Shows the commands for a value. */
 function showCommands(key) {
   const settings = [token.value && "KVNODE_TOKEN=$(cat admin.token)", location.protocol === "https:" && "KVNODE_CA=authority.pem"].filter(Boolean);
-  const needs = [token.value && "your token", location.protocol === "https:" && "the cluster's authority, unless the certificate is a public one"];
+  const needs = [token.value && "the secret of your access key", location.protocol === "https:" && "the cluster's authority, unless the certificate is a public one"];
   fill(byID("commands"), settings.length > 0 && element("p", { class: "quiet" }, `These need ${listText(needs.filter(Boolean))}: `,
     element("code", { id: "command-settings" }, `export ${settings.join(" ")}`)), Object.entries(fetchCommands(key)).map(([tool, line]) =>
     element("div", { class: "command" }, element("h4", {}, tool), line

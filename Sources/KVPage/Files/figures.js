@@ -9,7 +9,7 @@ function figures(nodes, layout, availability) {
   const copies = layout?.current?.replicas ?? 1;
   const { values, bytes, isEstimate } = storedOnce(nodes, layout);
   const about = isEstimate ? "about " : "";
-  const saved = sum("saved") ? `; packing saves ${bytesText(sum("saved"))}` : "";
+  const saved = sum("saved") ? `; compression saves ${bytesText(sum("saved"))}` : "";
   const old = sum("old_versions") ? `; old versions take ${bytesText(sum("old_version_bytes") / copies)} of it` : "";
   // With several disks a host, the number of copies no longer says it. It holds only while nothing has failed.
   const isWell = !layout?.next && cluster.alarms.every(({ severity }) => severity === "note");
@@ -17,7 +17,7 @@ function figures(nodes, layout, availability) {
   return [
     figure("Hosts answering", `${told.length} of ${nodes.length}`,
       (copies > 1 ? `${copies} copies of each value` : "one copy of each value") + survival),
-    figure("Room for values", first ? bytesText(first.room) : "–",
+    figure("Free space for values", first ? bytesText(first.room) : "–",
       `${first && told.length > 1 ? `until ${printable(first.node)} is full; ` : ""}${Math.round(100 * usedPart)} % of all disks used`, usedPart),
     figure("Values stored", told.some((node) => node.counting) ? "counting…" : about + countText(values),
       `${about}${bytesText(bytes)}${copies > 1 ? `, on disk ${copies} times` : ""}${old}${saved}`),

@@ -143,7 +143,7 @@ function showCounts() {
   byID("listing-error").hidden = !error;
   if (error) {
     fill(byID("listing-error"), element("p", {}, `The values cannot be listed: ${error.message}`),
-      button(error.status === 401 ? "Enter a token" : "Try again", retryListing));
+      button(error.status === 401 ? "Enter an access key" : "Try again", retryListing));
   }
   byID("empty").hidden = count > 0 || loading !== undefined || searched.running !== undefined || error !== undefined;
   byID("empty-text").textContent = values.search

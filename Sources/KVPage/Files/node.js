@@ -67,7 +67,7 @@ async function ask(path, { method = "GET", fields = {}, body, expected = [], sig
   if (response.ok || expected.includes(response.status)) return response;
   const text = method === "HEAD" ? `status ${response.status}` : printable((await response.text()).trim().slice(0, 1000));
   // The node's own advice, about headers, is for programs.
-  const reason = response.status === 401 && !shown ? "Enter a token to continue." : text;
+  const reason = response.status === 401 && !shown ? "Enter an access key to continue." : text;
   if (response.status === 401 && mayAsk) {
     // Another request may have got one meanwhile.
     if (token.value !== shown || (await askForToken(reason))) {

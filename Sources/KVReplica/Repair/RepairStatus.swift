@@ -71,7 +71,7 @@ extension [RepairStatus] {
     let sum = { (count: (RepairStatus) -> Int) in Double(map(count).reduce(0, +)) }
     text.single(
       "kvnode_keys_behind", .gauge,
-      "Keys of which an owner is known to hold less than the others, as far as there is room.",
+      "Keys of which an owner is known to hold less than the others, up to the size of the backlog.",
       sum(\.behindCount))
     let age = compactMap { $0.queue.withBacklog { $0.behindSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
     text.single(

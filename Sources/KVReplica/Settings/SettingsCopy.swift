@@ -30,7 +30,8 @@ package final class SettingsCopy: Sendable {
   init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) throws(SystemError) {
     var file = SettingsCopyFile()
     do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
-      logger.error("the data directory's file 'settings' cannot be used; keys and rules are fetched again: \(error)")
+      logger.error(
+        "the data directory's file 'settings' cannot be used; access keys and rules are fetched again: \(error)")
       file.isUnknown = true
     }
     (self.store, self.current, self.logger) = (store, current, logger)

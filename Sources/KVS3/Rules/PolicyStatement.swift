@@ -90,7 +90,8 @@ struct PolicyStatement {
     let users = principal.statedMembers?.count == 1 ? principal.members?["AWS"] : principal
     guard users?.texts == ["*"] else {
       throw .impossiblePolicy(
-        "it has another Principal than \"*\"; give an access key its permissions with kvctl token")
+        "it has another Principal than \"*\"; grant permissions with kvctl access-key new NAME --bucket BUCKET"
+      )
     }
   }
 

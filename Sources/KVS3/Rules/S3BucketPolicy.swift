@@ -24,7 +24,9 @@ package struct S3BucketPolicy: Equatable, Sendable {
       let carves = denied.contains { allowed.contains(where: $0.carves) || staying.contains(where: $0.carves) }
       let stored = denied.filter(\.makesRule)
       if carves || !stored.isEmpty && stored.allSatisfy({ present.contains(where: $0.isDenied) }) { continue }
-      throw .impossiblePolicy("a Deny takes nothing out of what is public; limit an access key with kvctl token")
+      throw .impossiblePolicy(
+        "a Deny takes nothing out of what is public; limit an access key with kvctl access-key new NAME --prefix PREFIX"
+      )
     }
     rules = try Self.rules(allowed, isDenial: false) + Self.rules(denials.flatMap(\.clauses), isDenial: true)
   }

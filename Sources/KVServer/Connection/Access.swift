@@ -175,7 +175,7 @@ final class AccessControl: Sendable {
     guard let settings, cluster.usesSettings, !settings.isConfirmed,
       !AccessInDoubt(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(needs)
     else { return }
-    let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether keys and rules have changed"
+    let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether access keys and rules have changed"
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
   }
 

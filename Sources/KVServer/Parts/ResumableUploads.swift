@@ -124,7 +124,8 @@ final class ResumableUploads: Sendable {
     // Not 403: after a 404 clients begin another upload, and one whose token was replaced is not stuck.
     let knowsTokens = values.current.value.access.hasTokens
     guard !knowsTokens || upload.record.admits(token: request.tokenName) else {
-      throw .refused(Failure(.notFound, "\(request.subject): another token has begun this upload; begin a new one"))
+      throw .refused(
+        Failure(.notFound, "\(request.subject): another access key has begun this upload; begin a new one"))
     }
     return upload
   }

@@ -45,7 +45,7 @@ package struct ScrubFinding: Equatable, Sendable {
       case .checksum(let recorded, let found): "its checksum is \(found), recorded was \(recorded)"
       case .length(let recordedBytes, let foundBytes):
         "it has \(Counted(foundBytes, "byte")), recorded were \(recordedBytes)"
-      case .packing: "it cannot be unpacked"
+      case .packing: "it cannot be decompressed"
       case .unreadable(let error): "it cannot be read: \(error)"
       case .part(let offset): "its part at byte \(offset) is missing or damaged"
       }

@@ -20,7 +20,7 @@ package final class Unpacker {
     let number = offsets.lowerBound / PackedLabel.frameContentBytes
     if current?.number != number {
       let isWhole = try StoreError.reading { () throws(SystemError) in try decode(number, of: file) }
-      guard isWhole else { throw .damaged(detail: "it cannot be unpacked at byte \(offsets.lowerBound)") }
+      guard isWhole else { throw .damaged(detail: "it cannot be decompressed at byte \(offsets.lowerBound)") }
     }
     return decoder.content.dropFirst(offsets.lowerBound % PackedLabel.frameContentBytes).prefix(offsets.count)
   }

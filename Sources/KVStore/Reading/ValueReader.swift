@@ -87,7 +87,7 @@ package struct StoredValue: ~Copyable, Sendable {
     } catch {
       throw .failed(error)
     }
-    if markedName == Quarantine.noRoomName { throw .damaged(detail: "this host had no room for its bytes") }
+    if markedName == Quarantine.noRoomName { throw .damaged(detail: "this host had no free space for its bytes") }
     if let markedName { throw .damaged(detail: "it lies in quarantine/\(PrintableText.escape(markedName))") }
     if let fileBytes = label?.fileBytes ?? attribute?.valueBytes, fileBytes != status.byteCount {
       throw .damaged(detail: "the file has \(status.byteCount) of \(fileBytes) bytes")

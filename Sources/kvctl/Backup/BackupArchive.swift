@@ -72,7 +72,8 @@ struct BackupArchive {
     guard archive.isPrivate, archive.place.localPath.map({ (try? File.status(ofPath: $0))?.isOwn == true }) ?? true
     else {
       throw CommandError(
-        .failure, "\(archive.place) would hold the cluster's keys: it must be a directory of your own, with mode 700")
+        .failure, "\(archive.place) would hold the cluster's secrets: it must be a directory of your own, with mode 700"
+      )
     }
     return archive
   }

@@ -34,7 +34,7 @@ struct TokenOption: ParsableArguments {
   static func token(in path: String) throws(CommandError) -> String { try checked(read(path), path) }
 
   private static func read(_ path: String) throws(CommandError) -> [UInt8] {
-    let file = try SecretFile.open(path, with: "token")
+    let file = try SecretFile.open(path, with: "access key")
     return try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
   }
 
@@ -46,7 +46,9 @@ struct TokenOption: ParsableArguments {
     guard contents.count <= fileBytesMax, lines.count == 1, let token = lines.first, token.count <= bytesMax,
       token.allSatisfy(HTTPByte.isVisible)
     else {
-      throw CommandError(.configuration, "\(source): expected a token, in one line of at most \(bytesMax) characters")
+      throw CommandError(
+        .configuration, "\(source): expected the secret of an access key, in one line of at most \(bytesMax) characters"
+      )
     }
     return String(decoding: token, as: UTF8.self)
   }

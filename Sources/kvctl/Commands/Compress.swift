@@ -96,7 +96,8 @@ private struct CompressWork: Sendable {
   let showsProgress: Bool
 
   func run() async throws(CommandError) {
-    let bar = ProgressBar(isDryRun ? "sampling" : goal == .unpack ? "unpacking" : "packing", isWanted: showsProgress)
+    let bar = ProgressBar(
+      isDryRun ? "sampling" : goal == .unpack ? "decompressing" : "compressing", isWanted: showsProgress)
     var findings: [PackingSelection.Problem] = []
     let progress = PackingProgress(bytesPerSecondMax: bytesPerSecondMax) { event in
       switch event {

@@ -137,7 +137,10 @@ struct Follow: ParsableCommand {
       !nodes.isNamed && !nodeOptions.mannerOptions.namesCaller && nodeOptions.configurationOption.name == nil
     guard directory != nil || dryRun || isOwnCluster else {
       let remedy =
-        "run this as root on a host, without naming hosts, a configuration or a token; or add --directory or --once"
+        """
+        run this as root on a host, without naming hosts, a configuration or an access key; or add --directory or \
+        --once
+        """
       throw CommandError(.usage, "FOLLOW: the service works as root's kvctl does; \(remedy)")
     }
     let options = [

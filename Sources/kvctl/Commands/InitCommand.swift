@@ -133,7 +133,7 @@ struct InitCommand: ParsableCommand {
     let access =
       isOpen
       ? "open to all, without TLS"
-      : "no access without a key, TLS between hosts\(requiresTLS ? " and for clients" : "")"
+      : "access keys required, TLS between hosts\(requiresTLS ? " and for clients" : "")"
     return ["\(Counted(wish.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
       + [SetupSettings.caution(copies: copies, wish.peers)].compactMap(\.self)
   }

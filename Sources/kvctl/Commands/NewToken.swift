@@ -95,7 +95,7 @@ struct NewToken: ParsableCommand {
       if secretFile == nil { try StandardOutput().write("\(text)\n") }
       let told =
         path.map { "\($0) has \(name) now; let every host have this line, then run there: systemctl reload kvnode" }
-        ?? "the key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
+        ?? "the access key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
       Process.writeError("kvctl: \(told)\n")
     }
   }
@@ -108,7 +108,8 @@ struct NewToken: ParsableCommand {
     guard let file = access.tokensFile else {
       if try nodeOptions.load().isNamed { return nil }
       throw CommandError(
-        .configuration, "no file for the token: set ClusterTokens=yes or Tokens= in [Access], or name one by --file")
+        .configuration,
+        "no file for the access key: set ClusterTokens=yes or Tokens= in [Access], or name one by --file")
     }
     guard file.hasPrefix("/") else {
       throw CommandError(.configuration, "Tokens=\(file) is a credential: name the file that it comes from by --file")
@@ -136,7 +137,7 @@ struct NewToken: ParsableCommand {
       until: try until.map { day throws(CommandError) in try CommandError.reading("--until", day, Day.init(parsing:)) },
       signingSecret: signsS3 || !buckets.isEmpty || secretFile != nil ? text : nil)
     guard token.grants != .none else {
-      throw CommandError(.usage, "--allow: a token that allows nothing is of no use")
+      throw CommandError(.usage, "--allow: an access key that allows nothing is of no use")
     }
     if let day = token.until, day.isOver(at: .now) { throw CommandError(.usage, "--until: \(day) is over") }
     return token

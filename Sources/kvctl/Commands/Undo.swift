@@ -147,7 +147,8 @@ struct Undo: ParsableCommand {
   private static func finish(_ work: UndoWork, _ prefix: [UInt8], _ token: String?) throws(CommandError) {
     let counts = work.report.counts
     if let token, counts.done + counts.leftOut == 0 {
-      Process.writeError("kvctl: note: no version since then was written by a key named \(token); check the name\n")
+      Process.writeError(
+        "kvctl: note: no version since then was written by an access key named \(token); check the name\n")
     }
     let emptiness =
       work.isEmpty && !prefix.isEmpty ? CommandError.noKeys("UNDO", below: TreePrefix.bytes(prefix)) : nil

@@ -82,7 +82,7 @@ struct ImportRun: Sendable {
       try StandardOutput().write("warning: following begins only while all hosts are up: start \(absent.listed)\n")
     }
     let figures =
-      "\(Quantity.bytes(byteCount)) are to be copied, and the cluster has room for \(Quantity.bytes(roomBytes))"
+      "\(Quantity.bytes(byteCount)) are to be copied, and the cluster has free space for \(Quantity.bytes(roomBytes))"
     guard byteCount <= roomBytes else {
       throw CommandError(.failure, "FOLLOW: \(figures); add disks, or import a part by its prefix; nothing was changed")
     }

@@ -113,7 +113,7 @@ struct ClusterReport: Equatable, Sendable {
     let limit =
       rooms.count > 1
       ? ", until \(layout?.layout?.current.hasDisks == true ? "a" : "the") disk of \(least.name) is full" : ""
-    return "Room for \(Quantity.bytes(max(least.bytes, 0))) of values\(limit)"
+    return "Free space for \(Quantity.bytes(max(least.bytes, 0))) of values\(limit)"
   }
 
   /// The hosts that answer with the same list of hosts as the configuration has.

@@ -25,15 +25,19 @@ enum CompressReport {
     case .packed(let done):
       let saved = Self.saving(done.bytes - done.packedBytes, of: done.bytes)
       let left = [(done.incompressible, "less than an eighth would be saved"), (done.changed, "changed meanwhile")]
-      return "packed \(Quantity.values(done.values)) of \(Quantity.bytes(done.bytes)), saved \(saved)\n"
+      return "compressed \(Quantity.values(done.values)) of \(Quantity.bytes(done.bytes)), saved \(saved)\n"
         + left.filter { $0.0 > 0 }.map { "left \(Quantity.values($0.0)): \($0.1)\n" }.joined()
     case .unpacked(let done):
       return
-        "unpacked \(Quantity.values(done.values)), from \(Quantity.bytes(done.packedBytes)) to \(Quantity.bytes(done.bytes))\n"
+        """
+        decompressed \(Quantity.values(done.values)), from \(Quantity.bytes(done.packedBytes)) to \
+        \(Quantity.bytes(done.bytes))\n
+        """
     }
   }
 
-  private static let nothingToPack = "nothing to pack: values are packed already, small, or too new (--older-than)\n"
+  private static let nothingToPack =
+    "nothing to compress: values are compressed already, small, or too new (--older-than)\n"
 
   private static func row(_ name: String, _ groups: [PackingForecast.Group]) -> [String] {
     let bytes = groups.sum(\.bytes)
@@ -81,7 +85,7 @@ enum CompressReport {
     switch self {
     case .forecast: break
     case .packed(let done), .unpacked(let done):
-      reasons.append((done.withoutRoom, "left for want of room: delete values, or lower MinFree= or Cache="))
+      reasons.append((done.withoutRoom, "skipped for lack of free space: delete values, or lower MinFree= or Cache="))
       if case .unpacked = self { reasons.append((done.changed, "changed meanwhile: run it again")) }
     }
     let message = reasons.filter { $0.0 > 0 }.map { "\(Quantity.values($0.0)) \($0.1)" }.joined(separator: "; ")

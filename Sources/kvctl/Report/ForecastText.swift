@@ -85,7 +85,7 @@ struct ForecastText {
   private var problems: [String] {
     names.compactMap { name in
       guard let host = forecast.hosts[name], let free = free[name], host.arriving.bytes > free else { return nil }
-      return "\(name) has less room than arrives"
+      return "\(name) has too little free space for the values that would arrive"
     }
   }
 }

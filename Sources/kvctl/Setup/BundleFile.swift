@@ -20,8 +20,8 @@ enum BundleFile {
       try HostDirectory.write(
         spent.bytes, as: String(path[slash...].dropFirst()), in: String(path[...slash]), for: .root)
     } catch {
-      return "\(bundle.host): warning: its bundle still has the cluster's keys, so delete it: \(error.message)"
+      return "\(bundle.host): warning: its bundle still has the cluster's secrets, so delete it: \(error.message)"
     }
-    return "\(bundle.host): removed the cluster's keys from \(path)"
+    return "\(bundle.host): removed the cluster's secrets from \(path)"
   }
 }

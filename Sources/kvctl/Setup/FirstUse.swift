@@ -14,8 +14,8 @@ struct FirstUse: Sendable {
   ]
 
   private static let keyAdvice = [
-    "The secret of the key admin is on the host where kvctl init first ran.",
-    "If that is lost, run kvctl token revoke admin, and kvctl token new admin --allow all --s3.",
+    "The secret of the access key admin is on the host where kvctl init first ran.",
+    "If that is lost, run kvctl access-key revoke admin, and kvctl access-key new admin --allow all --s3.",
   ]
 
   let member: Membership

@@ -144,7 +144,7 @@ struct HandMadeHost {
         || SetupSettings.isRoot(bundle.files[.rootToken], in: tokens) == true
     else {
       throw CommandError(
-        .failure, "root's kvctl needs the name root, which a token has; rename that in the file of Tokens=")
+        .failure, "root's kvctl needs the name root, which another access key has; rename that one in the tokens file")
     }
     files[.rootToken] = bundle.files[.rootToken]
     files[.tokens] = SetupSettings.tokens(tokens, withRoot: bundle.files[.rootToken]?.settingLines.first ?? "")

@@ -43,7 +43,7 @@ struct HostChange {
       let wait = rollout.absent.isEmpty ? "" : "The values move once \(rollout.absent.listed) is back or removed. "
       let rest =
         leaving.isEmpty
-        ? "" : "; then run this command again, to take the cluster's keys from \(leaving.map(\.name).listed)"
+        ? "" : "; then run this command again, to remove the cluster's secrets from \(leaving.map(\.name).listed)"
       return try output.write("\(wait)kvctl status --wait ends when all copies are in place\(rest).\n")
     }
     try output.write("The cluster goes on by itself if you stop waiting with Ctrl-C.\n")
@@ -124,7 +124,7 @@ struct HostChange {
     lines += lost.map {
       "\($0.name) does not answer: "
         + (2 * lost.count < before
-          ? "its copies are made again from the others." : "if its disks are lost, this waits for \(force).")
+          ? "its copies are rebuilt from the others." : "if its disks are lost, this waits for \(force).")
     }
     if !lost.isEmpty, member.files[.authority] != nil {
       lines.append(
@@ -139,7 +139,10 @@ struct HostChange {
     let delivery = member.delivery(.leave, to: peer, [.list: list.bytes])
     if !isUp, (try? rollout.check([delivery])) == nil || rollout.absent.contains(peer.name) {
       return try StandardOutput().write(
-        "\(peer.name) cannot be reached, and keeps the cluster's keys: erase its disks, or run this again when it is back.\n"
+        """
+        \(peer.name) cannot be reached, and keeps the cluster's secrets: erase its disks, or run this again when it \
+        is back.\n
+        """
       )
     }
     try rollout.send([delivery])

@@ -66,7 +66,7 @@ final class Rollout {
     guard !written.isEmpty else { return }
     let hasSecrets = written.contains { $0.bundle != $0.bundle.withoutSecrets }
     let caution =
-      "A new host's bundle has the cluster's keys, so keep it secret. kvctl join removes them from its copy. "
+      "A new host's bundle has the cluster's secrets, so keep it private. kvctl join removes them from its copy. "
       + "Once the host has joined, run this command again to remove them here.\n"
     try StandardOutput().write(
       "Copy each bundle to its host, and run there as root: kvctl join BUNDLE\n" + (hasSecrets ? caution : ""))

@@ -62,7 +62,7 @@ struct TakeOver {
     }
     (ownName, movesValues) = (own, growth != nil)
     let forClients = wish.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
-    let forMonitors = getsUsualAccess ? ["The admin port needs a key too, and the hosts serve the page."] : []
+    let forMonitors = getsUsualAccess ? ["The admin port needs an access key too, and the hosts serve the page."] : []
     consequences =
       ["\(growth?.summary ?? "No value moves"), and the hosts serve meanwhile. For clients:"]
       + (forClients + forMonitors).map { "- \($0)" }
@@ -115,7 +115,7 @@ struct TakeOver {
 
   private static func peers(_ wish: Founding.Wish, _ current: Configuration) throws(CommandError) -> [Peer] {
     guard !wish.isOpen || !current.access.isGuarded && current.tls.betweenNodes == .no else {
-      throw CommandError(.usage, "--open is for a cluster without keys and without TLS between its hosts")
+      throw CommandError(.usage, "--open is for a cluster without access keys and without TLS between its hosts")
     }
     guard current.peers.isEmpty else {
       guard wish.peers.isEmpty || wish.peers == current.peers else {
@@ -137,15 +137,15 @@ struct TakeOver {
   private static func consequences(_ current: Configuration, keepsAuthority: Bool) -> [String] {
     let access = current.access
     let anonymous =
-      access.anonymous.map { "Without a key they may do the same as now: \($0)." }
+      access.anonymous.map { "Without an access key they may do the same as now: \($0)." }
       ?? (access.hasTokens
-        ? "Those on the hosts themselves need a key too; root's kvctl has one."
-        : "All need a key from now on, and get 401 without one; --open leaves the cluster open.")
+        ? "Those on the hosts themselves need an access key too; root's kvctl has one."
+        : "All need an access key from now on, and get 401 without one; --open leaves the cluster open.")
     let trust =
       "Those that use TLS need the new authority.pem, unless a host's certificate is kept for them (see below); "
       + "--authority keeps your authority."
     let lines = [
-      access.hasTokens ? "Their keys stay valid." : nil, anonymous,
+      access.hasTokens ? "Their access keys stay valid." : nil, anonymous,
       current.tls.certificateFile != nil && !keepsAuthority ? trust : nil,
       access.allowedClients.isEmpty
         ? nil : "AllowedClients= and AllowedPeers= stay: add a new host there before kvctl host add.",

@@ -160,7 +160,7 @@ teardown() { remove_disks; }
   kill_node 1
   umount 1/d1
   start_node 1
-  eventually 30 says 'has no room for its values'
+  eventually 30 says 'has no free space for its values'
   assert_equal 1 "$(status 1 layout)"
   serves_all
 }

@@ -80,8 +80,8 @@ described() {
   exec 8<>"/dev/tcp/127.0.0.1/$PORT"
   echo "${AUTH_LINE-}GET $key" >&8
   read -r -u 8
-  assert_matches '^nothing to pack[^/]*$' "$(kvctl compress | grep -v :$)"
-  assert_matches "${LINE}packed 1 value of 6.6 MiB, saved " "$(pack 1)"
+  assert_matches '^nothing to compress[^/]*$' "$(kvctl compress | grep -v :$)"
+  assert_matches "${LINE}compressed 1 value of 6.6 MiB, saved " "$(pack 1)"
   cmp <(tail -n +2 value) <&8
   is_packed "$file"
   assert_equal "$before" "$(described)"
@@ -94,7 +94,7 @@ described() {
   start_node 1
   await_cluster
   assert_equal "$before" "$(described)"
-  assert_matches "${LINE}unpacked 1 value" "$(kvctl compress --undo)"
+  assert_matches "${LINE}decompressed 1 value" "$(kvctl compress --undo)"
   cmp value "$file"
   assert_equal "$before" "$(described)"
   assert_equal 'kvnode 1' "$(cat "$data/format")"
@@ -286,9 +286,9 @@ PYTHON
   free=$(df --output=avail -B1 "$data" | tail -n 1)
   configure 1 reserve '[Node]' "MinFree=$((free - (1 << 20)))"
   ends_with 1 pack 1
-  assert_matches '4 values left for want of room' "$stderr"
+  assert_matches '4 values skipped for lack of free space' "$stderr"
   configure 1 reserve '[Node]' "MinFree=$((free - (3 << 19)))"
-  assert_matches "${LINE}packed 4 values" "$(pack 1)"
+  assert_matches "${LINE}compressed 4 values" "$(pack 1)"
   kvctl check
 }
 

@@ -86,14 +86,14 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
 @test "the host on which init ran is lost, and is replaced from another" {
   install_host 1
   ends_with 0 at 2 host replace node1 --ssh --yes
-  assert_matches 'node1 does not answer: its copies are made again' "$output"
+  assert_matches 'node1 does not answer: its copies are rebuilt' "$output"
   assert_equal 20 "$(count_at 1)"
   serves_all 1
   # Then one at another address, and under another name.
   kill_node 3
   touch "$CLUSTER/node3.off"
   ends_with 0 at 1 host replace node3 node4=127.0.0.4 --ssh --yes
-  assert_matches "node3 cannot be reached, and keeps the cluster's keys" "$output"
+  assert_matches "node3 cannot be reached, and keeps the cluster's secrets" "$output"
   assert_equal 20 "$(count_at 4)"
   ends_with 0 at 4 status
 }

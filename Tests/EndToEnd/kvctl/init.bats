@@ -13,7 +13,7 @@ teardown() { kill_cluster; }
 @test "init makes a closed cluster with three copies, which root uses on any host, and a second run changes nothing" {
   local node secret
   ends_with 0 at 1 init "${THREE[@]}" --ssh
-  assert_matches '^3 hosts, 3 copies of each value, no access without a key' "$output"
+  assert_matches '^3 hosts, 3 copies of each value, access keys required' "$output"
   secret=$(cat "$CLUSTER/node1/admin.token")
   [[ $output != *"$secret"* ]]
   # The line for curl, as it is printed.

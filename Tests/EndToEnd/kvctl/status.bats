@@ -62,7 +62,7 @@ begins_with() { on_terminal "$KVCTL" status --node 127.0.0.2 && assert_equal "$1
   eventually 30 reports 2 'disk_full critical'
   on_terminal "$KVCTL" status --node 127.0.0.1
   assert_matches "^node2[^.]* ha(s a|ve) full disks? and accepts? no uploads. All values can still be read and written. .* must stay free" "${output//$'\n'/ }"
-  assert_matches 'Room for 0 B of values, until (the|a) disk of node2 is full' "$output"
+  assert_matches 'Free space for 0 B of values, until (the|a) disk of node2 is full' "$output"
   kvctl_via 127.0.0.1 put "$(key_owned_by 2 key)" value
   eventually 30 lacks_copies 'no space'
   kill_node 3
@@ -112,8 +112,8 @@ kvctl_agrees() {
     [.problems[] | (.hosts | names), .text + ".", .effect // empty, .details[], .remedy] | join(" ")')
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
   assert_equal "$1" "$status"
-  assert_matches $'\nRoom for [0-9.]+ .?i?B of values, until (the|a) disk of node[1-4] is full\n\nHOST' "$output"
-  output=${output%%$'\nRoom for '*}
+  assert_matches $'\nFree space for [0-9.]+ .?i?B of values, until (the|a) disk of node[1-4] is full\n\nHOST' "$output"
+  output=${output%%$'\nFree space for '*}
   assert_equal "$(sed -E "$plain" <<<"$words")" "$(sed -E "$plain" <<<"${output//$'\n'/ }")"
 }
 

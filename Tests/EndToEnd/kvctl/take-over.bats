@@ -53,7 +53,7 @@ keep_asking() {
   keep_asking --user "app:$(cat app.token)" 3>&- &
   client=$!
   ends_with 0 at 2 init --take-over --ssh --yes
-  assert_matches 'Their keys stay valid.*on the hosts themselves need a key too.*clients of s3.example.org keep their certificate' "$output"
+  assert_matches 'Their access keys stay valid.*on the hosts themselves need an access key too.*clients of s3.example.org keep their certificate' "$output"
   rm asking
   wait "$client"
   assert_equal '' "$(grep -v '^20[014]$' statuses)"
@@ -74,7 +74,7 @@ keep_asking() {
   refused 1 'kvctl init --take-over' "${THREE[@]}" --ssh
   refused 64 'needs --ssh' --take-over
   refused 64 '\-\-yes is needed' --take-over --ssh </dev/null
-  assert_matches 'All need a key from now on' "$output"
+  assert_matches 'All need an access key from now on' "$output"
   configure 3 other '[Cluster]' Replicas=2
   refused 1 'node3: this host has another \[Peers\], Replicas=' --take-over --ssh --yes
   rm "$CLUSTER/node3.conf.d/other.conf"

@@ -180,7 +180,7 @@ is_known() {
     assert_equal 404 "$(http --head -H "$stranger" "$(url 2 "$upload")")"
     assert_equal 404 "$(append 3 0 1000 1 -H "$stranger")"
     assert_equal 404 "$(http -X DELETE -H "$stranger" "$(url 4 "$upload")")"
-    assert_matches 'another token' "$(cat body)"
+    assert_matches 'another access key' "$(cat body)"
   done
   KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token revoke own --node 127.0.0.1
   KVNODE_TOKEN=$MAIN_SECRET "$KVCTL" token new own --allow all --secret-file - --node 127.0.0.1 <<<"$second"

@@ -137,5 +137,5 @@ PY
   chmod 640 token
   run kvctl --token-file token cat key
   assert_equal 78 "$status"
-  assert_equal "kvctl: others can read or write the token in token; run chmod 600 token" "$output"
+  assert_equal "kvctl: others can read or write the access key in token; run chmod 600 token" "$output"
 }

@@ -39,7 +39,10 @@ import Testing
     (101, "h0/4"),
     (
       99,
-      "h0/4 has failed, and is not given up: h0/1 has no room for its values: delete values, grow the file system, or add a disk"
+      """
+      h0/4 has failed, and is not given up: h0/1 has no free space for its values: delete values, grow the file \
+      system, or add a disk
+      """
     ),
   ])
   func theOthersNeedRoomForAThirdMore(roomBytes: Int, outcome: String) throws {

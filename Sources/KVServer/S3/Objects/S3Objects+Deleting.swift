@@ -107,7 +107,7 @@ extension S3Objects {
       let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
       let need = Need(permission, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
-      let holder = exchange.caller.name.map { "the token \($0)" } ?? "a client without a token"
+      let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
       return mayDelete ? object : object.failing(S3Error(.accessDenied, "\(holder) lacks \(permission) permission"))
     }
     try await catalog.checkBucket(exchange)

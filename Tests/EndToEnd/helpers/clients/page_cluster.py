@@ -20,7 +20,7 @@ def admin(growing=None):
     """The port for the administrator has the page too, and leads to the values. The disk of the host `growing` fills up."""
     with Browser("http://127.0.0.1:7777/") as page:
         if token := os.environ.get("KVNODE_TOKEN"):
-            page.until_text("#token-dialog", "Enter a token to continue.")
+            page.until_text("#token-dialog", "Enter an access key to continue.")
             page.type("#token-input", token + "\n")
         page.until_text("#alarm-summary", "All is well: all 4 hosts answer")
         assert len(page.all("#hosts tr:not(.disk)")) == 4

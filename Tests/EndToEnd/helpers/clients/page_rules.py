@@ -8,7 +8,7 @@ from page import NODE
 
 
 def enter(page, token):
-    page.until_text("#token-dialog", "Enter a token to continue.")
+    page.until_text("#token-dialog", "Enter an access key to continue.")
     page.type("#token-input", token + "\n")
 
 

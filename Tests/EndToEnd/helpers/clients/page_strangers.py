@@ -196,7 +196,7 @@ def status_of(address):
 def token(text):
     """Asks for a token, keeps it for the tab alone, and forgets it."""
     with Browser(NODE + "/", downloads=".") as page:
-        page.until_text("#token-dialog", "Enter a token to continue.")
+        page.until_text("#token-dialog", "Enter an access key to continue.")
         page.type("#token-input", "kvnode_wrong\n")
         page.until_text("#token-dialog", "the token is not known here")
         page.type("#token-input", text + "\n")
@@ -217,10 +217,10 @@ def token(text):
         page.until("another tab", lambda: len(page.driver.window_handles) == 2)
         first = page.driver.current_window_handle
         page.driver.switch_to.window(next(each for each in page.driver.window_handles if each != first))
-        page.until_text("#token-dialog", "Enter a token to continue.")
+        page.until_text("#token-dialog", "Enter an access key to continue.")
         page.driver.switch_to.window(first)
         page.click("#forget-token")
-        page.until_text("#token-dialog", "Enter a token to continue.")
+        page.until_text("#token-dialog", "Enter an access key to continue.")
         assert page.run("return sessionStorage.length + localStorage.length + document.cookie.length") == 0
 
 
