@@ -10,17 +10,17 @@
 #include <string.h>
 #include <sys/socket.h>
 
-// What OpenSSL has as macros, which Swift does not see.
+// Wrappers for OpenSSL's macros, which Swift cannot import.
 static inline void ccrypto_set_modes(SSL_CTX *context) {
   SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
-  // What is shown stands in the certificate's file. OpenSSL would complete it from the files with authorities, anew in each
-  // handshake.
+  // Present only the chain in the certificate's file. OpenSSL would otherwise complete it from the authority files, in
+  // every handshake.
   SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE);
   SSL_CTX_set_read_ahead(context, 1);
-  // What can be taken up again stands in tickets, and costs no memory here.
+  // Resumable sessions are stored in tickets, so the server needs no session cache.
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-  // The usual second one costs a whole connection some percent of its handshake, and few take more than one up.
+  // OpenSSL's default second ticket adds a few percent to each full handshake, and few clients use more than one.
   SSL_CTX_set_num_tickets(context, 1);
 }
 
@@ -31,7 +31,7 @@ static inline int ccrypto_set_minimum_version(SSL_CTX *context, int version) {
 static inline int ccrypto_tls12(void) { return TLS1_2_VERSION; }
 static inline int ccrypto_tls13(void) { return TLS1_3_VERSION; }
 
-// The system's error that a code of OpenSSL's stands for, or 0.
+// Returns the errno value that an OpenSSL error code wraps, or 0.
 static inline int ccrypto_system_error(unsigned long code) { return ERR_SYSTEM_ERROR(code) ? ERR_GET_REASON(code) : 0; }
 
 static inline long ccrypto_set_server_name(SSL *session, const char *name) {
@@ -40,15 +40,16 @@ static inline long ccrypto_set_server_name(SSL *session, const char *name) {
 
 static inline void ccrypto_free(void *bytes) { OPENSSL_free(bytes); }
 
-// Room for records that are to share one send(2).
+// A buffer that collects TLS records, so that they can be sent with one send(2).
 typedef struct {
   unsigned char *bytes;
   size_t count, capacity;
 } CCryptoRecords;
 
-// Has the session write its records there, or with NULL to its socket again. Without room it waits as for a full socket.
+// Redirects the session's records to the buffer, or back to its socket if `records` is NULL. A full buffer behaves like
+// a full socket.
 static inline void ccrypto_collect_records(SSL *session, CCryptoRecords *records) {
-  // The BIO has no callback, and its application data are in use for reading.
+  // The callback argument is free, because the BIO has no callback. Its application data is already used for reading.
   BIO_set_callback_arg(SSL_get_rbio(session), (char *)records);
 }
 
@@ -62,13 +63,13 @@ static inline int ccrypto_append_record(BIO *bio, CCryptoRecords *records, const
   return count;
 }
 
-// Keeps the session from writing, so that no record overtakes collected ones.
+// Blocks the session's writes, so that no record overtakes the collected ones.
 static inline void ccrypto_hold_records(SSL *session) {
   static CCryptoRecords without_room;
   ccrypto_collect_records(session, &without_room);
 }
 
-// OpenSSL's way to a socket, but for the signal that write(2) sends where the other side has gone.
+// Writes like OpenSSL's socket BIO, but without raising SIGPIPE if the other side has closed the connection.
 static inline int ccrypto_socket_write(BIO *bio, const char *bytes, int count) {
   int socket = -1;
   BIO_get_fd(bio, &socket);
@@ -80,11 +81,12 @@ static inline int ccrypto_socket_write(BIO *bio, const char *bytes, int count) {
   return sent;
 }
 
-// Stands in the place of how much may be read.
+// Replaces the read allowance once the end of the stream has been reached.
 static const intptr_t ccrypto_ended = -1;
 
-// And so much, and no more, for each call of OpenSSL's: it goes on reading while there are records without a byte for us, and
-// the other side can send those without end. What is left makes the socket readable again.
+// Reads from the socket until the allowance of the current OpenSSL call is used up. OpenSSL keeps reading as long as
+// records contain no application data, and the other side could send such records forever. Unread bytes leave the
+// socket readable.
 static inline int ccrypto_socket_read(BIO *bio, char *bytes, int count) {
   intptr_t allowed = (intptr_t)BIO_get_app_data(bio);
   int socket = -1;
@@ -95,11 +97,12 @@ static inline int ccrypto_socket_read(BIO *bio, char *bytes, int count) {
     return -1;
   }
   int received = (int)recv(socket, bytes, (size_t)count, 0);
-  // Less than nothing would be taken for the end.
+  // Clamp at 0, because a negative allowance would mean the end of the stream.
   if (received > 0) BIO_set_app_data(bio, (void *)(allowed > received ? allowed - received : 0));
   if (received < 0 && BIO_sock_should_retry(received)) BIO_set_retry_read(bio);
   if (received == 0) {
-    // OpenSSL would take an end that nobody has announced for the end of both directions.
+    // Hide the end of the stream from OpenSSL, which would treat an end without close_notify as fatal for both
+    // directions.
     BIO_set_app_data(bio, (void *)ccrypto_ended);
     BIO_set_retry_read(bio);
     return -1;
@@ -107,17 +110,18 @@ static inline int ccrypto_socket_read(BIO *bio, char *bytes, int count) {
   return received;
 }
 
-// Whether the last call has come to the end of what the other side sends.
+// Returns whether the last call reached the end of the incoming stream.
 static inline int ccrypto_has_ended(SSL *session) {
   return (intptr_t)BIO_get_app_data(SSL_get_rbio(session)) == ccrypto_ended;
 }
 
 static inline void ccrypto_allow_reading(SSL *session, int count) {
-  // What BIO_set_data(3) keeps belongs to OpenSSL's own methods, which are used besides.
+  // Use the application data, because the slot of BIO_set_data(3) belongs to OpenSSL's own methods, which this BIO also
+  // uses.
   BIO_set_app_data(SSL_get_rbio(session), (void *)(intptr_t)count);
 }
 
-// Whether a call has read anything of so much since that was allowed.
+// Returns whether anything has been read since the allowance was set to `count`.
 static inline int ccrypto_has_read(SSL *session, int count) {
   return (intptr_t)BIO_get_app_data(SSL_get_rbio(session)) != count;
 }
@@ -134,22 +138,22 @@ static inline BIO_METHOD *ccrypto_socket_method(void) {
   return method;
 }
 
-// The kernel has to be told what kind of record it is to encrypt, as OpenSSL's own method does.
+// With kernel TLS, delegates to OpenSSL's own socket method, which passes the record type to the kernel.
 static inline int ccrypto_kernel_socket_write(BIO *bio, const char *bytes, int count) {
   return BIO_get_ktls_send(bio) ? BIO_meth_get_write(BIO_s_socket())(bio, bytes, count)
                                 : ccrypto_socket_write(bio, bytes, count);
 }
 
-// BIO_CTRL_SET_KTLS_SEND in the comment of <openssl/bio.h>, which has it for both directions.
+// BIO_CTRL_SET_KTLS_SEND, which <openssl/bio.h> lists only in a comment. The command is used for both directions.
 static const int ccrypto_set_kernel_keys = 72;
 
-// What comes in is decrypted here: ccrypto_socket_read knows records as they are on the wire alone.
+// Refuses kernel TLS for receiving, because ccrypto_socket_read handles only encrypted records.
 static inline long ccrypto_kernel_socket_control(BIO *bio, int command, long number, void *argument) {
   if (command == ccrypto_set_kernel_keys && number == 0) return 0;
   return BIO_meth_get_ctrl(BIO_s_socket())(bio, command, number, argument);
 }
 
-// The same for sockets whose kernel may encrypt what is sent.
+// Like ccrypto_socket_method, for sockets that may use kernel TLS for sending.
 static inline BIO_METHOD *ccrypto_kernel_socket_method(void) {
   BIO_METHOD *method = ccrypto_socket_method();
   if (!method) return 0;
@@ -158,13 +162,13 @@ static inline BIO_METHOD *ccrypto_kernel_socket_method(void) {
   return method;
 }
 
-// Lets the kernel encrypt what is sent, if it can.
+// Enables kernel TLS for sending, if the kernel supports it.
 static inline void ccrypto_set_kernel_sending(SSL_CTX *context) { SSL_CTX_set_options(context, SSL_OP_ENABLE_KTLS); }
 
-// Whether it does, so that the socket takes plain bytes.
+// Returns whether the kernel encrypts outgoing data, so that the socket accepts plaintext.
 static inline int ccrypto_has_kernel_sending(SSL *session) { return BIO_get_ktls_send(SSL_get_wbio(session)); }
 
-// The session's way to a socket, which it does not close.
+// Attaches the session to a socket. The session does not close the socket.
 static inline int ccrypto_set_socket(SSL *session, BIO_METHOD *method, int socket) {
   BIO *bio = BIO_new(method);
   if (!bio) return 0;
@@ -177,7 +181,7 @@ static inline STACK_OF(X509_NAME) *ccrypto_no_names(void) { return sk_X509_NAME_
 
 static inline EVP_PKEY *ccrypto_make_key(void) { return EVP_EC_gen("P-256"); }
 
-// Has a ticket encrypted, or decrypted, by AES-256 and its code made by HMAC-SHA-256, with keys of 32 bytes each.
+// Sets up AES-256 and HMAC-SHA-256 to encrypt or decrypt a session ticket. Both keys have 32 bytes.
 static inline int ccrypto_use_ticket_key(EVP_CIPHER_CTX *cipher, EVP_MAC_CTX *code, const unsigned char *cipher_key,
                                          const unsigned char *code_key, const unsigned char *vector, int encrypts) {
   OSSL_PARAM parameters[] = {
@@ -191,7 +195,7 @@ static inline int ccrypto_use_ticket_key(EVP_CIPHER_CTX *cipher, EVP_MAC_CTX *co
 
 typedef int (*ccrypto_ticket_callback)(SSL *, unsigned char *, unsigned char *, EVP_CIPHER_CTX *, EVP_MAC_CTX *, int);
 
-// `owner` is what the callback finds the keys by.
+// Installs the ticket key callback, which retrieves `owner` with ccrypto_owner to find the keys.
 static inline void ccrypto_set_ticket_keys(SSL_CTX *context, void *owner, ccrypto_ticket_callback callback) {
   SSL_CTX_set_app_data(context, owner);
   SSL_CTX_set_tlsext_ticket_key_evp_cb(context, callback);

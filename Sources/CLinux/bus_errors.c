@@ -1,4 +1,4 @@
-// Threads that stand still at a SIGBUS, where others end the process.
+// A SIGBUS handler that blocks selected threads forever instead of terminating the process.
 #define _GNU_SOURCE
 #include "clinux.h"
 
@@ -21,7 +21,7 @@ static void handle(int number, siginfo_t *about, void *context) {
     own_flag->is_raised = true;
     for (;;) pause();
   }
-  // It is delivered once this handler has returned.
+  // Restore the previous action and raise the signal again. It is delivered once this handler returns.
   sigaction(number, &earlier_action, NULL);
   raise(number);
 }

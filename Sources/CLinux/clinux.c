@@ -42,11 +42,11 @@ int clinux_open_at(int directory, const char *path, int flags, mode_t mode) {
 
 int clinux_open_for_reading(int directory, const char *path, int flags) {
   int file = openat(directory, path, flags | O_RDONLY | O_NOATIME | O_CLOEXEC);
-  // Only the owner may do so.
+  // Only the file's owner may use O_NOATIME.
   return file < 0 && errno == EPERM ? openat(directory, path, flags | O_RDONLY | O_CLOEXEC) : file;
 }
 
-// To note when a file was read may take the disk.
+// O_NOATIME is required, because updating the access time may need the disk.
 int clinux_open_cached(int directory, const char *path) {
   struct open_how how = {
       .flags = O_RDONLY | O_NOATIME | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
@@ -67,14 +67,14 @@ long clinux_cached_pages(int file, off_t offset, off_t bytes) {
   struct {
     uint64_t cached, dirty, written_back, evicted, recently_evicted;
   } found;
-  // cachestat(2), which older headers do not know.
+  // System call 451 is cachestat(2), which older headers do not define.
   return syscall(451, file, &range, &found, 0) == 0 ? (long)found.cached : -1;
 }
 
 ssize_t clinux_read_cached(int file, void *buffer, size_t bytes, off_t offset) {
   struct iovec vector = {buffer, bytes};
   ssize_t count = preadv2(file, &vector, 1, offset, RWF_NOWAIT);
-  // A file system without a disk does not know the flag.
+  // tmpfs does not support RWF_NOWAIT, so a plain read is used there.
   if (count >= 0 || errno != EOPNOTSUPP || !clinux_is_in_memory(file)) return count;
   return pread(file, buffer, bytes, offset);
 }
@@ -117,7 +117,7 @@ int clinux_write_out(int file, off_t offset, off_t bytes, int waits) {
   return sync_file_range(file, offset, bytes, flags | SYNC_FILE_RANGE_WRITE);
 }
 
-// The device of the first thing that the file system's map has from an offset on (ioctl_getfsmap(2)); 0 where there is none.
+// Finds the device of the first extent at or after `offset` (ioctl_getfsmap(2)). `found` is 0 if there is none.
 static int mapped_device(int file, uint32_t device, uint64_t offset, uint32_t *found) {
   union {
     struct fsmap_head head;
@@ -134,9 +134,9 @@ static int mapped_device(int file, uint32_t device, uint64_t offset, uint32_t *f
 int clinux_keeps_own_journal(int file) {
   struct stat status;
   if (fstat(file, &status) < 0) return -1;
-  // As the kernel writes it down for programs.
+  // Encode the device number in the 32-bit form that the kernel uses in the map.
   uint32_t low = minor(status.st_dev), device = (low & 0xff) | major(status.st_dev) << 8 | (low & ~0xffu) << 12;
-  // The map goes through all devices in the order of their numbers.
+  // The map lists all of the file system's devices in numerical order.
   uint32_t first, next;
   if (mapped_device(file, 0, 0, &first) < 0 || mapped_device(file, device, 1ull << 62, &next) < 0) return -1;
   return first == device && next == 0;
@@ -241,7 +241,7 @@ char *clinux_real_path(const char *path) { return realpath(path, 0); }
 
 int clinux_remove_attribute(int file, const char *name) { return fremovexattr(file, name); }
 
-// A name of more than 15 characters would be refused, and nothing depends on it.
+// A name of more than 15 characters is refused. The error is ignored, because nothing depends on the name.
 void clinux_name_thread(pthread_t thread, const char *name) { pthread_setname_np(thread, name); }
 
 const char *clinux_error_text(int code) {
@@ -271,7 +271,7 @@ long clinux_send_room(int socket) {
   uint32_t info[SK_MEMINFO_VARS] = {0};
   socklen_t size = sizeof info;
   if (getsockopt(socket, SOL_SOCKET, SO_MEMINFO, info, &size) < 0) return 0;
-  // TCP counts in the first of them, other sockets in the second.
+  // TCP accounts for its send buffer in `queued`, and other sockets in `allocated`.
   uint32_t queued = info[SK_MEMINFO_WMEM_QUEUED], allocated = info[SK_MEMINFO_WMEM_ALLOC];
   return (long)info[SK_MEMINFO_SNDBUF] - (long)(queued > allocated ? queued : allocated);
 }

@@ -1,8 +1,9 @@
-// The block function of MD5 (RFC 1321 section 3.4) for several messages at once, one in each lane of a vector. Each step
-// depends on the one before, so a single message leaves most of a processor idle. No library of Debian offers this.
+// The block function of MD5 (RFC 1321 section 3.4) for several messages at once, one in each lane of a vector. Each
+// step depends on the previous one, so a single message leaves most of a processor idle. No library in Debian offers
+// this.
 //
-// Single messages, and the ends of all, go through libcrypto's plain functions. Only those expose their state, and they work
-// also on hosts that allow only FIPS's algorithms.
+// Single messages, and the final blocks of all messages, use libcrypto's low-level MD5 functions. Only these expose
+// their state, and they also work on hosts that are restricted to FIPS algorithms.
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/md5.h>
 #include <stdlib.h>
@@ -32,12 +33,13 @@ static const int ROTATIONS[4][4] = {{7, 12, 17, 22}, {5, 9, 14, 20}, {4, 11, 16,
 static const int FIRST_WORDS[4] = {0, 1, 5, 0};
 static const int WORD_STRIDES[4] = {1, 5, 3, 7};
 
-// Keeps the compiler from reordering a sum, which would put more additions on the path from one step to the next.
+// Prevents the compiler from reassociating a sum, which would put more additions on the critical path between steps.
 #define SETTLE(sum) __asm__("" : "+x"(sum))
 #define WITH_VECTORS __attribute__((target("avx2")))
 #define INLINE WITH_VECTORS static inline __attribute__((always_inline))
 
-// Reads eight words of each message, so that words[n] has the n-th of all. Three perfect shuffles transpose 8 by 8.
+// Loads eight words of each message, so that words[n] holds the n-th word of all. Three perfect shuffles transpose the
+// 8 by 8 matrix.
 INLINE void load(Lanes words[8], const uint8_t *bytes, size_t stride) {
 #pragma unroll
   for (int lane = 0; lane < 8; lane++) memcpy(&words[lane], bytes + lane * stride, sizeof(Lanes));
@@ -90,7 +92,7 @@ WITH_VECTORS static void run_avx2(struct CLinuxMD5 *const *digests, int digest_c
   run(digests, digest_count, bytes, count);
 }
 
-// The same width, with single instructions to rotate and to combine three operands.
+// Uses the same vector width as AVX2, but with AVX-512's single instructions for rotation and three-operand logic.
 __attribute__((target("avx2,avx512vl"))) static void run_avx512(struct CLinuxMD5 *const *digests, int digest_count,
                                                                 const void *bytes, size_t count) {
   run(digests, digest_count, bytes, count);

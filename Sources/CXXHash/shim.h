@@ -1,6 +1,6 @@
 #include <xxhash.h>
 
-// The library's own pick of the processor's widest vectors, which is for x86 alone.
+// The library's run-time selection of the widest vector instructions, which exists only for x86.
 #if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
 #include <xxh_x86dispatch.h>
 #endif

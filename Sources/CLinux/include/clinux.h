@@ -10,17 +10,17 @@
 
 enum { CLINUX_TOKENS_MAX = 64 };
 
-// What epoll_wait(2) tells of descriptors that are ready.
+// The tokens of the ready descriptors that epoll_wait(2) reports.
 struct CLinuxTokens {
   uint64_t token[CLINUX_TOKENS_MAX];
 };
 
 int clinux_accept(int listener);
 int clinux_open_at(int directory, const char *path, int flags, mode_t mode);
-// Opens a file for reading without noting that in the file system, where that is allowed.
+// Opens a file for reading, without updating its access time if that is permitted (O_NOATIME).
 int clinux_open_for_reading(int directory, const char *path, int flags);
 int clinux_open_cached(int directory, const char *path);
-// How many pages of a range the page cache has, or -1 where the kernel does not tell.
+// Returns how many pages of a range are in the page cache, or -1 if the kernel cannot report this.
 long clinux_cached_pages(int file, off_t offset, off_t bytes);
 bool clinux_is_in_memory(int file);
 ssize_t clinux_read_cached(int file, void *buffer, size_t bytes, off_t offset);
@@ -32,13 +32,13 @@ int clinux_set_pipe_size(int pipe, int bytes);
 int clinux_duplicate(int descriptor);
 int clinux_set_nonblocking(int descriptor);
 ssize_t clinux_send_two(int socket, const void *head, size_t head_bytes, const void *body, size_t body_bytes);
-// About how many more bytes the socket takes now; 0 or less if it is full, or does not tell.
+// Returns the approximate free space in the socket's send buffer; 0 or less if it is full or the size is unknown.
 long clinux_send_room(int socket);
 ssize_t clinux_splice(int from, int to, size_t bytes, int more);
 ssize_t clinux_tee(int from, int to, size_t bytes);
-// Begins to write out what the range has, and waits for the end of that if so said; 0 bytes stand for all from the offset on.
+// Starts write-back of a range, and waits for it if `waits` is set. A length of 0 means up to the end of the file.
 int clinux_write_out(int file, off_t offset, off_t bytes, int waits);
-// Whether all that the file system consists of, its journal too, lies on one device: 1 or 0, or -1 where it does not tell.
+// Returns 1 if the whole file system, including its journal, is on one device, 0 if not, and -1 if that is unknown.
 int clinux_keeps_own_journal(int file);
 unsigned clinux_major(dev_t device);
 unsigned clinux_minor(dev_t device);
@@ -47,10 +47,11 @@ int clinux_fallocate(int file, off_t bytes);
 int clinux_share_blocks(int source, off_t source_offset, off_t bytes, int target, off_t target_offset);
 int clinux_event_descriptor(void);
 int clinux_memory_file(const char *name);
-// Starts a program with these standard descriptors, and returns its id. The arguments follow each other, each ended by NUL.
+// Starts a program with these standard descriptors, and returns its process ID. `arguments` holds `count` consecutive
+// NUL-terminated strings.
 pid_t clinux_spawn(const char *arguments, int count, int input, int output, int errors);
 int clinux_timer_descriptor(void);
-// The time is one of CLOCK_MONOTONIC.
+// Arms the timer for an absolute time of CLOCK_MONOTONIC.
 int clinux_timer_set(int timer, int64_t nanoseconds);
 int clinux_signal_descriptor(const int *signals, int count);
 int clinux_signal_read(int descriptor);
@@ -62,10 +63,10 @@ ssize_t clinux_get_attribute(int file, const char *name, void *value, size_t byt
 ssize_t clinux_list_attributes(int file, char *names, size_t bytes);
 // Makes a file without a name in the file system of a directory (O_TMPFILE).
 int clinux_create_unnamed(int directory);
-// When a file was created, in nanoseconds since 1970, or 0 where the file system does not tell.
+// Returns a file's creation time in nanoseconds since 1970, or 0 if the file system does not report it.
 uint64_t clinux_created_at(int directory, const char *name);
 int clinux_set_attribute(int file, const char *name, const void *value, size_t bytes);
-// To be freed by the caller. With _FORTIFY_SOURCE, Swift cannot import realpath(3) itself.
+// Calls realpath(3), which Swift cannot import under _FORTIFY_SOURCE. The caller must free the result.
 char *clinux_real_path(const char *path);
 int clinux_remove_attribute(int file, const char *name);
 // How many processors the calling thread may run on, or -1.
@@ -84,14 +85,15 @@ enum { CLINUX_MD5_LANES = 8 };
 struct CLinuxMD5;
 struct CLinuxMD5 *clinux_md5_create(void);
 void clinux_md5_update(struct CLinuxMD5 *digest, const void *bytes, size_t count);
-// The best vectors of this processor: 0 for none that help, 1 for AVX2, 2 for AVX-512.
+// Returns the best vector extension of this processor: 0 for none that helps, 1 for AVX2, 2 for AVX-512.
 int clinux_md5_level(void);
-// Gives each digest its own `count` bytes, which lie one after the other. There must be room for all lanes, used or not.
+// Updates digest i with the i-th run of `count` bytes. The buffer must be large enough for all lanes, even unused ones.
 void clinux_md5_update_each(struct CLinuxMD5 *const *digests, int digest_count, const void *bytes, size_t count, int level);
 void clinux_md5_finish(struct CLinuxMD5 *digest, uint8_t *result);
 void clinux_md5_free(struct CLinuxMD5 *digest);
 
-// A thread that has adopted a flag raises it and stands still for good if a page of a mapped file cannot be read (bus_errors.c).
+// If a thread that has adopted a flag cannot read a page of a mapped file, it raises the flag and blocks forever
+// (bus_errors.c).
 struct CLinuxBusFlag;
 struct CLinuxBusFlag *clinux_bus_flag_create(void);
 void clinux_bus_flag_adopt(struct CLinuxBusFlag *flag);
