@@ -4,7 +4,6 @@ package enum Base64 {
   private static let digits = (UInt8.min ... .max).map { alphabet.firstIndex(of: $0).map { UInt8($0) } }
   private static let padding = UInt8(ascii: "=")
 
-  /// The bytes as text.
   package static func encode(_ bytes: [UInt8]) -> String {
     let text = [UInt8](capacity: (bytes.count + 2) / 3 * 4) { [alphabet] text in
       for start in stride(from: 0, to: bytes.count, by: 3) {
@@ -16,7 +15,7 @@ package enum Base64 {
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// The bytes of a text, or nil if it is none, or not as `encode` would write it.
+  /// Decodes the text. Returns nil unless it is Base64 in the canonical form that `encode` produces.
   package static func decode(_ text: String) -> [UInt8]? { decode(text.utf8.span) }
 
   static func decode(_ text: Span<UInt8>) -> [UInt8]? {
@@ -33,7 +32,7 @@ package enum Base64 {
       bytes.append(UInt8(bits >> bitCount))
       bits &= 1 << bitCount - 1
     }
-    // Bits that belong to no byte would give one value two texts.
+    // Leftover bits must be zero, or one value would have several encodings.
     return bits == 0 ? bytes : nil
   }
 }

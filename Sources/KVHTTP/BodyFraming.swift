@@ -2,30 +2,30 @@
 package enum BodyFraming: Equatable, Sendable {
   /// No body follows the head.
   case none
-  /// So many bytes follow, 0 included.
+  /// The body has this many bytes, possibly 0.
   case length(Int)
   /// Chunks follow (RFC 9112 section 7.1).
   case chunked
-  /// Everything until the connection ends; in HTTP, responses only.
+  /// The body extends to the end of the connection. In HTTP, only responses use this.
   case untilEnd
-  /// So many bytes, and the sender may or may not end the connection behind them; never in HTTP. What else has come by then
-  /// is handed over too, for a caller that counts.
+  /// The body is declared to have this many bytes, after which the sender may or may not close the connection. Excess
+  /// bytes are passed on too, so that the caller can detect them. HTTP never uses this.
   case exactly(Int)
 }
 
 extension HTTPRequestHead {
-  /// How the request's body ends.
+  /// Returns the framing of the request's body.
   ///
-  /// Whatever two readers could take for two different lengths is an error (RFC 9112 section 11.2).
+  /// Any framing that two parsers could interpret differently is an error (RFC 9112 section 11.2).
   package func bodyFraming() throws(HTTPSyntaxError) -> BodyFraming {
     try fields.bodyFraming(in: version) ?? .none
   }
 }
 
 extension HTTPResponseHead {
-  /// How the body of this response to a request of that method ends.
+  /// Returns the framing of this response's body, given the request's method.
   ///
-  /// Contradictions in the fields are an error even where no body can follow.
+  /// Contradictory fields are an error even if no body can follow.
   package func bodyFraming(requestMethod: String) throws(HTTPSyntaxError) -> BodyFraming {
     let stated = try fields.bodyFraming(in: version)
     if requestMethod == "HEAD" || status < 200 || status == 204 || status == 304 { return .none }
@@ -34,7 +34,7 @@ extension HTTPResponseHead {
 }
 
 extension HTTPFields {
-  /// The Content-Length, or nil if there is none; a second one, or anything but digits, is an error.
+  /// Returns the Content-Length, or nil if there is none. A repeated field, or anything but digits, is an error.
   package func contentLength() throws(HTTPSyntaxError) -> Int? {
     guard let index = firstIndex(named: "content-length") else { return nil }
     guard firstIndex(named: "content-length", from: index + 1) == nil else {
@@ -56,7 +56,7 @@ extension HTTPFields {
     return length
   }
 
-  /// What Content-Length and Transfer-Encoding say, or nil if there is neither.
+  /// Returns the framing that Content-Length or Transfer-Encoding specifies, or nil if neither is present.
   fileprivate func bodyFraming(in version: HTTPVersion) throws(HTTPSyntaxError) -> BodyFraming? {
     guard contains("transfer-encoding") else {
       guard let length = try contentLength() else { return nil }
@@ -68,7 +68,8 @@ extension HTTPFields {
     return .chunked
   }
 
-  /// Chunked must be the last coding and applied once, or the body has no certain end; others are not implemented.
+  /// Accepts only `chunked` alone. If it is repeated or not last, the end of the body is ambiguous; other codings are
+  /// not implemented.
   private func checkTransferCoding(_ list: String) throws(HTTPSyntaxError) {
     let codings = list.utf8.split(separator: HTTPByte.comma, omittingEmptySubsequences: false).map { part in
       let bytes = Array(part)

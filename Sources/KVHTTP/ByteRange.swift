@@ -1,12 +1,12 @@
 /// The part of a value that a client asks for (RFC 9110 section 14.1.2).
 package enum ByteRange: Equatable, Sendable {
-  /// From the first offset to the last, both included, or to the end.
+  /// From the first offset to the second, inclusive, or to the end if the second is nil.
   case from(Int, to: Int?)
-  /// The last so many bytes.
+  /// This many bytes at the end of the value.
   case last(Int)
 
-  /// Reads a Range field. Nil for another unit, several ranges or bad syntax: the whole value is then sent, as
-  /// RFC 9110 section 14.2 allows.
+  /// Parses a Range field. Returns nil for another unit, multiple ranges or invalid syntax; the whole value is then
+  /// sent, as RFC 9110 section 14.2 allows.
   package init?(parsing text: String) {
     let unit = "bytes="
     guard text.prefix(unit.count).lowercased() == unit else { return nil }
@@ -28,7 +28,8 @@ package enum ByteRange: Equatable, Sendable {
     }
   }
 
-  /// The offsets of a value of that size, or nil if no byte of it is asked for: 416.
+  /// Returns the selected offsets within a value of `byteCount` bytes, or nil if the range is unsatisfiable (status
+  /// 416).
   package func offsets(byteCount: Int) -> Range<Int>? {
     let start: Int
     var end = byteCount
@@ -42,7 +43,7 @@ package enum ByteRange: Equatable, Sendable {
   }
 }
 
-/// The Content-Range of a partial value (RFC 9110 section 14.4).
+/// Formats and parses the Content-Range field (RFC 9110 section 14.4).
 package enum ContentRange {
   package static func format(_ range: Range<Int>, of byteCount: Int) -> String {
     "bytes \(range.lowerBound)-\(range.upperBound - 1)/\(byteCount)"
@@ -50,7 +51,7 @@ package enum ContentRange {
 
   package static func unsatisfied(byteCount: Int) -> String { "bytes */\(byteCount)" }
 
-  /// The range and the size of the whole, or nil for anything but `bytes first-last/size`.
+  /// Parses `bytes first-last/size` into the range and the total size. Returns nil for any other text.
   package static func parse(_ text: String) -> (range: Range<Int>, byteCount: Int)? {
     guard text.hasPrefix("bytes ") else { return nil }
     let parts = text.dropFirst("bytes ".count).split(separator: "/", omittingEmptySubsequences: false)
@@ -62,7 +63,7 @@ package enum ContentRange {
     return (first..<(last + 1), byteCount)
   }
 
-  /// The size in `bytes */size`.
+  /// Returns the size in `bytes */size`, or nil for any other text.
   package static func parseUnsatisfied(_ text: String) -> Int? {
     guard text.hasPrefix("bytes */") else { return nil }
     return Int(decimalDigits: text.dropFirst("bytes */".count))

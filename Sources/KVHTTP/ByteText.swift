@@ -1,13 +1,14 @@
-/// Protocol text is handled as bytes. A string's own operations work on characters, and cost tens of times as much.
+/// Helpers for handling protocol text as bytes. `String` operations work on characters, and are tens of times slower.
 extension ArraySlice<UInt8> {
-  /// Takes off the bytes up to the first separator, and the separator. Nil if there is none: then nothing changes.
+  /// Removes and returns the bytes before the first separator, and removes the separator too. If there is no separator,
+  /// returns nil and changes nothing.
   package mutating func take(upTo separator: UInt8) -> ArraySlice<UInt8>? {
     guard let count = span.firstIndex(of: separator) else { return nil }
     defer { self = self[(startIndex + count + 1)...] }
     return self[..<(startIndex + count)]
   }
 
-  /// The bytes between the separators, also if they are none.
+  /// Splits the bytes at each separator, keeping empty parts.
   package func words(separatedBy separator: UInt8) -> [ArraySlice<UInt8>] {
     var (rest, words) = (self, [ArraySlice<UInt8>]())
     words.reserveCapacity(8)
@@ -16,10 +17,10 @@ extension ArraySlice<UInt8> {
     return words
   }
 
-  /// Whether these are the bytes of the text.
+  /// Returns whether the bytes equal the UTF-8 of `text`.
   package func spells(_ text: String) -> Bool { span.compared(to: text.utf8.span) == 0 }
 
-  /// The same, except for the case of ASCII letters.
+  /// Returns whether the bytes equal the UTF-8 of `text`, ignoring ASCII case.
   package func spellsIgnoringCase(_ text: String) -> Bool { HTTPByte.isEqualIgnoringCase(span, text.utf8.span) }
 
   /// The bytes read as UTF-8.
@@ -32,12 +33,13 @@ extension Span<UInt8> {
     return nil
   }
 
-  /// Whether the bytes begin with the text, except for the case of ASCII letters.
+  /// Returns whether the bytes start with `text`, ignoring ASCII case.
   package func startsIgnoringCase(with text: String) -> Bool {
     HTTPByte.isEqualIgnoringCase(extracting(first: text.utf8.count), text.utf8.span)
   }
 
-  /// Negative if these bytes come first in byte order, positive if the others do, and else 0.
+  /// Compares in byte order. The result is negative if these bytes sort first, positive if `other` does, and 0 if they
+  /// are equal.
   package func compared(to other: Span<UInt8>) -> Int {
     for index in 0..<Swift.min(count, other.count) where self[index] != other[index] {
       return Int(self[index]) - Int(other[index])
@@ -47,7 +49,7 @@ extension Span<UInt8> {
 }
 
 extension OutputSpan<UInt8> {
-  /// Adds the UTF-8 of a text.
+  /// Appends the UTF-8 of `text`.
   package mutating func append(text: String) {
     let bytes = text.utf8.span
     for index in bytes.indices { append(bytes[index]) }

@@ -1,19 +1,20 @@
-/// Knows where the bytes of a chunked body lie in a stream (RFC 9112 section 7.1); it moves none of them.
+/// An incremental parser of chunked framing (RFC 9112 section 7.1). It locates the chunk data but does not transfer it.
 ///
-/// Show it what has arrived with `next`. When it says that chunk data follow, move them by whatever means and tell
-/// it with `advance`. It keeps no data, so that everything it has taken can be forgotten. After an error the stream
-/// is lost. Chunk extensions are ignored, trailer fields are checked and kept.
+/// Pass the received bytes to `next`. When it returns `.data`, transfer the data by any means and call `advance`. The
+/// caller may discard all framing bytes that have been consumed. After an error, the stream is unusable. Chunk
+/// extensions are ignored; trailer fields are validated and kept.
 package struct ChunkedDecoder: Equatable, Sendable {
-  /// What to do next. The framing bytes are always the first of those shown, and done with.
+  /// The result of `next`. In each case, the first `framingBytes` bytes of the input have been consumed.
   package enum Step: Equatable, Sendable {
-    /// All bytes shown were framing; show more.
+    /// The whole input was framing, and more input is needed.
     case needMore(framingBytes: Int)
-    /// After so many framing bytes, that many bytes of data follow, at least one.
+    /// The framing is followed by `remainingBytes` bytes of chunk data, at least one.
     case data(framingBytes: Int, remainingBytes: Int)
-    /// After so many framing bytes the body has ended; the next byte is another message's.
+    /// The body ends after the framing. The next byte belongs to another message.
     case end(framingBytes: Int)
   }
 
+  /// The part of the chunked syntax that the next byte belongs to.
   private enum State: Equatable {
     case size
     case extensionStart
@@ -39,13 +40,13 @@ package struct ChunkedDecoder: Equatable, Sendable {
   private var trailerBytes: [UInt8] = []
   private var trailerFields = 0
 
-  /// A decoder that stands before the first chunk-size line.
+  /// Creates a decoder that is positioned before the first chunk-size line.
   package init() {}
 
   /// The lines of the trailer fields, each with its CRLF, once the body has ended.
   package var trailerLines: [UInt8] { trailerBytes.dropLast(2) }
 
-  /// Takes framing bytes until data follow, the body ends or all bytes shown are used up.
+  /// Consumes framing until chunk data follows, the body ends or the input is exhausted.
   package mutating func next(_ available: Span<UInt8>) throws(HTTPSyntaxError) -> Step {
     var index = 0
     while true {
@@ -57,7 +58,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
     }
   }
 
-  /// Says that so many bytes of chunk data have been moved; traps if that many did not follow.
+  /// Records that `dataBytes` bytes of chunk data were transferred. Traps if the chunk has fewer left.
   package mutating func advance(dataBytes: Int) {
     if dataBytes == 0 { return }
     precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are not chunk data")
@@ -108,7 +109,8 @@ package struct ChunkedDecoder: Equatable, Sendable {
     }
   }
 
-  /// Between the size and the end of its line; blanks may stand before the semicolon only.
+  /// Parses a byte between the chunk size and the end of its line. Whitespace after the size must be followed by a
+  /// semicolon.
   private mutating func takeExtension(_ byte: UInt8) throws(HTTPSyntaxError) {
     if state == .sizeLineFeed {
       guard byte == HTTPByte.lineFeed else { throw .bad("a CR without LF in a chunk-size line") }
@@ -158,20 +160,20 @@ package struct ChunkedDecoder: Equatable, Sendable {
   }
 }
 
-/// What stands around the data of chunks that we send (RFC 9112 section 7.1).
+/// The framing for outgoing chunks (RFC 9112 section 7.1).
 package enum ChunkHead {
   /// The CRLF after the data of every chunk.
   package static let chunkEnd: [UInt8] = Array("\r\n".utf8)
 
-  /// The chunk of size zero and the end of a trailer section without fields: what ends a body.
+  /// The end of a chunked body: the chunk of size zero and an empty trailer section.
   package static let lastChunk: [UInt8] = Array("0\r\n\r\n".utf8)
 
-  /// The same with trailer fields.
+  /// Returns the end of a chunked body with trailer fields.
   package static func lastChunk(with trailers: HTTPFields) -> [UInt8] {
     Array("0\r\n".utf8) + trailers.lines + chunkEnd
   }
 
-  /// The size line before so many bytes of data; traps unless there is at least one, for zero would end the body.
+  /// Returns the size line for a chunk of `byteCount` bytes. Traps on zero, which would end the body.
   package static func encoded(byteCount: Int) -> [UInt8] {
     precondition(byteCount > 0, "a chunk without data")
     return Array(String(byteCount, radix: 16).utf8) + chunkEnd

@@ -1,25 +1,25 @@
 /// An entity tag (RFC 9110 section 8.8.3).
 package struct EntityTag: Equatable, Sendable {
-  /// What stands between the quotes.
+  /// The text between the quotes.
   package let opaque: Substring
-  /// Whether it only says that two representations do the same service, not that they are the same bytes.
+  /// Whether the tag is weak, so that it promises equivalent content but not identical bytes.
   package let isWeak: Bool
 }
 
 /// The value of If-Match or If-None-Match (RFC 9110 section 13.1): `*`, or entity tags separated by commas.
 ///
-/// A list that is not just that is an error: read generously, a condition that its sender misspelt would let through
-/// what it was meant to stop.
+/// Parsing is strict, because a misspelt condition that is read leniently could allow a request that it was meant to
+/// stop.
 package struct EntityTagList: Equatable, Sendable {
-  /// Whether it is `*`, which any value matches.
+  /// Whether the list is `*`, which matches any value.
   package let isAny: Bool
-  /// The tags, where it is not.
+  /// The tags. Empty if the list is `*`.
   package let tags: [EntityTag]
 
-  /// What any value matches.
+  /// The list `*`.
   package static let any = EntityTagList(isAny: true, tags: [])
 
-  /// Reads the values of all fields of the name.
+  /// Parses the values of all fields with the same name as one list.
   package static func parse(_ values: [String]) throws(HTTPSyntaxError) -> EntityTagList {
     let text = values.joined(separator: ",")
     if trimmed(text[...]) == "*" { return .any }
@@ -36,7 +36,7 @@ package struct EntityTagList: Equatable, Sendable {
     return EntityTagList(isAny: false, tags: tags)
   }
 
-  /// Reads a single tag, as If-Range has it.
+  /// Parses a single tag, as used in If-Range.
   package static func parseTag(_ text: String) throws(HTTPSyntaxError) -> EntityTag {
     let (tag, end) = try leadingTag(of: text[...])
     guard end == text.endIndex else { throw malformed(text[end...]) }
@@ -55,7 +55,7 @@ package struct EntityTagList: Equatable, Sendable {
   }
 
   private static func leadingTag(of text: Substring) throws(HTTPSyntaxError) -> (EntityTag, end: Substring.Index) {
-    // By bytes: characters are dear, and every answer of another node has a tag.
+    // Parse bytes, because `Character` operations are slow and every response from another node has a tag.
     let bytes = text.utf8
     let isWeak = bytes.starts(with: "W/".utf8)
     let quoted = isWeak ? bytes.dropFirst(2) : bytes
@@ -73,6 +73,6 @@ package struct EntityTagList: Equatable, Sendable {
 }
 
 extension EntityTagList {
-  /// The list of one strong tag, given without its quotes.
+  /// Creates a list of one strong tag, given without its quotes.
   package init(strong opaque: String) { self.init(isAny: false, tags: [EntityTag(opaque: opaque[...], isWeak: false)]) }
 }

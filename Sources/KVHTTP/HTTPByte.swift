@@ -1,6 +1,7 @@
-/// The classes of bytes that HTTP's grammar is made of (RFC 9110 section 5.6, RFC 9112 section 2).
+/// The byte classes of HTTP's grammar (RFC 9110 section 5.6, RFC 9112 section 2).
 ///
-/// What is not inlinable is a call in other targets, even a constant, and these are used for each byte.
+/// These members are used for every byte, so they are inlinable. Otherwise even a constant would be a function call
+/// from other targets.
 @usableFromInline package enum HTTPByte {
   @inlinable package static var tab: UInt8 { 0x09 }
   @inlinable package static var lineFeed: UInt8 { 0x0A }
@@ -21,8 +22,8 @@
     isMember(byte, 0x03FF_6CFA_0000_0000, 0x57FF_FFFF_C7FF_FFFE)
   }
 
-  /// Looks a byte up in a set of ASCII, which has one bit for each of the first and second 64. Comparisons would be mispredicted
-  /// at every other digit of a checksum.
+  /// Tests a byte against a 128-bit set of ASCII characters: `first` covers 0 to 63, and `second` covers 64 to 127.
+  /// Range comparisons would cause a branch misprediction at every other digit of a checksum.
   @inlinable static func isMember(_ byte: UInt8, _ first: UInt64, _ second: UInt64) -> Bool {
     let members = first ^ ((first ^ second) &* UInt64(byte >> 6))
     return byte < 0x80 && members &>> UInt64(byte) & 1 == 1
@@ -33,14 +34,14 @@
 
   /// Whether all bytes are visible ASCII, or spaces.
   package static func isPlain(_ bytes: Span<UInt8>) -> Bool {
-    // The loop has no other way out, so that it can look at many bytes at once.
+    // The loop has no early exit, so that the compiler can vectorize it.
     var others: UInt8 = 0
     for index in bytes.indices { others |= bytes[index] &- space < 0x5F ? 0 : 1 }
     return others == 0
   }
 
-  /// A byte that may stand in a request target. Bytes from 0x80 are no part of a URI, but clients send UTF-8
-  /// unescaped, and it means nothing else.
+  /// Returns whether a byte is allowed in a request target. Bytes from 0x80 are not valid in a URI, but are accepted
+  /// because clients send unescaped UTF-8 and it is unambiguous.
   package static func isTarget(_ byte: UInt8) -> Bool { byte > 0x20 && byte != 0x7F && byte != hash }
 
   /// A byte of `uri-host [":" port]` (RFC 3986 section 3.2), its square brackets and percent signs included.
@@ -57,14 +58,14 @@
     isMember(byte, 0x03FF_6000_0000_0000, 0x47FF_FFFE_87FF_FFFE)
   }
 
-  /// ASCII without blanks and control characters (VCHAR).
+  /// `VCHAR`: ASCII other than spaces and control characters.
   package static func isVisible(_ byte: UInt8) -> Bool { (0x21...0x7E).contains(byte) }
 
   @inlinable package static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == tab }
 
   @inlinable package static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
 
-  /// 0 to 15, or nil for a byte that is no hexadecimal digit.
+  /// Returns the value of a hexadecimal digit, or nil for any other byte.
   @inlinable package static func hexadecimalValue(_ byte: UInt8) -> UInt8? {
     isMember(byte, 0x03FF_0000_0000_0000, 0x0000_007E_0000_007E) ? (byte & 0x0F) + 9 * (byte >> 6) : nil
   }
@@ -73,7 +74,7 @@
     byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte
   }
 
-  /// Whether two runs of bytes differ at most in the case of ASCII letters.
+  /// Returns whether two byte sequences are equal, ignoring ASCII case.
   package static func isEqualIgnoringCase(_ left: Span<UInt8>, _ right: Span<UInt8>) -> Bool {
     guard left.count == right.count else { return false }
     for index in left.indices where left[index] != right[index] {
@@ -82,7 +83,7 @@
     return true
   }
 
-  /// The range without the spaces and tabs at its ends (`OWS`).
+  /// Returns the range without its leading and trailing spaces and tabs (`OWS`).
   package static func trim(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Range<Int> {
     var start = range.lowerBound
     var end = range.upperBound
@@ -93,7 +94,7 @@
 }
 
 extension [UInt8] {
-  /// The bytes of a span at a range, as an array of their own.
+  /// Copies a range of a span into a new array.
   package init(copying bytes: Span<UInt8>, _ range: Range<Int>) {
     self.init(capacity: range.count) { output in
       for index in range { output.append(bytes[index]) }
@@ -102,12 +103,12 @@ extension [UInt8] {
 }
 
 extension FixedWidthInteger {
-  /// The number written by one or more ASCII digits and nothing else; `nil` for any other text and on overflow.
+  /// Parses one or more ASCII digits. Returns nil for any other text, and on overflow.
   ///
-  /// The standard library's initializer also takes a sign, which none of our formats allows.
+  /// The standard library's initializer also accepts a sign, which none of kvnode's formats allows.
   @inlinable package init?(decimalDigits text: some StringProtocol) { self.init(decimalDigits: text.utf8) }
 
-  /// The same of the bytes of a text.
+  /// Parses one or more ASCII digits, given as bytes. Returns nil for any other bytes, and on overflow.
   @inlinable package init?(decimalDigits text: some Collection<UInt8>) {
     var (number, isEmpty): (Self, Bool) = (0, true)
     for byte in text {

@@ -1,15 +1,14 @@
-/// A moment as HTTP writes it, to the second, in the proleptic Gregorian calendar and UTC (RFC 9110 section 5.6.7).
+/// An HTTP date: a time with a resolution of one second, in UTC and the proleptic Gregorian calendar (RFC 9110 section
+/// 5.6.7).
 package struct HTTPDate: Equatable, Comparable, Sendable {
   /// Seconds since 1970-01-01 00:00:00 UTC, leap seconds not counted.
   package let secondsSince1970: Int
 
-  /// The moment so many seconds after the start of 1970, or before it.
   package init(secondsSince1970: Int) { self.secondsSince1970 = secondsSince1970 }
 
-  /// The second of a moment that is known to the nanosecond.
+  /// Truncates a time in nanoseconds to whole seconds.
   package init(nanosecondsSince1970: Int64) { self.init(secondsSince1970: Int(nanosecondsSince1970 / 1_000_000_000)) }
 
-  /// Whether one moment comes before the other.
   package static func < (left: HTTPDate, right: HTTPDate) -> Bool { left.secondsSince1970 < right.secondsSince1970 }
 
   package static let dayNames = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
@@ -21,17 +20,17 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
   private static let firstMoment = seconds(year: 1, month: 1, day: 1)
   private static let lastMoment = seconds(year: 10_000, month: 1, day: 1) - 1
 
-  /// The form all senders use, `Sun, 06 Nov 1994 08:49:37 GMT`.
+  /// The date in the preferred format, `Sun, 06 Nov 1994 08:49:37 GMT`.
   ///
-  /// It has four digits for the year: moments outside the years 1 to 9999 are written as the nearest inside.
+  /// The year has four digits, so dates are clamped to the years 1 to 9999.
   package var formatted: String {
     String(decoding: [UInt8](capacity: Self.byteCount) { write(to: &$0) }, as: UTF8.self)
   }
 
-  /// How long it is.
+  /// The length of `formatted`.
   package static let byteCount = 29
 
-  /// Puts the same down.
+  /// Appends the text of `formatted`.
   package func write(to text: inout OutputSpan<UInt8>) {
     let (dayNumber, second) = dayAndSecond
     let (year, month, day) = Self.date(dayNumber: dayNumber)
@@ -53,13 +52,13 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     text.append(text: " GMT")
   }
 
-  /// Two digits.
+  /// Appends a number as two digits.
   private static func write(_ number: Int, to text: inout OutputSpan<UInt8>) {
     text.append(UInt8(ascii: "0") + UInt8(number / 10))
     text.append(UInt8(ascii: "0") + UInt8(number % 10))
   }
 
-  /// The form of RFC 3339, `1994-11-06T08:49:37Z`, in the same years.
+  /// The date in the format of RFC 3339, `1994-11-06T08:49:37Z`, clamped to the years 1 to 9999.
   package var timestamp: String {
     let text = [UInt8](capacity: Self.dayAndTimeBytes + 1) { text in
       writeDayAndTime(to: &text)
@@ -68,10 +67,10 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     return String(decoding: text, as: UTF8.self)
   }
 
-  /// How long that is without the zone.
+  /// The length of `timestamp` without its final `Z`.
   package static let dayAndTimeBytes = 19
 
-  /// Writes it without the zone.
+  /// Appends the text of `timestamp` without its final `Z`.
   package func writeDayAndTime(to text: inout OutputSpan<UInt8>) {
     let (dayNumber, second) = dayAndSecond
     let (year, month, day) = Self.date(dayNumber: dayNumber)
@@ -88,10 +87,11 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     write(":", second % 60)
   }
 
-  /// Reads just what `timestamp` writes.
+  /// Parses exactly the format of `timestamp`.
   package init?(timestamp text: [UInt8]) { self.init(text.span) }
 
-  /// Reads the 14 digits from the year to the second, which stand where the form has zeros.
+  /// Parses a date by a template. The 14 zeros in `form` mark the digits from the year to the second; all other bytes
+  /// must match literally.
   package init?(_ text: Span<UInt8>, form: String = "0000-00-00T00:00:00Z") {
     let places = form.utf8.span
     guard text.count == places.count else { return nil }
@@ -110,24 +110,24 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     self.init(secondsSince1970: Self.seconds(year: year, month: month, day: day) + 3600 * hour + 60 * minute + second)
   }
 
-  /// The year of the moment, for two-digit years to be compared with.
+  /// The year, which is needed to interpret two-digit years.
   package var year: Int { Self.date(dayNumber: dayAndSecond.dayNumber).year }
 
-  /// The day, counted from 1970-01-01 as 0, and the second in it, of the nearest moment in the years 1 to 9999.
+  /// The number of days since 1970-01-01 and the second within that day, clamped to the years 1 to 9999.
   private var dayAndSecond: (dayNumber: Int, second: Int) {
     let seconds = min(max(secondsSince1970, Self.firstMoment), Self.lastMoment)
     let second = Self.modulo(seconds, Self.secondsPerDay)
     return ((seconds - second) / Self.secondsPerDay, second)
   }
 
-  /// Seconds from the start of 1970 to midnight of a day; the year is 1 to 10,000, the month 1 to 12, and a day past
-  /// the month's end runs on into the next.
+  /// Returns the seconds from 1970 to the start of a day. The year must be 1 to 10,000 and the month 1 to 12. A day
+  /// beyond the end of the month overflows into the next month.
   package static func seconds(year: Int, month: Int, day: Int) -> Int {
     let daysBeforeMonth = (1..<month).reduce(0) { $0 + days(inMonth: $1, year: year) }
     return (daysBefore(year: year) + daysBeforeMonth + day - 1 - daysBefore(year: 1970)) * secondsPerDay
   }
 
-  /// How long a month is, leap years considered.
+  /// Returns the number of days in a month, allowing for leap years.
   package static func days(inMonth month: Int, year: Int) -> Int {
     switch month {
     case 2: year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) ? 29 : 28
@@ -142,11 +142,11 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
     return past * daysPerYear + past / 4 - past / 100 + past / 400
   }
 
-  /// The date of a day, counted from 1970-01-01 as 0, in the years 1 to 9999.
+  /// Converts a number of days since 1970-01-01 to a date in the years 1 to 9999.
   private static func date(dayNumber: Int) -> (year: Int, month: Int, day: Int) {
     let days = dayNumber + daysBefore(year: 1970)
     var year = days / daysPerYear + 1
-    // Leap days make the guess too late by at most 7 years in 9999.
+    // The estimate ignores leap days, which makes it too high by at most 7 years.
     while daysBefore(year: year) > days { year -= 1 }
     var day = days - daysBefore(year: year)
     var month = 1
@@ -164,17 +164,18 @@ package struct HTTPDate: Equatable, Comparable, Sendable {
 }
 
 extension HTTPDate {
-  /// Reads any of the three forms of RFC 9110 section 5.6.7, or gives nil: a field with no valid date is ignored.
+  /// Parses any of the three formats of RFC 9110 section 5.6.7. Returns nil for an invalid date, so that the field is
+  /// ignored.
   ///
-  /// A year of two digits is the latest with those digits that is at most 50 years after `now`. The name of the day
-  /// must be one, but it is not compared with the date.
+  /// A two-digit year means the latest such year that is at most 50 years after `now`. The day name must be valid, but
+  /// is not checked against the date.
   package static func parse(_ text: String, now: HTTPDate) -> HTTPDate? {
     let text = HTTPDateText(bytes: Array(text.utf8))
     return text.fixedForm ?? text.longForm(now: now) ?? text.asctimeForm
   }
 }
 
-/// The text of a date, read at fixed places.
+/// Parses the text of a date by reading its parts at fixed offsets.
 private struct HTTPDateText {
   let bytes: [UInt8]
 

@@ -1,6 +1,6 @@
-/// The field lines of a head, read and written (RFC 9112 section 5).
+/// Parsing and encoding of a head's field lines (RFC 9112 section 5).
 extension HTTPFields {
-  /// Reads the lines that a scan has found; their CRLFs are known to be right.
+  /// Parses the field lines that `HTTPHeadLines.scan` has located. The scan has already validated their CRLFs.
   package static func parse(_ bytes: Span<UInt8>, lines: HTTPHeadLines) throws(HTTPSyntaxError) -> HTTPFields {
     let section = bytes.extracting(lines.fieldSection)
     var entries: [Entry] = []
@@ -16,7 +16,7 @@ extension HTTPFields {
     return HTTPFields(bytes: [UInt8](copying: section, 0..<section.count), entries: entries)
   }
 
-  /// Reads field lines alone, each with its CRLF.
+  /// Parses field lines without a start line, each ending in CRLF.
   package static func parse(section: [UInt8]) throws(HTTPSyntaxError) -> HTTPFields {
     let head = Array("-\r\n".utf8) + section + [HTTPByte.carriageReturn, HTTPByte.lineFeed]
     guard let lines = try HTTPHeadLines.scan(head.span), lines.byteCount == head.count else {
@@ -28,7 +28,8 @@ extension HTTPFields {
   /// The field lines alone, each with its CRLF.
   package var lines: [UInt8] { bytes }
 
-  /// The index of the colon. A blank before it would let two readers see two names (RFC 9112 section 5.1).
+  /// Returns the index of the colon after the name. Whitespace before the colon is an error, because parsers could
+  /// disagree about the name (RFC 9112 section 5.1).
   private static func endOfName(in section: Span<UInt8>, from start: Int) throws(HTTPSyntaxError) -> Int {
     var index = start
     while HTTPByte.isToken(section[index]) { index += 1 }
@@ -56,7 +57,7 @@ extension HTTPFields {
     return index
   }
 
-  /// How many bytes the lines have.
+  /// The total length of the field lines.
   var byteCount: Int { bytes.count }
 
   /// Writes the fields and the blank line that ends a head.

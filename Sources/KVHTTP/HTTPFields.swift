@@ -1,47 +1,46 @@
-/// One field of a head: its name as written and its value without the blanks around it.
+/// One header field: its name as written, and its value without surrounding whitespace.
 package struct HTTPField: Equatable, Sendable {
   /// A token (RFC 9110 section 5.6.2), in the case it was written in.
   package let name: String
-  /// The value; each byte of it is one scalar, U+0000 to U+00FF.
+  /// The value, with each byte represented as one scalar from U+0000 to U+00FF.
   package let value: String
 }
 
-/// The fields of a head, in order, with repeated names kept apart (RFC 9110 section 5).
+/// The header fields of a message, in order, with repeated names kept separate (RFC 9110 section 5).
 ///
-/// They stay bytes as they go over the wire, and become strings only when one is asked for: most fields of a request are
-/// never looked at.
-/// Bytes outside ASCII are opaque to HTTP (RFC 9110 section 5.5). They are kept, and a string shows each as the
-/// scalar of the same number, which is ISO 8859-1 and loses nothing: appended to other fields, it gives the same bytes.
+/// Fields are stored in wire format and converted to strings only on access, because most fields of a request are never
+/// read. Non-ASCII bytes are opaque to HTTP (RFC 9110 section 5.5). A string represents each as the scalar with the
+/// same number (ISO 8859-1), so appending that string to other fields reproduces the original bytes.
 package struct HTTPFields: Sendable {
+  /// The positions of one field's name and value in `bytes`.
   package struct Entry: Sendable {
     package let name: Range<Int>
     package let value: Range<Int>
   }
 
-  /// Each field with its colon and its CRLF.
+  /// The field lines in wire format, including their colons and CRLFs.
   private(set) var bytes: [UInt8]
   private(set) var entries: [Entry]
 
-  /// Most answers need no more.
+  /// The initial capacity, which is enough for most responses.
   private static let usualBytes = 384
   private static let usualCount = 12
 
-  /// No fields.
   package init() {
     bytes = []
     entries = []
   }
 
-  /// Lines of fields that have been checked, and where their names and values lie.
+  /// Wraps field lines that have already been validated.
   init(bytes: [UInt8], entries: [Entry]) {
     self.bytes = bytes
     self.entries = entries
   }
 
-  /// Adds a field of our own at the end.
+  /// Appends a field.
   ///
-  /// Traps if the name is no token, or if the value holds a control character, a scalar past U+00FF or a blank at
-  /// either end: what comes from outside has been checked before it gets here.
+  /// Traps if the name is not a token, or if the value contains a control character or a scalar above U+00FF, or starts
+  /// or ends with whitespace. The caller must validate untrusted input first.
   package mutating func append(_ name: String, _ value: String) {
     let name = appendName(name)
     let start = bytes.count
@@ -50,7 +49,7 @@ package struct HTTPFields: Sendable {
     endLine(name, start)
   }
 
-  /// The same with a value that `write` puts down, in at most so many bytes of ASCII without control characters.
+  /// Appends a field whose value `write` produces: at most `bytesMax` bytes of ASCII without control characters.
   package mutating func append(_ name: String, bytesMax: Int, by write: (inout OutputSpan<UInt8>) -> Void) {
     let name = appendName(name)
     let start = bytes.count
@@ -82,7 +81,7 @@ package struct HTTPFields: Sendable {
     bytes.append(HTTPByte.lineFeed)
   }
 
-  /// Bytes outside ASCII are kept as they are, and a string shows each as a scalar.
+  /// Rewrites the value at `start` with one byte per scalar (ISO 8859-1) instead of UTF-8.
   private mutating func replaceValue(from start: Int, by value: String) {
     bytes.removeSubrange(start...)
     for scalar in value.unicodeScalars {
@@ -93,7 +92,7 @@ package struct HTTPFields: Sendable {
     }
   }
 
-  /// Adds other fields at the end, which have been checked already.
+  /// Appends all fields of `others`, without validating them again.
   package mutating func append(contentsOf others: HTTPFields) {
     if entries.isEmpty {
       self = others
@@ -109,14 +108,14 @@ package struct HTTPFields: Sendable {
     }
   }
 
-  /// Puts one field in the place of all fields of that name, in whatever case.
+  /// Replaces all fields with this name, ignoring case, by a single field, which is placed first.
   package mutating func replace(_ name: String, by value: String) {
     var replaced: HTTPFields = [name: value]
     replaced.append(contentsOf: selected { other, _ in !HTTPByte.isEqualIgnoringCase(other, name.utf8.span) })
     self = replaced
   }
 
-  /// Those of the fields that are wanted by their name and value, in their order.
+  /// Returns the fields for which `isWanted` returns true, in their original order.
   package func selected(_ isWanted: (_ name: Span<UInt8>, _ value: Span<UInt8>) -> Bool) -> HTTPFields {
     var selected = HTTPFields()
     let all = bytes.span
@@ -129,7 +128,7 @@ package struct HTTPFields: Sendable {
     return selected
   }
 
-  /// The value of the first field of this name, in whatever case, or nil.
+  /// The value of the first field with this name, ignoring case, or nil if there is none.
   package subscript(_ name: String) -> String? {
     guard let index = firstIndex(named: name) else { return nil }
     return text(entries[index].value)
@@ -155,7 +154,7 @@ package struct HTTPFields: Sendable {
   /// Whether there is a field of this name.
   package func contains(_ name: String) -> Bool { firstIndex(named: name) != nil }
 
-  /// Whether there is a field whose name begins so, in whatever case.
+  /// Returns whether any field's name starts with `prefix`, ignoring case.
   package func contains(prefix: String) -> Bool {
     let prefix = prefix.utf8.span
     let all = bytes.span
@@ -165,8 +164,8 @@ package struct HTTPFields: Sendable {
     }
   }
 
-  /// Whether a comma-separated list, which may go on over several fields, holds a token in whatever case
-  /// (RFC 9110 section 5.6.1), as `Connection: keep-alive, TE` does.
+  /// Returns whether the comma-separated list in the fields called `name` contains `token`, ignoring case (RFC 9110
+  /// section 5.6.1). An example of such a list is `Connection: keep-alive, TE`.
   package func contains(token: String, in name: String) -> Bool {
     var start = 0
     while let index = firstIndex(named: name, from: start) {
@@ -176,7 +175,7 @@ package struct HTTPFields: Sendable {
     return false
   }
 
-  /// The index of the next field of this name, or nil.
+  /// Returns the index of the first field with this name at or after `start`, or nil if there is none.
   package func firstIndex(named name: String, from start: Int = 0) -> Int? {
     let count = name.utf8.count
     for index in start..<entries.count
@@ -204,7 +203,7 @@ package struct HTTPFields: Sendable {
 
   private func text(_ range: Range<Int>) -> String { Self.text(bytes[range]) }
 
-  /// The bytes of a value as this type shows them.
+  /// Converts a value's bytes to a string, with one scalar per byte (ISO 8859-1).
   package static func text(_ bytes: ArraySlice<UInt8>) -> String {
     if HTTPByte.isPlain(bytes.span) { return String(decoding: bytes, as: UTF8.self) }
     var text = ""
@@ -212,7 +211,7 @@ package struct HTTPFields: Sendable {
     return text
   }
 
-  /// The bytes of a value that this type has shown.
+  /// Converts a string that `text` produced back to the value's bytes.
   package static func bytes(_ text: String) -> [UInt8] {
     HTTPByte.isPlain(text.utf8.span)
       ? Array(text.utf8) : text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
@@ -220,18 +219,15 @@ package struct HTTPFields: Sendable {
 }
 
 extension HTTPFields: RandomAccessCollection {
-  /// The position of the first field.
   package var startIndex: Int { 0 }
-  /// The position after the last field.
   package var endIndex: Int { entries.count }
-  /// The field at a position.
   package subscript(position: Int) -> HTTPField {
     HTTPField(name: text(entries[position].name), value: text(entries[position].value))
   }
 }
 
 extension HTTPFields: ExpressibleByDictionaryLiteral {
-  /// Fields of our own in the order written; traps as `append` does.
+  /// Creates fields in the order written. Traps on invalid fields, as `append` does.
   package init(dictionaryLiteral elements: (String, String)...) {
     self.init()
     for (name, value) in elements { append(name, value) }
@@ -239,7 +235,7 @@ extension HTTPFields: ExpressibleByDictionaryLiteral {
 }
 
 extension HTTPFields: Equatable {
-  /// The same names, in whatever case, with the same values in the same order.
+  /// Two lists are equal if they have the same names, ignoring case, and the same values in the same order.
   package static func == (left: HTTPFields, right: HTTPFields) -> Bool {
     guard left.count == right.count else { return false }
     return left.entries.indices.allSatisfy { index in

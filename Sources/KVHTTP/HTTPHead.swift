@@ -1,17 +1,19 @@
-/// Where the lines of a complete head lie: the first look at the bytes, which decodes nothing.
+/// The positions of the lines in a complete message head. Finding them is the first pass of parsing, which decodes
+/// nothing.
 package struct HTTPHeadLines {
   /// The request or status line without its CRLF.
   package let startLine: Range<Int>
   /// All field lines, each with its CRLF; empty if there are none.
   package let fieldSection: Range<Int>
-  /// How many lines the field section has.
+  /// The number of field lines.
   package let fieldCount: Int
-  /// The bytes of the head with the blank line.
+  /// The length of the head, including the blank line that ends it.
   package let byteCount: Int
 
-  /// Finds the blank line, or nil while it has not come; every line must end in CRLF.
+  /// Scans for the blank line that ends a head. Returns nil if it has not arrived yet.
   ///
-  /// A wrong line end is an error at once, so that who ends lines with LF alone is told so and not left waiting.
+  /// Every line must end in CRLF. Any other line ending is an immediate error, so that a client that sends bare LFs
+  /// gets a response instead of waiting.
   package static func scan(
     _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .ofClients
   ) throws(HTTPSyntaxError) -> HTTPHeadLines? {
@@ -44,7 +46,7 @@ package struct HTTPHeadLines {
     return nil
   }
 
-  /// The index of the CR of the next CRLF, or nil if it does not lie before the limit.
+  /// Returns the index of the CR of the next CRLF, or nil if there is none before `limit`.
   private static func endOfLine(
     in bytes: Span<UInt8>, from start: Int, limit: Int
   ) throws(HTTPSyntaxError) -> Int? {
@@ -65,18 +67,18 @@ package struct HTTPHeadLines {
   }
 }
 
-/// What a peer may make us hold or count before we give up on it.
+/// Limits on the size of incoming messages, which bound the memory and work that a sender can cause.
 package struct HTTPHeadLimits: Sendable {
-  /// How long a head may be.
+  /// The maximum length of a head.
   package let bytesMax: Int
-  /// How many fields it may have.
+  /// The maximum number of fields in a head.
   package let fieldsMax: Int
 
-  /// What clients are held to.
+  /// The limits for requests from clients.
   package static let ofClients = HTTPHeadLimits(bytesMax: headBytesMax, fieldsMax: fieldsMax)
 
-  /// What a head may have that was taken from a client within its limits and sent on: a few fields more, and a key that is
-  /// written longer than the client wrote it.
+  /// The limits for a client's request that another node has relayed. Relaying adds a few fields, and may encode the
+  /// key in a longer form than the client did.
   package static let ofRelays = HTTPHeadLimits(bytesMax: headBytesMax + 6144, fieldsMax: fieldsMax + 16)
 
   /// The longest head in bytes, from its first byte through the blank line; also the longest trailer section.
@@ -85,23 +87,23 @@ package struct HTTPHeadLimits: Sendable {
   /// The most fields in one head or one trailer section.
   package static let fieldsMax = 100
 
-  /// How many empty lines before a request line are forgiven (RFC 9112 section 2.2).
+  /// The number of empty lines that are tolerated before a request line (RFC 9112 section 2.2).
   package static let emptyLinesMax = 2
 
   /// The longest chunk-size line in bytes, extensions and CRLF included.
   package static let chunkLineBytesMax = 256
 
-  /// The longest body, or chunk, that a peer may announce: 1 EiB.
+  /// The longest body or chunk that a sender may announce: 1 EiB.
   ///
-  /// No filesystem of ours holds more, and adding a few such numbers cannot overflow an `Int`.
+  /// No supported file system holds more, and the sum of a few such numbers cannot overflow an `Int`.
   package static let bodyBytesMax = 1 << 60
 }
 
-/// What a look at the bytes received so far gave.
+/// The result of parsing the bytes received so far.
 package enum HTTPParsed<Head: Sendable & Equatable>: Sendable, Equatable {
-  /// The blank line has not come: read on, and parse again from the same first byte.
+  /// The head is incomplete. Read more, and parse again from the same first byte.
   case needMore
-  /// The head, and how many bytes it took; the byte after them is the body's or the next message's.
+  /// The parsed head and its length. The next byte belongs to the body or to the next message.
   case head(Head, byteCount: Int)
 }
 
@@ -110,7 +112,7 @@ package enum HTTPVersion: String, Equatable, Sendable {
   case http10 = "HTTP/1.0"
   case http11 = "HTTP/1.1"
 
-  /// Reads exactly `HTTP/1.0` or `HTTP/1.1`; the case of the letters counts.
+  /// Parses exactly `HTTP/1.0` or `HTTP/1.1`, case-sensitively.
   package static func parse(_ bytes: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPVersion {
     if matches(bytes, HTTPVersion.http11) { return .http11 }
     if matches(bytes, HTTPVersion.http10) { return .http10 }

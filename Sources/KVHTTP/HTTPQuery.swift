@@ -1,19 +1,19 @@
-/// The parameters of a target's query, as forms and most libraries write them (URL Standard, section 5.1): pairs with `&`
-/// between, where a plus is a space.
+/// The decoded parameters of a query string, in the form encoding that most libraries use (URL Standard, section 5.1):
+/// pairs are separated by `&`, and `+` means a space.
 package struct HTTPQuery: Equatable, Sendable {
-  /// A name, and the value where there is one.
+  /// A name and its value, which is empty if the parameter has none.
   package struct Parameter: Equatable, Sendable {
     package let name: String
     package let value: [UInt8]
   }
 
-  /// How many parameters are read.
+  /// The maximum number of parameters. A query with more is an error.
   package static let parametersMax = 32
 
   /// The parameters in order; empty ones are left out.
   package let parameters: [Parameter]
 
-  /// Reads a query, or none.
+  /// Parses a query. A nil query has no parameters.
   package init(_ query: [UInt8]?) throws(HTTPSyntaxError) {
     var parameters: [Parameter] = []
     for part in (query ?? []).split(separator: UInt8(ascii: "&")) {

@@ -1,15 +1,12 @@
 /// A request line and its fields (RFC 9112 sections 3 and 5).
 package struct HTTPRequestHead: Equatable, Sendable {
-  /// The method, a token whose case counts: `GET`, `PUT`.
+  /// The method, a case-sensitive token such as `GET` or `PUT`.
   package var method: String
-  /// What it is about.
   package var target: HTTPTarget
-  /// The version in the request line.
   package var version: HTTPVersion
-  /// The fields in order.
   package var fields: HTTPFields
 
-  /// A request of our own.
+  /// Creates the head of an outgoing request.
   package init(method: String, target: HTTPTarget, version: HTTPVersion = .http11, fields: HTTPFields = [:]) {
     self.method = method
     self.target = target
@@ -17,9 +14,9 @@ package struct HTTPRequestHead: Equatable, Sendable {
     self.fields = fields
   }
 
-  /// Reads a head from the first byte of a message on; what follows its blank line is not looked at.
+  /// Parses the head at the start of `bytes`, and ignores anything after its blank line.
   ///
-  /// Empty lines before it are no part of it: a reader that forgives them (RFC 9112 section 2.2) leaves them out.
+  /// Leading empty lines are an error. A caller that tolerates them (RFC 9112 section 2.2) must remove them first.
   package static func parse(
     _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .ofClients
   ) throws(HTTPSyntaxError) -> HTTPParsed<HTTPRequestHead> {
@@ -27,12 +24,12 @@ package struct HTTPRequestHead: Equatable, Sendable {
     var (head, host) = try parseRequestLine(bytes.extracting(lines.startLine))
     head.fields = try HTTPFields.parse(bytes, lines: lines)
     try head.checkHost()
-    // The host in the target counts, whatever the field says (RFC 9112 section 3.2.2).
+    // A host in the request target overrides the Host field (RFC 9112 section 3.2.2).
     if let host { head.fields.replace("Host", by: host) }
     return .head(head, byteCount: lines.byteCount)
   }
 
-  /// The head without its fields, and the host where the target names one.
+  /// Returns a head without fields, and the host if the target is in absolute form.
   private static func parseRequestLine(
     _ line: Span<UInt8>
   ) throws(HTTPSyntaxError) -> (head: HTTPRequestHead, host: String?) {
@@ -51,7 +48,8 @@ package struct HTTPRequestHead: Equatable, Sendable {
     return (head, target[0] == HTTPByte.slash ? nil : HTTPTarget.host(of: target))
   }
 
-  /// Exactly one Host in HTTP/1.1 and at most one in HTTP/1.0, of the bytes a host may have (RFC 9112 section 3.2).
+  /// Requires exactly one Host field in HTTP/1.1 and at most one in HTTP/1.0, with only the bytes that are valid in a
+  /// host (RFC 9112 section 3.2).
   private func checkHost() throws(HTTPSyntaxError) {
     guard let index = fields.firstIndex(named: "host") else {
       if version == .http10 { return }
@@ -70,7 +68,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
   /// Whether the client waits for 100 (Continue) before it sends the body; never in HTTP/1.0 (RFC 9110 section 10.1.1).
   package var expectsContinue: Bool { version == .http11 && fields.contains(token: "100-continue", in: "expect") }
 
-  /// The head as it goes over the wire, its blank line included. Traps if the method is no token.
+  /// Returns the head in wire format, including its blank line. Traps if the method is not a token.
   package func encoded() -> [UInt8] {
     precondition(!method.isEmpty && method.utf8.allSatisfy(HTTPByte.isToken), "the method is not a token")
     var output: [UInt8] = []

@@ -2,21 +2,19 @@
 package struct HTTPResponseHead: Equatable, Sendable {
   /// The status code, 100 to 599.
   package var status: Int
-  /// The version in the status line.
   package var version: HTTPVersion
-  /// The fields in order.
   package var fields: HTTPFields
 
-  /// A response of our own.
+  /// Creates the head of an outgoing response.
   package init(status: Int, version: HTTPVersion = .http11, fields: HTTPFields = [:]) {
     self.status = status
     self.version = version
     self.fields = fields
   }
 
-  /// Reads a head from the first byte of a message on; what follows its blank line is not looked at.
+  /// Parses the head at the start of `bytes`, and ignores anything after its blank line.
   ///
-  /// The reason phrase is checked and dropped: it means nothing to a program (RFC 9112 section 4).
+  /// The reason phrase is validated and discarded, because it has no meaning for a program (RFC 9112 section 4).
   package static func parse(_ bytes: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPParsed<HTTPResponseHead> {
     guard let lines = try HTTPHeadLines.scan(bytes) else { return .needMore }
     var head = try parseStatusLine(bytes.extracting(lines.startLine))
@@ -47,7 +45,8 @@ package struct HTTPResponseHead: Equatable, Sendable {
   /// Whether the connection can take another request after this response (RFC 9112 section 9.3).
   package var keepAlive: Bool { fields.keepsConnectionAlive(in: version) }
 
-  /// The head as it goes over the wire, its blank line included, and a body. Traps if the status is not in 100 to 599.
+  /// Returns the head in wire format, including its blank line, followed by `body`. Traps if the status is not in 100
+  /// to 599.
   package func encoded(followedBy body: [UInt8] = []) -> [UInt8] {
     precondition((100...599).contains(status), "a status code is not in 100 to 599")
     var output: [UInt8] = []
@@ -65,7 +64,8 @@ package struct HTTPResponseHead: Equatable, Sendable {
   }
 }
 
-/// The status codes that kvnode sends and what they are called (RFC 9110 section 15; 431 is RFC 6585, 507 RFC 4918).
+/// The reason phrases of the status codes that kvnode sends (RFC 9110 section 15; 431 is from RFC 6585, 507 from RFC
+/// 4918).
 package enum HTTPStatus {
   /// The reason phrase of a status code; empty, which is allowed, for a code that kvnode does not send.
   package static func reasonPhrase(_ status: Int) -> String {

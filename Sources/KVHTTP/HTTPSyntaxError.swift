@@ -1,17 +1,18 @@
-/// What is wrong with bytes that claim to be HTTP/1; the cases divide by what a server answers.
+/// An error in parsing an HTTP/1 message. Each case corresponds to a response status.
 ///
-/// After any of them the connection's framing is lost: answer, then close.
+/// After any of these errors, the message boundaries are unknown, so the server must respond and then close the
+/// connection.
 package enum HTTPSyntaxError: Error, Equatable, Sendable {
-  /// The bytes break RFC 9112 or RFC 9110: 400.
+  /// The message violates RFC 9112 or RFC 9110: 400.
   case bad(String)
-  /// A head or trailer section passes the limits: 431.
+  /// A head or trailer section exceeds the limits: 431.
   case tooLarge(String)
-  /// HTTP, but of a version other than 1.0 and 1.1: 505.
+  /// An HTTP version other than 1.0 and 1.1: 505.
   case unsupportedVersion(String)
   /// A transfer coding other than `chunked`: 501.
   case unsupportedTransferCoding(String)
 
-  /// The status code that tells the peer.
+  /// The status code to respond with.
   package var status: Int {
     switch self {
     case .bad: 400
@@ -21,7 +22,7 @@ package enum HTTPSyntaxError: Error, Equatable, Sendable {
     }
   }
 
-  /// One line that says what was wrong with what; bytes of the peer in it are escaped and cut short.
+  /// A one-line description of the error. Any input that it quotes is escaped and truncated.
   package var reason: String {
     switch self {
     case .bad(let reason), .tooLarge(let reason), .unsupportedVersion(let reason),
@@ -32,12 +33,11 @@ package enum HTTPSyntaxError: Error, Equatable, Sendable {
 }
 
 extension HTTPSyntaxError: CustomStringConvertible {
-  /// The reason.
   package var description: String { reason }
 }
 
 extension HTTPSyntaxError {
-  /// Some bytes of the peer in quotes, fit for a reason: escaped, and at most 60 of them.
+  /// Quotes untrusted bytes for an error message: escaped, and truncated to 60 bytes.
   package static func quote(_ bytes: Span<UInt8>) -> String {
     let shownMax = 60
     let shown = PrintableText.escape([UInt8](copying: bytes, 0..<min(bytes.count, shownMax)))

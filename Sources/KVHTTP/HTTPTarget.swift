@@ -1,14 +1,14 @@
-/// What a request is about: a path and perhaps a query, both as they stand in the request line (RFC 9112 section 3.2).
+/// A request target: a path and an optional query, both encoded as in the request line (RFC 9112 section 3.2).
 package struct HTTPTarget: Equatable, Sendable {
   /// The path, still percent-encoded: it begins with a slash, or is `*` alone.
   package let path: [UInt8]
-  /// What follows the first `?`, still percent-encoded; nil if there is none.
+  /// The text after the first `?`, still percent-encoded, or nil if there is no `?`.
   package let query: [UInt8]?
 
-  /// The parameters of the query as they were sent, without empty ones. Unlike `HTTPQuery`, this takes any query.
+  /// The query's non-empty parameters, still encoded. Unlike `HTTPQuery`, this accepts any query.
   package var encodedParameters: [ArraySlice<UInt8>] { query?.split(separator: UInt8(ascii: "&")) ?? [] }
 
-  /// The target that names a key.
+  /// Creates the target for a key, by percent-encoding the key as the path.
   package init(key: [UInt8], query: [UInt8]? = nil) {
     path = [HTTPByte.slash] + PercentCoding.encode(key)
     self.query = query
@@ -19,8 +19,8 @@ package struct HTTPTarget: Equatable, Sendable {
     self.query = query
   }
 
-  /// Reads the middle word of a request line: `/path?query`, `*`, or `http://host/path?query`, of which only path and
-  /// query are kept here. The authority form is for proxies, and refused.
+  /// Parses a request target: `/path?query`, `*`, or `http://host/path?query`, of which only the path and query are
+  /// kept. The authority form is only for proxies, and is refused.
   package static func parse(_ target: Span<UInt8>) throws(HTTPSyntaxError) -> HTTPTarget {
     for index in target.indices where !HTTPByte.isTarget(target[index]) {
       let wrong = HTTPSyntaxError.quote(target.extracting(index..<(index + 1)))
@@ -40,7 +40,7 @@ package struct HTTPTarget: Equatable, Sendable {
     return HTTPTarget(path: path, query: query)
   }
 
-  /// The host of a target of the absolute form that could be read; nil if it is another.
+  /// Returns the host of a valid target in absolute form, or nil for any other target.
   static func host(of target: Span<UInt8>) -> String? {
     guard let start = endOfPrefix("http://", of: target) ?? endOfPrefix("https://", of: target),
       let end = try? endOfAuthority(target)
@@ -48,7 +48,7 @@ package struct HTTPTarget: Equatable, Sendable {
     return String(decoding: [UInt8](copying: target, start..<end), as: UTF8.self)
   }
 
-  /// The index after the scheme and the host of an absolute form, where its path, its query or nothing follows.
+  /// Returns the index after the scheme and host of a target in absolute form.
   private static func endOfAuthority(_ target: Span<UInt8>) throws(HTTPSyntaxError) -> Int {
     guard let hostStart = endOfPrefix("http://", of: target) ?? endOfPrefix("https://", of: target) else {
       throw .bad("the request target \(HTTPSyntaxError.quote(target)) is neither a path nor an http URI")
@@ -70,15 +70,15 @@ package struct HTTPTarget: Equatable, Sendable {
     return HTTPByte.isEqualIgnoringCase(target.extracting(0..<length), prefix.utf8.span) ? length : nil
   }
 
-  /// The path, percent-decoded, without its first slash; slashes inside are part of it.
+  /// Returns the percent-decoded path without its leading slash. Other slashes are part of the key.
   ///
-  /// It may be empty or too long for a key: that is for the key's own type to judge. `*` names no key.
+  /// The result may be empty or too long for a key; `Key` validates that. The target `*` is an error.
   package func keyBytes() throws(HTTPSyntaxError) -> [UInt8] {
     guard path.first == HTTPByte.slash else { throw .bad("the request target '*' names no key") }
     return try PercentCoding.decode(path.span.extracting(1..<path.count))
   }
 
-  /// Path and query as they stand in a request line.
+  /// Appends the path and query as they appear in a request line.
   package func encode(into output: inout [UInt8]) {
     output.append(contentsOf: path)
     if let query {

@@ -1,6 +1,7 @@
-/// What a client states a body's digest to be: Content-Digest and Repr-Digest (RFC 9530), or Content-MD5 (RFC 1864).
+/// A digest of a body, as a client declares it in Content-Digest or Repr-Digest (RFC 9530), or in Content-MD5 (RFC
+/// 1864).
 package struct StatedDigest: Equatable, Sendable {
-  /// The algorithms that are computed, by their names in RFC 9530; those that it lacks are named as in S3.
+  /// The supported algorithms, with their names from RFC 9530. Algorithms that the RFC lacks have their S3 names.
   package enum Algorithm: String, CaseIterable, Sendable {
     case sha256 = "sha-256"
     case sha512 = "sha-512"
@@ -17,7 +18,7 @@ package struct StatedDigest: Equatable, Sendable {
     /// XXH3 with 128 bits.
     case xxhash128
 
-    /// How many bytes a digest has.
+    /// The length of a digest in bytes.
     package var byteCount: Int {
       switch self {
       case .sha256: 32
@@ -30,20 +31,20 @@ package struct StatedDigest: Equatable, Sendable {
     }
   }
 
-  /// The field it was stated in.
+  /// The name of the header field that carries the digest.
   package let field: String
   package let algorithm: Algorithm
   package let bytes: [UInt8]
 
-  /// A digest to be stated, or as it was.
   package init(field: String, algorithm: Algorithm, bytes: [UInt8]) {
     (self.field, self.algorithm, self.bytes) = (field, algorithm, bytes)
   }
 
-  /// All digests that a head states. For a request that stores a whole representation all fields are about the same bytes.
+  /// Returns all digests that a head declares. In a request that stores a whole representation, all these fields
+  /// describe the same bytes.
   ///
-  /// Other algorithms are passed over, as RFC 9530 allows, unless a field has no other: then its sender would take for
-  /// checked what was not.
+  /// Unsupported algorithms are ignored, as RFC 9530 allows. A field with only unsupported algorithms is an error,
+  /// because its sender would wrongly assume that the body was verified.
   package static func parse(_ fields: HTTPFields) throws(HTTPSyntaxError) -> [StatedDigest] {
     var digests: [StatedDigest] = []
     for name in ["Content-Digest", "Repr-Digest"] where fields.contains(name) {
@@ -57,7 +58,7 @@ package struct StatedDigest: Equatable, Sendable {
     return digests
   }
 
-  /// The digests in the value of one field, each algorithm once.
+  /// Parses the digests in the value of one field, and returns one per algorithm.
   package static func parse(_ text: String, in field: String) throws(HTTPSyntaxError) -> [StatedDigest] {
     let stated = try dictionary(text, field)
     guard !stated.isEmpty else {
@@ -70,8 +71,8 @@ package struct StatedDigest: Equatable, Sendable {
       .compactMap { algorithm in stated.first { $0.algorithm == algorithm } }
   }
 
-  /// The algorithms by which a client wants digests of the value that it stores: Want-Repr-Digest (RFC 9530 section 4), of
-  /// which those that are not known here are passed over. A weight of 0 rules one out; other weights make no difference.
+  /// Returns the algorithms that a client requests in Want-Repr-Digest for the value that it stores (RFC 9530 section
+  /// 4). Unsupported algorithms and those with a weight of 0 are left out; other weights make no difference.
   package static func wanted(_ fields: HTTPFields) throws(HTTPSyntaxError) -> [Algorithm] {
     let name = wantField
     guard fields.contains(name) else { return [] }
@@ -87,18 +88,19 @@ package struct StatedDigest: Equatable, Sendable {
 
   private static let wantField = "Want-Repr-Digest"
 
-  /// The algorithms as a field, for a relayed request.
+  /// Appends a Want-Repr-Digest field with the algorithms, for a relayed request.
   package static func append(wanted: [Algorithm], to fields: inout HTTPFields) {
     if wanted.isEmpty { return }
     fields.append(wantField, wanted.map { "\($0.rawValue)=1" }.joined(separator: ", "))
   }
 
-  /// Digests as one field tells them.
+  /// Formats digests as the value of a single field.
   package static func dictionary(_ digests: [StatedDigest]) -> String {
     digests.map { "\($0.algorithm.rawValue)=:\(Base64.encode($0.bytes)):" }.joined(separator: ", ")
   }
 
-  /// Each algorithm has one digest, however often it is stated, or a head could make us compute hundreds.
+  /// Rejects different digests with the same algorithm. Otherwise one head could make the node compute hundreds of
+  /// digests.
   private static func check(_ digests: [StatedDigest], _ name: String) throws(HTTPSyntaxError) {
     for digest in digests
     where digests.contains(where: { $0.algorithm == digest.algorithm && $0.bytes != digest.bytes }) {
@@ -106,17 +108,17 @@ package struct StatedDigest: Equatable, Sendable {
     }
   }
 
-  /// The digests as fields, for a relayed request.
+  /// Appends a field for each digest, for a relayed request.
   package static func append(_ digests: [StatedDigest], to fields: inout HTTPFields) {
     for digest in digests { fields.append(digest.field, digest.text) }
   }
 
-  /// What its field says.
+  /// The digest formatted as the value of its field.
   package var text: String {
     field == "Content-MD5" ? Base64.encode(bytes) : Self.dictionary([self])
   }
 
-  /// A dictionary of byte sequences (RFC 8941 sections 3.2 and 3.3.5).
+  /// Parses a structured dictionary of byte sequences (RFC 8941 sections 3.2 and 3.3.5).
   private static func dictionary(_ text: String, _ field: String) throws(HTTPSyntaxError) -> [StatedDigest] {
     var digests: [StatedDigest] = []
     for member in try members(text, field) {
@@ -130,7 +132,7 @@ package struct StatedDigest: Equatable, Sendable {
     return digests
   }
 
-  /// The members of a dictionary with a value each; parameters are none of ours.
+  /// Splits a structured dictionary into its members, each of which must have a value. Parameters are ignored.
   private static func members(
     _ text: String, _ field: String
   ) throws(HTTPSyntaxError) -> [(algorithm: Algorithm?, value: ArraySlice<UInt8>, text: ArraySlice<UInt8>)] {

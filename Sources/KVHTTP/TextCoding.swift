@@ -1,8 +1,8 @@
 /// Percent-encoding of the bytes of keys in paths (RFC 3986 section 2.1).
 package enum PercentCoding {
-  /// The bytes with every `%XX` replaced by the byte it stands for; all else stays, `+` too.
+  /// Replaces every `%XX` with its byte. All other bytes, including `+`, are unchanged.
   ///
-  /// A `%` without two hexadecimal digits is an error: guessing would give two keys one name.
+  /// A `%` without two hexadecimal digits is an error, because guessing could map two different keys to the same name.
   package static func decode(_ text: Span<UInt8>) throws(HTTPSyntaxError) -> [UInt8] {
     if text.firstIndex(of: HTTPByte.percent) == nil { return [UInt8](copying: text, text.indices) }
     var bytes: [UInt8] = []
@@ -26,11 +26,11 @@ package enum PercentCoding {
     return bytes
   }
 
-  /// A key as it stands in a path, without the path's first slash: unreserved bytes and slashes stay, all others
+  /// Encodes a key as a path without the leading slash. Unreserved bytes and slashes are unchanged, and all others
   /// become `%XX` in upper case.
   ///
-  /// The dots of a segment that is just `.` or `..` are written `%2E`, for many clients resolve such segments
-  /// (RFC 3986 section 5.2.4) before they send a path.
+  /// The dots of a `.` or `..` segment are written as `%2E`, because many clients resolve such segments (RFC 3986
+  /// section 5.2.4) before they send a path.
   package static func encode(_ key: [UInt8]) -> [UInt8] {
     if isOwnPath(key.span) { return key }
     var path: [UInt8] = []
@@ -45,7 +45,7 @@ package enum PercentCoding {
     }
   }
 
-  /// Whether it is plain at a glance that nothing of a key needs encoding, as with most.
+  /// Returns true if a quick check shows that the key needs no encoding, as is the case for most keys.
   package static func isOwnPath(_ key: Span<UInt8>) -> Bool {
     var previous = HTTPByte.slash
     for index in key.indices {
@@ -62,7 +62,8 @@ package enum PercentCoding {
     append(segment, keepingUnreserved: !isDotSegment, to: &path)
   }
 
-  /// A name or a value as it stands in a query, or a segment of a path whose dots mean nothing: only unreserved bytes stay.
+  /// Encodes a query name or value, or a path segment in which dots have no special meaning. Only unreserved bytes are
+  /// unchanged.
   package static func encode(component: some Sequence<UInt8>) -> [UInt8] {
     var text: [UInt8] = []
     append(component, keepingUnreserved: true, to: &text)
@@ -79,7 +80,7 @@ package enum PercentCoding {
     }
   }
 
-  /// Adds a byte as `%XX`.
+  /// Appends a byte as `%XX`.
   package static func append(escaping byte: UInt8, to text: inout [UInt8]) {
     text.append(HTTPByte.percent)
     text.append(Hexadecimal.digit(byte >> 4, ten: UInt8(ascii: "A")))
@@ -87,9 +88,9 @@ package enum PercentCoding {
   }
 }
 
-/// Bytes as hexadecimal digits.
+/// Converts between bytes and hexadecimal digits.
 package enum Hexadecimal {
-  /// Two digits a byte, in lower case.
+  /// Returns two lower-case digits for each byte.
   package static func digits(_ bytes: [UInt8]) -> String {
     let digits = [UInt8](capacity: 2 * bytes.count) { digits in
       for byte in bytes {
@@ -100,14 +101,14 @@ package enum Hexadecimal {
     return String(decoding: digits, as: UTF8.self)
   }
 
-  /// Puts down the 16 digits of a number.
+  /// Appends a number as 16 digits.
   package static func write(_ number: UInt64, to text: inout OutputSpan<UInt8>) {
     for shift in stride(from: UInt64(60), through: 0, by: -4) {
       text.append(digit(UInt8(truncatingIfNeeded: number >> shift & 0x0F)))
     }
   }
 
-  /// The bytes of digits in lower or upper case, or nil if the text has others, or an odd number.
+  /// Decodes digits in either case. Returns nil if there is any other character, or an odd number of digits.
   package static func bytes(_ digits: ArraySlice<UInt8>) -> [UInt8]? {
     guard digits.count.isMultiple(of: 2) else { return nil }
     var bytes: [UInt8] = []
@@ -125,11 +126,11 @@ package enum Hexadecimal {
   }
 }
 
-/// Bytes from outside, made fit for a line that people read.
+/// Makes untrusted bytes safe to show in a log line or message.
 package enum PrintableText {
   /// Keeps well-formed UTF-8 and writes control characters, backslashes and malformed bytes as `\xNN`.
   package static func escape(_ bytes: [UInt8]) -> String {
-    // Most texts are plain, and those of nodes come with every request.
+    // Fast path: most texts are plain ASCII, and texts from other nodes arrive with every request.
     if HTTPByte.isPlain(bytes.span), !bytes.contains(UInt8(ascii: "\\")) {
       return String(decoding: bytes, as: UTF8.self)
     }
@@ -148,13 +149,14 @@ package enum PrintableText {
     return text
   }
 
-  /// The same for a message whose author has escaped what it quotes: backslashes stay, so that nothing is escaped twice.
+  /// Like `escape`, but keeps backslashes. Use it for a message whose quoted parts are already escaped, so that nothing
+  /// is escaped twice.
   package static func sanitize(_ message: some Collection<UInt8>) -> String {
     message.split(separator: UInt8(ascii: "\\"), omittingEmptySubsequences: false).map { escape(Array($0)) }.joined(
       separator: "\\")
   }
 
-  /// Leaves out the middle: a message begins with a key, and ends with what is wrong.
+  /// Shortens a text by removing its middle, because a message starts with the key and ends with the error.
   package static func shortened(_ text: String, to characterCount: Int) -> String {
     text.count > characterCount ? "\(text.prefix(characterCount / 2))…\(text.suffix(characterCount / 2))" : text
   }

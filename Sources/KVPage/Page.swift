@@ -1,14 +1,15 @@
 import KVHTTP
 
-/// The page on which people look at a cluster, store and fetch: one document that has all it needs in it, and the fields that
-/// confine it to that.
+/// The web interface for inspecting a cluster and for storing and fetching values. It consists of one self-contained
+/// HTML document, and the header fields that keep the browser from loading anything else.
 package struct Page: Sendable {
-  /// The document from behind its first tag on, which is in its second line.
+  /// The document without its first two lines (the doctype and the `<html>` tag), which `text` generates.
   private let rest: [UInt8]
-  /// What goes with it in the head of an answer.
+  /// The header fields to send with the document.
   package let fields: HTTPFields
 
-  /// The scripts in the order in which they run, as one: what a file declares the later ones know.
+  /// The scripts in execution order. They are concatenated into one, so each file can use the declarations of earlier
+  /// files.
   private static let scripts = [
     PackageResources.format_js, PackageResources.node_js, PackageResources.keys_js, PackageResources.place_js,
     PackageResources.alarms_js, PackageResources.cluster_js, PackageResources.figures_js, PackageResources.hosts_js,
@@ -21,9 +22,9 @@ package struct Page: Sendable {
     PackageResources.page_js,
   ]
 
-  /// Puts the files together. `digest` is SHA-256.
+  /// Assembles the document from the embedded files. `digest` must compute SHA-256.
   package init(digest: ([UInt8]) -> [UInt8]) {
-    // What is for narrow windows overrides the rest.
+    // The styles for narrow windows come last, so that they override the others.
     let style = PackageResources.page_css + PackageResources.values_css + PackageResources.narrow_css
     let script = Array(Self.scripts.joined())
     rest = Self.filled(PackageResources.page_html, ["<style>": style, "<script>": script])
@@ -35,17 +36,17 @@ package struct Page: Sendable {
     ]
   }
 
-  /// Where the page finds values.
+  /// The port on which the page can access values.
   package enum Values: Equatable, Sendable {
-    /// Under the port that has served it.
+    /// The port that served the page.
     case here
-    /// Under another port of the same host.
+    /// Another port of the same host.
     case atPort(UInt16)
-    /// Nowhere, as the node serves no page beside them.
+    /// None, because the node does not serve the page on the port for values.
     case nowhere
   }
 
-  /// The document.
+  /// Returns the complete document.
   package func text(values: Values) -> [UInt8] {
     let place =
       switch values {
@@ -56,8 +57,9 @@ package struct Page: Sendable {
     return Array("<!DOCTYPE html>\n<html lang=\"en\" data-values=\"\(place)\">\n".utf8) + rest
   }
 
-  /// Nothing runs but the page's own script, which can make no HTML out of text, and nothing is loaded but from the node that
-  /// served it. The frame is for the browser's viewer of PDFs, which gets them from the script.
+  /// Returns the Content-Security-Policy. Only the page's own script may run, it cannot turn text into HTML, and
+  /// resources load only from the node that served the page. Blob frames are allowed for the browser's PDF viewer,
+  /// which gets its files from the script.
   private static func policy(styleHash: [UInt8], scriptHash: [UInt8]) -> String {
     [
       "default-src 'none'", "script-src 'sha256-\(Base64.encode(scriptHash))'",
@@ -67,7 +69,8 @@ package struct Page: Sendable {
     ].joined(separator: "; ")
   }
 
-  /// The document with the contents of some of its elements, which stand in it empty, each a tag on a line of its own.
+  /// Returns the document without its first two lines, with `contents` inserted after the matching opening tags. Each
+  /// such tag must be on a line of its own.
   private static func filled(_ document: [UInt8], _ contents: [String: [UInt8]]) -> [UInt8] {
     var text: [UInt8] = []
     for line in document.split(separator: HTTPByte.lineFeed).dropFirst(2) {

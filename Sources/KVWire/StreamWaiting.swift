@@ -3,33 +3,34 @@ import KVLinux
 
 /// Waiting until a stream is ready.
 extension Stream {
-  /// What a stream is waited for.
+  /// The condition that a wait on a stream waits for.
   package enum Readiness: Sendable {
     /// Bytes, the end of the stream or an error can be read.
     case readable
     /// Bytes can be sent.
     case writable
-    /// Either.
+    /// The stream is readable or writable.
     case readableOrWritable
 
-    /// The other direction.
+    /// The condition to wait for instead when TLS needs the opposite direction (`TLSSession.isCrossed`).
     fileprivate var crossed: Readiness {
       switch self {
       case .readable: .writable
       case .writable: .readable
-      // A task that sends and listens at once has sent last.
+      // A task that waits for both was last trying to send, so it is the write that needs input.
       case .readableOrWritable: .readable
       }
     }
   }
 
-  /// Waits until the stream is ready for that, by default within the idle limit.
+  /// Waits until the stream is ready, by default for up to the idle timeout.
   nonisolated(nonsending) package func wait(
     _ readiness: Readiness, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt,
     interruptible: Bool = false, by interrupter: Interrupter? = nil
   ) async throws(StreamError) {
     if readiness != .writable, session?.mayHoldMore == true { return }
-    // Linux 6.1 may have encrypted all that there is room for, and wait for more before it sends any of that.
+    // With kernel TLS, Linux 6.1 may fill the send buffer with encrypted records and wait for more data before sending
+    // any.
     if readiness != .readable, session?.takesPlainBytes == true { socket.sendHeldBack() }
     let silenceEnd = readiness == .readable ? silenceEnd : nil
     let wakeup = await IOExecutor.current.wait(
@@ -39,7 +40,7 @@ extension Stream {
     if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
   }
 
-  /// Waits until something can be read here or from the other stream.
+  /// Waits until this stream or `other` is readable.
   nonisolated(nonsending) package func waitReadable(
     or other: borrowing Stream, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt
   ) async throws(StreamError) {

@@ -2,9 +2,10 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// How long a transfer waits for one of its ends, and how many bytes move meanwhile. A long transfer is reported in pieces, so that
-/// a slow host is noticed before its end.
+/// Measures how long a transfer waits for one of its ends, and how many bytes it moves meanwhile. A long transfer is
+/// reported in several samples, so that a slow host is noticed before the transfer ends.
 package final class WaitMeter: Sendable {
+  /// The waiting time and the bytes moved during one part of a transfer.
   package struct Sample: Equatable, Sendable {
     package var waited = Duration.zero
     package var byteCount = 0
@@ -12,7 +13,7 @@ package final class WaitMeter: Sendable {
     package init(waited: Duration = .zero, byteCount: Int = 0) { (self.waited, self.byteCount) = (waited, byteCount) }
   }
 
-  /// After so much waiting a piece is reported.
+  /// A sample is reported once it has accumulated this much waiting time.
   package static let pieceWait = Duration.milliseconds(250)
 
   private let state = Mutex((piece: Sample(), total: Duration.zero, isHeld: false))
@@ -24,7 +25,7 @@ package final class WaitMeter: Sendable {
 
   package func moved(_ byteCount: Int) { state.withLock { $0.piece.byteCount += byteCount } }
 
-  /// Counts a wait that ends now. Returns the piece that it has completed.
+  /// Records a wait that ends now. If that completes a sample, reports and returns the sample.
   @discardableResult
   package func waited(since began: Instant) -> Sample? {
     let duration = Instant.now.since(began)
@@ -37,10 +38,10 @@ package final class WaitMeter: Sendable {
     return piece
   }
 
-  /// Reports nothing before `finish`, or from now on in pieces again. What has not been reported is forgotten.
+  /// Suspends reporting until `finish`, or resumes it. Either way, the current unreported sample is discarded.
   package func holdReports(_ isHeld: Bool) { state.withLock { ($0.isHeld, $0.piece) = (isHeld, Sample()) } }
 
-  /// Reports the rest of a transfer that is complete.
+  /// Reports the last sample of a completed transfer.
   package func finish() {
     let piece = state.withLock { exchange(&$0.piece, with: Sample()) }
     if piece != Sample() { report(piece) }
@@ -48,7 +49,7 @@ package final class WaitMeter: Sendable {
 }
 
 extension WaitMeter? {
-  /// Counts the time that a call takes as waiting, also if it fails.
+  /// Records the duration of `wait` as waiting time, even if it throws.
   nonisolated(nonsending) package func timing<Value, Failure>(
     _ wait: nonisolated(nonsending) () async throws(Failure) -> Value
   ) async throws(Failure) -> Value {

@@ -1,13 +1,15 @@
 import KVCore
 import KVLinux
 
-/// `kvnode --list-disks`: what the service's helper, which runs as root, has to know of `Disks=`.
+/// The output of `kvnode --list-disks`, which gives the service's root helper the information that it needs about
+/// `Disks=`.
 enum DiskListing {
-  /// A line `pattern PATTERN` for each of them, `disk PATH` for each mounted file system, and `writable PATH` for each directory that the sandbox must leave open.
+  /// Returns a line `pattern PATTERN` for each pattern, `disk PATH` for each matching mount, and `writable PATH` for
+  /// each directory that the sandbox must keep writable.
   static func text(_ patterns: [String], _ mounts: MountTable) -> String {
-    // The lines go through a shell and into a unit.
+    // Only plain paths are listed, because the lines pass through a shell and into a systemd unit.
     let disks = mounts.disks(matching: patterns).map(\.path).filter(DiskSettings.isPlain)
-    // The directory above the mount points: a disk that fails must not keep the sandbox from being set up.
+    // Prefer the directory above the mount points, so that a failed disk cannot prevent the sandbox from being set up.
     let writable = patterns.flatMap { pattern in
       let fixed = pattern.split(separator: "/").dropLast().prefix { !$0.contains(where: "*?[".contains) }
       return fixed.isEmpty ? disks.filter { MountTable.matches($0, [pattern]) } : ["/" + fixed.joined(separator: "/")]

@@ -5,10 +5,11 @@ import KVServer
 import KVStore
 import Logging
 
-/// The daemon: reads the configuration, opens the store and the sockets, serves until told to stop.
+/// The daemon's entry point. It reads the configuration, opens the store and the sockets, and serves until it is
+/// stopped.
 @main
 enum Kvnode {
-  /// How long the end of the process waits for the process that reads the log.
+  /// How long the process waits at exit for queued log entries to be written.
   private static let logFlushTimeout = Duration.seconds(1)
 
   static func main() {
@@ -33,7 +34,7 @@ enum Kvnode {
     Process.exit(0)
   }
 
-  /// It reads no secret and no store.
+  /// Prints the output of `--list-disks`, without reading any secret or store.
   private static func listDisks(_ files: ConfigurationFiles) {
     do {
       let patterns = try Configuration.parse(files: files.read(), hostName: Process.hostName, isNode: false)
@@ -62,7 +63,7 @@ enum Kvnode {
       warn(loaded.warnings)
       return loaded
     } catch {
-      // A key that was ignored often explains an error.
+      // A warning about an ignored setting often explains the error.
       warn(error.warnings)
       end(ExitStatus.configuration, error.problems.map(\.description))
     }
@@ -77,7 +78,7 @@ enum Kvnode {
   ) {
     let configuration = loaded.configuration
     do {
-      // Signals are blocked before the first thread starts, so that all threads inherit it.
+      // Signals are blocked before the first thread starts, so that all threads inherit the signal mask.
       let signals = try Signals()
       let openFilesMax = try Process.raiseOpenFilesLimit()
       let isJournal = Journal.isStandardError
@@ -158,7 +159,7 @@ enum Kvnode {
   private static func tell(_ line: String) { Process.writeError("kvnode: \(line)\n") }
 }
 
-/// How the process ends (sysexits.h).
+/// The exit statuses of the process (sysexits.h).
 enum ExitStatus {
   static let usage: Int32 = 64
   static let unavailable: Int32 = 69

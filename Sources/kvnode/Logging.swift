@@ -1,20 +1,20 @@
 import KVLinux
 import Logging
 
-/// A message on its way to the log, with what goes along.
+/// A queued log message, with its metadata and source location.
 struct LogEntry: Sendable {
   let level: Logger.Level
   let message: Logger.Message
   let metadata: Logger.Metadata
-  /// The module that logged it.
+  /// The module that logged the message.
   let source: String
   let file: String
   let function: String
   let line: UInt
-  /// When it was logged.
+  /// The formatted time at which the message was logged.
   let time: String
 
-  /// What tells of entries that had to be dropped.
+  /// Returns the entry that reports how many entries were dropped.
   static func dropped(_ count: Int) -> LogEntry {
     LogEntry(
       level: .warning, message: "log lines were dropped, because nobody read them in time",
@@ -23,7 +23,7 @@ struct LogEntry: Sendable {
   }
 }
 
-/// Puts messages into the queue to the log.
+/// A `LogHandler` that pushes messages onto a `LogQueue`, so that logging never blocks.
 struct QueueLogHandler: LogHandler {
   let queue: LogQueue<LogEntry>
   var metadata: Logger.Metadata = [:]
@@ -46,8 +46,8 @@ struct QueueLogHandler: LogHandler {
   }
 }
 
-/// Where log entries end: the journal, with a field for each piece of metadata (`key` becomes `KVNODE_KEY=`), or standard
-/// error, a line each.
+/// Writes log entries to the journal, with a field for each metadata item (`key` becomes `KVNODE_KEY=`), or to standard
+/// error, one line each.
 enum LogSink {
   /// Writes an entry. May block.
   static func write(_ entry: LogEntry, toJournal: Bool) {
@@ -65,7 +65,7 @@ enum LogSink {
     ] + entry.metadata.map { "KVNODE_\($0.key.uppercased())=\($0.value)" }
   }
 
-  /// The level as syslog(3) counts it.
+  /// Returns the syslog(3) priority of a level.
   private static func priority(_ level: Logger.Level) -> Int {
     switch level {
     case .trace, .debug: 7
@@ -78,23 +78,24 @@ enum LogSink {
   }
 }
 
-/// A log message as one line for people.
+/// Formats a log message as one human-readable line.
 enum LogLine {
-  /// The metadata in the order of their names, a space before each.
+  /// Returns the metadata as `name=value` pairs sorted by name, each preceded by a space.
   static func fields(_ metadata: Logger.Metadata) -> String {
     metadata.sorted { $0.key < $1.key }.map { " \($0.key)=\(text(of: $0.value, named: $0.key))" }.joined()
   }
 
-  /// Clients choose keys, and so the names of files. One that could be read as several fields stands in double quotes.
+  /// Formats a metadata value. Clients choose keys, and therefore file names, so such a value is quoted if it could be
+  /// misread as several fields.
   private static func text(of value: Logger.Metadata.Value, named name: String) -> String {
     let text = "\(value)"
     let isAmbiguous = text.unicodeScalars.contains { $0.properties.isWhitespace || $0 == "=" || $0 == "\"" }
     guard name == "key" || name == "file", isAmbiguous else { return text }
-    // Backslashes and control characters are written the same way already.
+    // Backslashes and control characters have already been escaped as `\xNN`.
     return "\"\(text.unicodeScalars.map { $0 == "\"" ? "\\x22" : String($0) }.joined())\""
   }
 
-  /// The message, then its metadata in the order of their names.
+  /// Returns the message followed by its metadata, sorted by name.
   static func text(_ message: Logger.Message, _ metadata: Logger.Metadata) -> String {
     "\(message)\(fields(metadata))"
   }

@@ -1,6 +1,6 @@
-/// What the command line asks for.
+/// The parsed command line of `kvnode`.
 struct Options: Equatable {
-  /// What to do.
+  /// The mode in which the program runs.
   enum Action: Equatable {
     case run
     case checkConfiguration
@@ -24,15 +24,15 @@ struct Options: Equatable {
     """
 
   var action = Action.run
-  /// The file named on the command line; it must exist.
+  /// The configuration file given with `--config`. If one is given, it must exist.
   var configurationFile: String?
 
-  /// Where the node remembers its store, if it is to.
+  /// The directory given with `--state`, in which the node records the identity of its store.
   var stateDirectory: String?
-  /// Whether a check says only what is wrong.
+  /// Whether `--check-config` prints only problems.
   var isQuiet = false
 
-  /// Reads the arguments after the program's name.
+  /// Parses the arguments that follow the program's name.
   init(parsing arguments: [String]) throws(UsageError) {
     var rest = arguments[...]
     while let argument = rest.popFirst() {
@@ -60,7 +60,7 @@ struct Options: Equatable {
   }
 }
 
-/// A command line that means nothing.
+/// An invalid command line.
 struct UsageError: Error, Equatable {
   let message: String
 }

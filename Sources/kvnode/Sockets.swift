@@ -3,7 +3,8 @@ import KVLinux
 import KVServer
 import Logging
 
-/// Where the listening sockets come from: the service manager if it passed any, else `Listen=` and `AdminListen=`.
+/// Opens the listening sockets. It uses the service manager's sockets if any were passed, and otherwise binds `Listen=`
+/// and `AdminListen=`.
 enum Sockets {
   private static let backlog: Int32 = 4096
 
@@ -13,8 +14,8 @@ enum Sockets {
     return try adopt(passed, listen: configuration.listen, logger)
   }
 
-  /// The warning about a `Listen=` that systemd has not opened; nil if it has opened all. The default counts too, since
-  /// kvctl connects to it.
+  /// Returns a warning if systemd has not opened one of the `Listen=` addresses, and nil otherwise. The default address
+  /// counts too, because kvctl connects to it.
   static func mismatch(listen: [ListenAddress], opened: [ListenAddress]) -> String? {
     let served = Set(opened.map(normalized))
     guard let missing = listen.first(where: { !served.contains(normalized($0)) }), !opened.isEmpty else { return nil }
@@ -23,7 +24,7 @@ enum Sockets {
       + "(systemctl edit kvnode.socket)"
   }
 
-  /// A wildcard address of either family as the port alone.
+  /// Converts an IPv4 or IPv6 wildcard address to a bare port, so that they compare as equal.
   private static func normalized(_ address: ListenAddress) -> ListenAddress {
     if case .address(let host, let port) = address, host.isUnspecified { return .port(port) }
     return address
@@ -33,7 +34,8 @@ enum Sockets {
     do throws(SystemError) { return try ServiceManager.passedSockets() } catch { throw .passing(error) }
   }
 
-  /// Passed sockets are told apart by name alone: their order differs between hosts and restarts.
+  /// Takes over the passed sockets. They are identified by name alone, because their order varies between hosts and
+  /// restarts.
   private static func adopt(
     _ passed: [ServiceManager.PassedSocket], listen: [ListenAddress], _ logger: Logger
   ) throws(SocketsError) -> [ListeningSocket] {
@@ -72,8 +74,8 @@ enum Sockets {
     do throws(SocketsError) {
       sockets.append(try bind(.admin, configuration.adminListen, "AdminListen"))
     } catch {
-      // Several nodes on one host share the default, and only one can have it. An address that the operator chose
-      // is another matter.
+      // Several nodes on one host share the default address, and only one can bind it. Failing to bind an address that
+      // the operator chose is an error.
       guard configuration.adminListen == Configuration.adminListenDefault else { throw error }
       logger.warning("the admin port is not served: \(error)")
     }
@@ -90,7 +92,7 @@ enum Sockets {
     }
   }
 
-  /// A port alone means both families; a kernel without IPv6 has only the one.
+  /// Listens on the address. A bare port means both IPv4 and IPv6, or only IPv4 if the kernel lacks IPv6.
   private static func listening(on address: ListenAddress) throws(SystemError) -> Socket {
     do throws(SystemError) {
       return try Socket.listening(on: SocketAddress(address), backlog: backlog)
@@ -101,14 +103,15 @@ enum Sockets {
   }
 }
 
-/// Why there is nothing to listen on. Each is one line for the operator who starts the node.
+/// Why the node cannot listen. Each description is one line for the operator who starts the node.
 enum SocketsError: Error, CustomStringConvertible {
   case binding(ListenAddress, setting: String, SystemError)
   case passing(SystemError)
   case noClientSocket
   case nothingToListenOn
 
-  /// Whether only an administrator can mend it. A port may become free, and an address come.
+  /// Whether only an administrator can fix the error. Other errors may be temporary: a port may become free, or an
+  /// address may be assigned later.
   var needsAdministrator: Bool {
     switch self {
     case .binding(_, _, let error): error.isForAdministrator
