@@ -5,13 +5,13 @@ import KVReplica
 import KVServer
 import KVStore
 
-/// `kvnode --check-config`: says what a configuration that can be used means on this host.
+/// Implements `kvnode --check-config`, which reports what a valid configuration means on this host.
 struct ConfigurationCheck {
   private let configuration: Configuration
 
   init(_ configuration: Configuration) { self.configuration = configuration }
 
-  /// Looks at all, and says what there is to know, or with `isQuiet` only what is wrong.
+  /// Runs all checks and prints a summary. With `isQuiet`, prints only problems.
   func run(isQuiet: Bool) {
     do throws(TLSError) {
       if let refusal = try TLSContexts(configuration.tls).refusalByPeers { throw refusal }
@@ -20,7 +20,7 @@ struct ConfigurationCheck {
     }
     UnresolvedPeer.look(configuration) { Kvnode.warn([$0]) }
     let drawn = drawnShares
-    // Nodes that cannot hold what their weights ask for.
+    // Warn about nodes that cannot receive the share of values that their weights ask for.
     if let drawn { Kvnode.warn(drawn.shares.lopsided(names: drawn.names)) }
     guard !isQuiet else { return }
     let standing: (contents: LayoutFile.Contents, disk: DiskID)?
@@ -62,7 +62,7 @@ struct ConfigurationCheck {
     tellStranded(topology, isDecided: layout != nil)
   }
 
-  /// Who may do what, where that depends on who asks.
+  /// A summary of the access control settings, or nil if access is unrestricted.
   private var access: String? {
     let access = configuration.access
     guard access.isGuarded else { return nil }
@@ -71,19 +71,19 @@ struct ConfigurationCheck {
     return "\(tokens), without one: \(access.anonymous?.description ?? "all from this host, none from others")"
   }
 
-  /// What each node is to hold, where that is drawn.
+  /// Each node's expected share of the values under rendezvous placement. Nil for other placements, and with `Disks=`.
   private var drawnShares: (names: [String], shares: MemberShares)? {
     let wish = DesiredMembers(configuration)
     guard wish.rule == .rendezvous, !wish.hosts.isEmpty, configuration.diskPatterns.isEmpty else { return nil }
     return (wish.names, MemberShares(members: wish.drawing(MD5.digest), copies: wish.copies))
   }
 
-  /// Says how many of the values that are stored here others answer for: no request finds those.
+  /// Prints how many locally stored values are stranded: they belong to other hosts, so no request finds them.
   private func tellStranded(_ topology: Topology, isDecided: Bool) {
     guard isDecided || !configuration.peers.isEmpty else { return }
-    // Their host gives them until there is a layout, and they move then.
+    // A host that was alone serves its values until there is a layout, and then moves them.
     if !isDecided, Joining.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }
-    // Values on their way lie where they do not belong yet, and every GET finds them.
+    // During a move, values are expected to be on hosts that do not own them, and every GET still finds them.
     if topology.layout?.next != nil { return }
     do throws(SystemError) {
       let stranded = try Stranded.count(
@@ -93,7 +93,8 @@ struct ConfigurationCheck {
         return Process.writeOutput("values       \(stranded.valueCount), none stranded\n")
       }
       let judge = isDecided ? "the layout" : "the peer list"
-      // Where hosts have still to agree, values of a single one move; what lies elsewhere stays where it is.
+      // Without a layout, a formerly single host's values will move once the hosts agree. With a layout, stranded
+      // values stay where they are.
       let consequence = isDecided ? "which no GET will find" : "which no GET finds until the nodes agree on a layout"
       Process.writeOutput(
         "values       \(stranded.valueCount), stranded \(stranded.total) (by \(judge) \(stranded.description)), "
