@@ -1,23 +1,24 @@
 import KVCore
 
-/// What a member draws for a slot, before its weight counts: −log2 of a number that is spread evenly over (0, 1).
+/// The pseudorandom number that a member draws for a slot in rendezvous hashing, before weighting: −log2 of a number
+/// that is uniformly distributed over (0, 1).
 ///
-/// All is done in integers, because the logarithms of two C libraries may differ in the last bit, and a bit is enough
-/// for two nodes to take different members for a slot's owner. docs/internals/placement.md has the formula.
+/// Only integer arithmetic is used. The logarithms of two C libraries may differ in the last bit, which is enough for
+/// two nodes to choose different owners for a slot. docs/internals/placement.md has the formula.
 package enum RendezvousDraw {
-  /// How many bits of a draw stand behind the point. With 24 bits of weight a product of both fits 64 bits.
+  /// The number of fractional bits in a draw. The product of a draw and a 24-bit weight then fits in 64 bits.
   package static let fractionBits = 34
-  /// The highest draw: −log2 of 2^−64, the least number.
+  /// The highest possible draw: −log2 of 2^−64, the smallest input.
   package static let highest: UInt64 = 64 << UInt64(fractionBits)
 
   private static let one: UInt64 = 1 << UInt64(fractionBits)
   private static let cellBits: UInt64 = 10
   private static let restBits: UInt64 = 32
 
-  /// log2(1 + i / 1024) for i from 0 through 1024, rounded down to 34 bits behind the point.
+  /// log2(1 + i / 1024) for i from 0 through 1024, rounded down to 34 fractional bits.
   static let logarithms: [UInt64] = (0...1024).map { logarithm(ofMantissa: (1024 + $0) << 53) }
 
-  /// What the member with this seed draws, at least 1: the least draw is the best.
+  /// Returns the draw of the member with `seed` for a slot. It is at least 1, and a lower draw is better.
   package static func draw(seed: UInt64, slot: Slot) -> UInt64 {
     negativeLogarithm(of: mix(seed &+ UInt64(slot.number) &* 0x9e37_79b9_7f4a_7c15) | 1)
   }
@@ -30,11 +31,11 @@ package enum RendezvousDraw {
     return mixed ^ (mixed &>> 33)
   }
 
-  /// −log2(odd / 2^64), with 34 bits behind the point.
+  /// Returns −log2(odd / 2^64) with 34 fractional bits.
   ///
-  /// The leading zeros are the whole part. Of the other bits ten choose a cell of the table and the next 32 the place
-  /// in it, where the logarithm is taken for a straight line. The line is below the curve by 2^−20 / (8 ln 2) at the
-  /// most, less than 2^−22. It never falls, and cells meet: so a greater number never has a greater draw.
+  /// The leading zeros give the integer part. Ten of the remaining bits select a cell of the table, and the next 32
+  /// interpolate linearly within it. The line is below the curve by at most 2^−20 / (8 ln 2), which is less than 2^−22.
+  /// It never decreases, and adjacent cells meet, so a larger input never has a larger draw.
   static func negativeLogarithm(of odd: UInt64) -> UInt64 {
     let zeros = UInt64(truncatingIfNeeded: odd.leadingZeroBitCount)
     let mantissa = odd &<< zeros
@@ -45,12 +46,13 @@ package enum RendezvousDraw {
     return (zeros &+ 1) &* one &- low &- ((rise &* rest) &>> restBits)
   }
 
-  /// log2(mantissa / 2^63), bit by bit: squaring a number doubles its logarithm, so that the bit before the point is
-  /// the next one, and halving the number takes it away. 2^64, which no mantissa can hold, is passed as 0.
+  /// Computes log2(mantissa / 2^63) bit by bit. Squaring a number doubles its logarithm, which moves the next bit
+  /// before the binary point, and halving the number removes that bit. Pass 0 for 2^64, which a mantissa cannot hold.
   ///
-  /// A squaring drops less than 2^−62 of the number, and each later one doubles that: in all less than 2^−26 of the
-  /// last bit. No entry of the table lies that little above a whole number of last bits, but the first, which is exact.
-  /// So all are what docs/internals/placement.md says, and the tests have their sum from another implementation.
+  /// Each squaring loses less than 2^−62 of the number, and each later one doubles that error, so the total is less
+  /// than 2^−26 of the last bit. No table entry is that close above a multiple of the last bit, except the first, which
+  /// is exact. So all entries match docs/internals/placement.md; the tests compare their sum with an independent
+  /// implementation.
   private static func logarithm(ofMantissa mantissa: UInt64) -> UInt64 {
     guard mantissa != 0 else { return one }
     var number = mantissa

@@ -1,48 +1,47 @@
 import KVCore
 
-/// A node among those that slots are shared out to.
+/// A host that takes part in rendezvous hashing.
 package struct RendezvousMember: Sendable, Hashable {
-  /// The weights there are; what 24 bits hold.
+  /// The valid weights, which fit in 24 bits.
   package static let weights = 1...(1 << 24) - 1
 
-  /// What tells it from the others; slots follow the name, wherever it stands in a list.
+  /// The member's unique name. Its slots depend on the name, not on its position in a list.
   package let name: String
   /// The first eight bytes, big-endian, of MD5(name).
   package let seed: UInt64
 
-  /// The seed that a name's MD5 gives.
+  /// Returns the seed for the MD5 digest of a name.
   package static func seed(digest: [UInt8]) -> UInt64 { digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
-  /// How much it is to hold in comparison with others.
+  /// The member's share of the slots, relative to the other members.
   package let weight: Int
-  /// What it may fail together with. A member without one fails alone: it is a zone of its own.
+  /// The member's failure zone. A member without one counts as a zone of its own.
   package let zone: String?
 
-  /// The member of that name.
   package init(name: String, seed: UInt64, weight: Int = 1, zone: String? = nil) {
     precondition(Self.weights.contains(weight), "a weight is 1 to \(Self.weights.upperBound)")
     (self.name, self.seed, self.weight, self.zone) = (name, seed, weight, zone)
   }
 
-  /// The same member with another weight.
+  /// Returns a copy with a different weight.
   package func weighing(_ weight: Int) -> RendezvousMember {
     RendezvousMember(name: name, seed: seed, weight: weight, zone: zone)
   }
 }
 
-/// Which members own a slot, in order, by highest random weight: each member draws for each slot, and who draws best in
-/// proportion to its weight comes first. So a member that leaves leaves to the others only what was its own.
-/// docs/internals/placement.md has the formula.
+/// Assigns each slot its ordered owners by weighted rendezvous (highest random weight) hashing. Each member draws a
+/// number for each slot, and the best draw relative to its weight comes first. So removing a member moves only that
+/// member's slots. docs/internals/placement.md has the formula.
 package struct RendezvousPlacement: Sendable {
-  /// How many owners a slot may have.
+  /// The valid numbers of owners per slot.
   package static let copyCounts = 1...7
 
-  /// The members as they were listed; owners are indices into them.
+  /// The members in their original order. Owners are indices into this array.
   package let members: [RendezvousMember]
-  /// How many owners a slot has: as many as were wished, or all members where these are fewer.
+  /// The number of owners per slot: the requested copies, or the number of members if that is lower.
   package let copyCount: Int
 
-  /// One member as the choice sees it.
+  /// The fields of a member that the selection needs.
   private struct Candidate {
     let seed: UInt64
     let weight: UInt64
@@ -50,11 +49,11 @@ package struct RendezvousPlacement: Sendable {
     let index: UInt16
   }
 
-  /// In the order of the names' bytes, so that of two with one score the first one met is the one to take.
+  /// The candidates, sorted by the bytes of their names, so that the first of two with equal scores wins.
   private let candidates: [Candidate]
   private let zoneCount: Int
 
-  /// Shares the slots out to members, whose names are all different.
+  /// Creates a placement. The members' names must be distinct.
   package init(members: [RendezvousMember], copies: Int) {
     precondition((1...Slot.count).contains(members.count), "a placement needs 1 to \(Slot.count) members")
     precondition(Self.copyCounts.contains(copies), "a slot has 1 to 7 owners")
@@ -71,7 +70,7 @@ package struct RendezvousPlacement: Sendable {
     }
   }
 
-  /// The slot's first owner, as an index into the members. Every request asks for it, so that it makes no list.
+  /// Returns the slot's first owner as an index into `members`. Every request needs it, so it does not allocate.
   package func firstOwner(of slot: Slot) -> Int {
     var (best, bestWeight, bestDraw): (Int, UInt64, UInt64) = (0, 0, 1)
     for candidate in candidates {
@@ -82,7 +81,7 @@ package struct RendezvousPlacement: Sendable {
     return best
   }
 
-  /// The slot's owners, the first one first, as indices into the members.
+  /// Returns the slot's owners in order, as indices into `members`.
   package func owners(of slot: Slot) -> [Int] {
     var choice = Choice(memberCount: members.count, zoneCount: zoneCount)
     var owners: [UInt16] = []
@@ -90,10 +89,10 @@ package struct RendezvousPlacement: Sendable {
     return owners.map(Int.init)
   }
 
-  /// The owners of all slots: `copyCount` of them for each slot, slot by slot.
+  /// Returns the owners of all slots as a flat table with `copyCount` entries per slot.
   package func table() -> [UInt16] { table(of: 0..<Slot.count) }
 
-  /// The owners of some slots, one slot after the other.
+  /// Returns the owners of `slots` as a flat table with `copyCount` entries per slot.
   func table(of slots: Range<Int>) -> [UInt16] {
     var choice = Choice(memberCount: members.count, zoneCount: zoneCount)
     var owners: [UInt16] = []
@@ -102,11 +101,11 @@ package struct RendezvousPlacement: Sendable {
     return owners
   }
 
-  /// What is needed while a slot's owners are chosen, kept from slot to slot to save allocations.
+  /// Scratch space for choosing a slot's owners, reused between slots to avoid allocations.
   private struct Choice {
-    /// By position among the candidates; a candidate that has been chosen has none.
+    /// The draw of each candidate; `taken` once the candidate has been chosen.
     var draws: [UInt64]
-    /// How many owners each zone has given.
+    /// The number of owners chosen so far from each zone.
     var zoneUses: [Int]
 
     init(memberCount: Int, zoneCount: Int) {
@@ -115,8 +114,8 @@ package struct RendezvousPlacement: Sendable {
     }
   }
 
-  /// Appends the slot's owners. Each is the best of the zones that have given the fewest so far, so that with three
-  /// zones five owners are two, two and one; a zone that has no more to give does not count.
+  /// Appends the slot's owners. Each is the best candidate among the zones with the fewest owners so far, so three
+  /// zones hold five copies as two, two and one. Zones without remaining candidates are skipped.
   private func choose(for slot: Slot, with choice: inout Choice, into owners: inout [UInt16]) {
     for position in candidates.indices {
       choice.draws[position] = RendezvousDraw.draw(seed: candidates[position].seed, slot: slot)
@@ -130,11 +129,11 @@ package struct RendezvousPlacement: Sendable {
     }
   }
 
-  /// No draw is 0.
+  /// Marks a chosen candidate in `Choice.draws`. No real draw is 0.
   private static let taken: UInt64 = 0
 
-  /// Weight / draw is the score. Two are compared crosswise, which is exact: 24 and 41 bits, of which the highest
-  /// draw has but one set, make a product of 64 at the most.
+  /// Returns the position of the best remaining candidate. Scores are weight / draw, and are compared exactly by
+  /// cross-multiplication: a weight is below 2^24 and a draw at most 2^40, so the product fits in 64 bits.
   private func bestPosition(_ choice: Choice) -> Int {
     var best = -1
     var bestUses = Int.max
@@ -152,11 +151,11 @@ package struct RendezvousPlacement: Sendable {
   }
 }
 
-/// The members' zones, numbered from 0; a member without one has a number of its own.
+/// The members' zones, numbered from 0. A member without a zone gets a number of its own.
 struct MemberZones {
   /// The zone of each member, in the order of the list.
   let numbers: [Int]
-  /// How many there are.
+  /// The number of zones.
   let count: Int
 
   init(_ members: [RendezvousMember]) {

@@ -10,7 +10,8 @@ package struct Standstill: Sendable {
 
   package var isPending: Bool { last != nil }
 
-  /// `progress` are figures that change while the work gets on; nil if none is pending. True if they have stood still for too long.
+  /// Records the state of the work, and returns true if it has not changed for `patience`. `progress` are counters that
+  /// change while the work advances; pass nil if no work is pending.
   package mutating func observe(_ progress: [Int]?, at now: Instant) -> Bool {
     if progress != last?.progress { last = progress.map { ($0, now) } }
     return last.map { now.since($0.since) >= Self.patience } ?? false

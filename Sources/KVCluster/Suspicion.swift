@@ -1,53 +1,53 @@
 import KVCore
 
-/// Whether another node is worth waiting for, as the requests to it have fared.
+/// A circuit breaker for the requests to one peer.
 ///
-/// Once it has kept several requests in a row waiting in vain, it is suspect: requests to it fail at once, so that its
-/// silence costs no client any time and no connection. After a pause one of them goes to it as a probe. What the node
-/// makes of that one decides: any reaction clears it, and silence makes the next pause longer.
+/// After several consecutive timeouts the peer is *suspect*: requests to it fail immediately, so that its silence costs
+/// clients neither time nor connections. After a pause, one request is let through as a probe. Any reaction to the
+/// probe clears the suspicion, and another timeout makes the next pause longer.
 ///
-/// A refused connection is a reaction. It comes at once, so there is no waiting to spare anyone, and a node that is
-/// being restarted is served again from its first moment.
+/// A refused connection counts as a reaction. It fails immediately, so there is no waiting to avoid, and a restarting
+/// peer is used again as soon as it is up.
 package struct PeerSuspicion: Equatable, Sendable {
-  /// What is to be done with a request.
+  /// The decision about one request.
   package enum Verdict: Equatable, Sendable {
-    /// It goes to the node.
+    /// Send the request to the peer.
     case ask
-    /// It fails, for this reason, without a try.
+    /// Fail the request with this reason, without sending it.
     case failFast(reason: String)
   }
 
-  /// What an event has changed, to be told to the code that watches.
+  /// A change of state, which the caller reports to its observers.
   package enum Change: Equatable, Sendable {
-    /// Requests fail at once from now on, the next probe so much later.
+    /// Requests fail immediately from now on. The next probe follows after `pause`.
     case suspected(pause: Duration)
-    /// Requests go to the node again.
+    /// Requests are sent to the peer again.
     case cleared
   }
 
   private enum State: Equatable, Sendable {
-    /// So many requests in a row were kept waiting in vain.
+    /// Requests are sent. The last `failureCount` requests have timed out.
     case trusted(failureCount: Int)
-    /// Nothing goes to the node until the pause is over.
+    /// No request is sent until the pause is over.
     case suspect(since: Instant, pause: Duration, reason: String)
-    /// One request is on its way to the node. Should no request tell what has become of it, another may go after the pause.
+    /// A probe is in flight. If its outcome is never reported, another probe may be sent after the pause.
     case probing(since: Instant, pause: Duration, reason: String)
   }
 
-  /// How many requests in a row are kept waiting in vain before the node is suspect.
+  /// The number of consecutive timeouts after which the peer is suspect.
   package static let failureCountMax = 3
   /// The pause before the first probe.
   package static let pauseMin = Duration.seconds(1)
-  /// The longest pause: how long a node that is back may stay suspect while requests for it keep coming and it says nothing
-  /// by itself.
+  /// The longest pause. It bounds how long a recovered peer stays suspect if requests for it keep arriving and it sends
+  /// no message of its own.
   package static let pauseMax = Duration.seconds(8)
 
   private var state = State.trusted(failureCount: 0)
 
-  /// A node that is trusted.
+  /// Creates the state of a trusted peer.
   package init() {}
 
-  /// A request wants to go to the node.
+  /// Decides whether a request is sent to the peer. Once the pause is over, the request becomes the probe.
   package mutating func request(at now: Instant) -> Verdict {
     switch state {
     case .trusted: return .ask
@@ -58,7 +58,7 @@ package struct PeerSuspicion: Equatable, Sendable {
     }
   }
 
-  /// What becomes of a request that is not to be a probe; nil if the node is trusted.
+  /// The verdict for a request that must not be used as a probe; nil if the peer is trusted.
   package var standing: Verdict? {
     switch state {
     case .trusted: nil
@@ -66,14 +66,14 @@ package struct PeerSuspicion: Equatable, Sendable {
     }
   }
 
-  /// The node reacted to a request: it answered, whatever it said, or it refused the connection.
+  /// Records that the peer has reacted to a request, with any response or by refusing the connection.
   package mutating func reacted() -> Change? {
     defer { state = .trusted(failureCount: 0) }
     if case .trusted = state { return nil }
     return .cleared
   }
 
-  /// The node kept a request waiting in vain: no connection, no acknowledgement or no answer in time.
+  /// Records that a request has timed out while waiting for a connection, an acknowledgement or a response.
   package mutating func keptWaiting(at now: Instant, reason: String) -> Change? {
     switch state {
     case .trusted(let failureCount) where failureCount + 1 < Self.failureCountMax:
@@ -82,13 +82,13 @@ package struct PeerSuspicion: Equatable, Sendable {
     case .trusted: return suspect(at: now, pause: Self.pauseMin, reason: reason)
     case .probing(_, let pause, _): return suspect(at: now, pause: min(pause * 2, Self.pauseMax), reason: reason)
     case .suspect:
-      // A request that went out before the others had failed says nothing new.
+      // This request was sent before the peer became suspect, so it adds no information.
       return nil
     }
   }
 
-  /// The node has said something by itself, so it runs. Whether it can be reached as well the next request finds out, without
-  /// the rest of a long pause: while another node hangs, this one may be the one that is needed.
+  /// Records that the peer has sent a message of its own, so it is running. The pause is shortened, so that a probe
+  /// soon checks whether the peer is reachable too: it may be needed while another peer hangs.
   package mutating func spoke() {
     guard case .suspect(let since, _, let reason) = state else { return }
     state = .suspect(since: since, pause: Self.pauseMin, reason: reason)

@@ -1,50 +1,51 @@
 import KVCore
 
-/// The hosts of the cluster and the owners of its keys, by the layout. Each task that serves a request holds it, so it is shared.
+/// An immutable snapshot of the cluster's hosts and the owners of its keys, according to the layout. It is a class
+/// because every task that serves a request holds it.
 ///
-/// Without a layout, only a host on its own serves. The peer list then gives the owners that the first layout will have: for the count
-/// of stranded values, and for `kvctl`.
+/// Without a layout, only a standalone host serves requests. The peer list then gives the owners that the first layout
+/// will have, which are used to count stranded values and by `kvctl`.
 package final class Topology: Sendable {
-  /// Where a request goes.
+  /// The decision on where a request is served.
   package enum Route: Equatable, Sendable {
     case own(GroupOwnership)
-    /// To another node, or to others that answer for the key as well.
+    /// Relay the request to this peer, or to the `others`, which also serve the key.
     case peer(Peer, others: [Peer])
     case refused(Failure)
-    /// The node of that name uses a later layout, which is to be had from it first.
+    /// The named node uses a later layout, which must be fetched from it first.
     case behind(String)
 
-    /// The other node, where the request goes to one.
+    /// The peer to which the request is relayed, if any.
     package var peer: Peer? { if case .peer(let peer, _) = self { peer } else { nil } }
   }
 
-  /// The node whose view this is.
+  /// The name of the node that this snapshot belongs to.
   package let nodeName: String
-  /// The same, or its host if it is one of the disks of `Disks=`.
+  /// The name of the node's host. It differs from `nodeName` if the node is one of the disks of `Disks=`.
   package let hostName: String
-  /// All nodes that the peer list names, in order; empty for a node on its own.
+  /// All nodes in the peer list, in order; empty for a standalone node.
   package let peers: [Peer]
-  /// The layout in force, once there is one.
+  /// The layout in force; nil before the first one is decided.
   package let layout: Layout?
-  /// This node's disk in it.
+  /// The id of this node's disk.
   package let ownDisk: DiskID?
-  /// Whether this node answers for every key because it has always served on its own. Its peer list says only with which
-  /// hosts it is to agree on a layout.
+  /// Whether this node serves every key because it has always been standalone. Its peer list then only names the hosts
+  /// with which it is to agree on a layout.
   package let isAlone: Bool
-  /// Sixteen hex digits that stand for the peer list, its order and the placement rule. They are compared
-  /// if one of two nodes has no layout.
+  /// A hash of the peer list, its order and the placement rule, as 16 hexadecimal digits. Two nodes compare their
+  /// fingerprints if either has no layout.
   package let fingerprint: String
   private let placement: Placement
   /// The listed nodes that store values, in order.
   private let storing: [Peer]
-  /// This node's place in the list; nil if that does not name it.
+  /// This node's index in `storing`; nil if it is not listed there.
   private let ownIndex: Int?
   /// Every node whose address is known, by name.
   private let addresses: [String: Peer]
   private let memberPeers: [Member: Peer]
 
-  /// The view of a list that has been checked; `digest` is MD5 (RFC 1321), for the fingerprint. `known` are nodes that the
-  /// list does not name any more.
+  /// Creates a snapshot from a validated peer list. `digest` must compute MD5 (RFC 1321), for the fingerprint. `known`
+  /// are nodes that the list no longer names.
   package init(
     nodeName: String, peers: [Peer], digest: ([UInt8]) -> [UInt8], layout: Layout? = nil, ownDisk: DiskID? = nil,
     known: [Peer] = [], isAlone: Bool = false
@@ -68,20 +69,21 @@ package final class Topology: Sendable {
     relayMark = RelayMark(node: hostName, fingerprint: fingerprint, layout: mark)
   }
 
-  /// The version of the layout in force, or nil before there is one. Every request asks for it, and a layout is large.
+  /// The version of the layout in force; nil before there is one. It is stored separately because every request needs
+  /// it, and a layout is large.
   package let layoutVersion: UInt64?
 
-  /// How many slots this host owns, of 65,536.
+  /// The number of the 65,536 slots that this host owns.
   package var ownSlotCount: Int {
     guard let layout, layout.current.hasDisks else { return (0..<Slot.count).count { owns(Slot(number: $0)) } }
     let own = Set(layout.members.filter { $0.host == hostName }.map(\.member))
     return (0..<Slot.count).count { !own.isDisjoint(with: layout.view(of: Slot(number: $0)).voters) }
   }
 
-  /// What this node tells others when it relays to them.
+  /// The name, fingerprint and layout version that this node sends with relayed requests.
   package let relayMark: RelayMark
 
-  /// The other nodes, in the order of the list; then those that the layout has besides.
+  /// The other hosts in the order of the peer list, followed by those that only the layout names.
   package var otherPeers: [Peer] {
     let others = (layout?.members ?? []).filter { $0.diskNumber == 0 }.map(\.name).filter { name in
       !peers.contains { $0.name == name }
@@ -89,12 +91,12 @@ package final class Topology: Sendable {
     return (peers + others.compactMap { addresses[$0] }).filter { $0.name != hostName }
   }
 
-  /// Those of them that may have values: a host with `weight=0` has some until they have moved.
+  /// The other hosts that may have values. A host with `weight=0` has values until they have moved away.
   package var otherStoringPeers: [Peer] {
     otherPeers.filter { peer in peer.weight > 0 || layout?.members.contains { $0.name == peer.name } == true }
   }
 
-  /// The same, each with its disks, and the other disks of this host.
+  /// The hosts of `otherStoringPeers` and their disks, and the other members of this host.
   package var otherStores: [Peer] {
     var seen: Set<String> = [nodeName]
     let disks = (layout?.members ?? []).filter {
@@ -104,67 +106,68 @@ package final class Topology: Sendable {
     return otherStoringPeers + disks.compactMap { memberPeers[$0.member] }
   }
 
-  /// The nodes that the list does not name, as far as their addresses are known.
+  /// The nodes with known addresses that the peer list does not name.
   package var others: [Peer] { addresses.values.filter { peer in !peers.contains { $0.name == peer.name } } }
 
-  /// A node by its name, if its address is known.
+  /// Returns the named host or disk, if its address is known.
   package func peer(named name: String) -> Peer? {
     addresses[name]
       ?? (MemberName.isValid(name) ? addresses[MemberName.host(of: name)]?.disk(MemberName.disk(of: name)) : nil)
   }
 
-  /// The node whose disk is a member of the layout.
+  /// Returns the peer for a member of the layout, if its address is known.
   package func peer(of member: Member) -> Peer? { memberPeers[member] }
 
-  /// This node's number in the layout; nil also where it has been given up, so that it has no vote any more.
+  /// This node's member number; nil if it is not in the layout, or has been given up and has no vote.
   package let ownMember: Member?
 
-  /// Whether the others do without this node and what is on its disk, although the layout still names it.
+  /// Whether this node's disk has been given up with its data, although the layout still names it.
   package let isGivenUp: Bool
 
-  /// Whether this is a data directory that gets no values, since other disks of its host do.
+  /// Whether this node is a data directory that stores no values, because other disks of its host do.
   package var leavesValuesToDisks: Bool {
     let storing = layout?.members.filter { $0.host == nodeName && $0.storesValues } ?? []
     return !storing.isEmpty && !storing.contains { $0.name == nodeName }
   }
 
-  /// Whether the layout expects values on another disk under this one's name.
+  /// Whether the layout expects values on a different disk that has this node's name.
   package var standsForAbsentDisk: Bool {
     guard let layout, ownMember == nil else { return false }
     return layout.members.contains { $0.name == nodeName && $0.storesValues && !layout.lost.contains($0.member) }
   }
 
-  /// Whether this node answers for the slot.
+  /// Returns whether this node serves the slot's keys itself.
   package func owns(_ slot: Slot) -> Bool {
     if let layout { return !isGivenUp && layout.isCoordinator(ownDisk, of: slot) }
     return isAlone || placement.owner(of: slot) == ownIndex
   }
 
-  /// The node that answers for the slot, or nil for a node on its own, and where its address is not known.
+  /// Returns the slot's first owner; nil on a standalone node, or if the owner's address is unknown.
   package func owner(of slot: Slot) -> Peer? {
     if let layout { return memberPeers[layout.coordinator(of: slot).member] }
     return isAlone || storing.isEmpty ? nil : storing[placement.owner(of: slot)]
   }
 
-  /// The names of all nodes that answer for the slot, the one that is asked first in front.
+  /// Returns the names of all nodes that serve the slot, in the order in which they are asked.
   package func ownerNames(of slot: Slot) -> [String] {
     if let layout { return layout.coordinators(of: slot).map(\.name) }
     return [owner(of: slot)?.name ?? nodeName]
   }
 
-  /// The nodes that answer for the slot: the one to ask first, and those that do as well where there are copies.
+  /// Returns the owners to which a request can be relayed: the one to ask first, and the alternatives if values have
+  /// copies.
   private func owners(of slot: Slot) -> (first: Peer, others: [Peer])? {
     guard let layout, layout.hasCopies else { return owner(of: slot).map { ($0, []) } }
-    // Under this node's own name another disk is meant, which is gone.
+    // A voter with this node's name is a previous disk, which is gone.
     var owners = layout.view(of: slot).voters.compactMap { memberPeers[$0] }.filter { $0.name != nodeName }
-    // A disk of this host spares the bytes one way over the network.
+    // Prefer a disk of this host, which saves one transfer over the network.
     if let near = owners.firstIndex(where: { $0.diskNumber > 0 && $0.host == hostName }) {
       owners.insert(owners.remove(at: near), at: 0)
     }
     return owners.first.map { ($0, Array(owners.dropFirst())) }
   }
 
-  /// The name of the slot's owner where that is another node.
+  /// Returns the name of the slot's first owner; nil if this node is an owner itself.
   package func otherOwner(of slot: Slot) -> String? {
     if let layout {
       let view = layout.view(of: slot)
@@ -175,14 +178,15 @@ package final class Topology: Sendable {
     return owner.name
   }
 
-  /// What tells whether another node means the same owner of a slot's only copy; nil if there is none such.
+  /// Returns the epoch of a slot with a single owner, by which two nodes check that they mean the same owner. Returns
+  /// nil if the slot has several voters or there is no layout.
   package func epoch(ofOneOwned slot: Slot) -> UInt64? {
     guard let ownership = layout?.ownership(slot.group), !ownership.isShared else { return nil }
     return ownership.epoch
   }
 
-  /// Where a request about a key of that slot goes. A request that was relayed here is never relayed on, so no pair of
-  /// configurations can make a loop.
+  /// Decides where a request for a key of `slot` is served. A relayed request is never relayed again, so differing
+  /// configurations cannot cause a loop.
   package func route(_ slot: Slot, relayedBy mark: RelayMark?, about subject: @autoclosure () -> String) -> Route {
     if let mark {
       if isBehind(mark) { return .behind(mark.node) }
@@ -210,7 +214,7 @@ package final class Topology: Sendable {
         "\(subject()): \(mark.node) takes \(nodeName) for the owner, but it is \(owner.name); their layouts differ"))
   }
 
-  /// What to say of a key whose only copy is on the disk that this host had before.
+  /// Returns the error for a key whose only copy is on this host's previous disk.
   private func lostDisk(_ isRelayed: Bool, about subject: String) -> Failure {
     Failure(
       isRelayed ? .misdirected : .unavailable,
@@ -218,15 +222,15 @@ package final class Topology: Sendable {
         + "what was on it (kvctl layout force --accept-loss \(nodeName))")
   }
 
-  /// Whether a node uses a later layout than this one.
+  /// Returns whether the sender of `mark` uses a later layout than this node.
   package func isBehind(_ mark: RelayMark) -> Bool {
     guard let other = mark.layout else { return false }
     guard let own = relayMark.layout else { return true }
     return other.cluster == own.cluster && other.version > own.version
   }
 
-  /// What to tell a node that has another peer list, or belongs to another cluster; nil if both agree. If both
-  /// have a layout, their lists do not count.
+  /// Returns the error for a sender that has a different peer list or belongs to another cluster; nil if both nodes
+  /// agree. The peer lists are not compared if both nodes have a layout.
   package func disagreement(with mark: RelayMark, about subject: String) -> Failure? {
     if let own = relayMark.layout, let other = mark.layout {
       guard other.cluster != own.cluster else { return nil }
@@ -239,7 +243,8 @@ package final class Topology: Sendable {
         + "(fingerprints \(mark.fingerprint) and \(fingerprint)); make [Peers] the same on every node")
   }
 
-  /// What to tell a node that asks for this one's part of a listing and divides the keys otherwise: some would be missing.
+  /// Returns the error for a sender that requests this node's part of a listing but assigns keys differently, so that
+  /// some keys would be missing; nil if both nodes agree.
   package func listingDisagreement(with mark: RelayMark) -> Failure? {
     if let failure = disagreement(with: mark, about: "LIST") { return failure }
     guard let own = layout?.version, let other = mark.layout?.version, own != other else { return nil }

@@ -1,6 +1,7 @@
 import KVCore
 
-/// A write that one owner of a key has another decide about, so that rounds about the key do not outbid each other.
+/// A write that one owner of a key hands to another for coordination. If one owner runs all rounds for a key, they do
+/// not outbid each other.
 package struct WriteOrder: Hashable, Sendable {
   package static let conditionBytesMax = 16 << 10
 
@@ -10,13 +11,14 @@ package struct WriteOrder: Hashable, Sendable {
   package let descriptor: ValueVersion
   /// The member that has the bytes.
   package let source: Member
-  /// They themselves, where they are few.
+  /// The value's bytes, if they are small enough to be sent inline.
   package let content: SmallContent?
-  /// The fields that say under which conditions it is to be done, as lines of HTTP.
+  /// The write's preconditions, as HTTP header lines.
   package let conditions: [UInt8]
-  /// Whether another owner may have made it already.
+  /// Whether another owner may already have applied the write.
   package let mayBeWritten: Bool
-  /// Nil for a write that says nothing about versions. For all but a write, the descriptor is a deletion.
+  /// The change to the key's versions; nil for a write without such terms. For any change other than a write,
+  /// `descriptor` is a deletion.
   package let change: VersionChange?
 
   package init(
@@ -29,30 +31,31 @@ package struct WriteOrder: Hashable, Sendable {
   }
 }
 
-/// What came of a write.
+/// The outcome of a write, as its coordinator reports it.
 package enum WriteReport: Hashable, Sendable {
-  /// It is decided; whether there was a value before, where that can be told: not where another owner has made the write
-  /// and fallen silent.
+  /// The write is chosen. `existed` says whether the key had a value before; it is nil if another owner applied the
+  /// write and then stopped responding.
   case done(existed: Bool?)
-  /// The key's history has changed, and this version was made, changed or removed. `isNew` is false as for `doneBefore`.
+  /// The key's versions have changed: this version was created, modified or removed. `isNew` is false if an earlier
+  /// attempt made the change, as for `doneBefore`.
   case versioned(VersionRecord, isNew: Bool)
-  /// The key's history does not allow it.
+  /// The key's versions do not allow the change.
   case declined(VersionRefusal)
-  /// What the client asked for before by the same name is the value: nothing was to be done.
+  /// An earlier request with the same idempotency key has stored the current value, so nothing was written.
   case doneBefore
-  /// Its condition does not hold; whether there is a value.
+  /// The write's condition does not hold. `exists` says whether the key has a value.
   case refused(exists: Bool)
-  /// The client asked for something else before by the same name, and that is the value.
+  /// An earlier request with the same idempotency key has stored a different value, which is current.
   case repeatedOtherwise
-  /// Nothing was written, for too few owners took part.
+  /// Nothing was written, because too few owners took part.
   case notWritten
-  /// No node can say whether it was, or will be, written.
+  /// The write is in doubt: it may have taken effect, or may still do so.
   case unknown
-  /// The owners are others by now.
+  /// The key's owners have changed.
   case moved(mayBeWritten: Bool)
 }
 
-/// How they are written.
+/// The wire encoding.
 extension WriteOrder {
   func write(to writer: inout ByteWriter) {
     writer.write(epoch)

@@ -2,15 +2,15 @@ import KVCore
 import KVHTTP
 import KVS3
 
-/// What a store has set for a bucket, as far as kvnode can have the same.
+/// The settings of a bucket in an S3 store, reduced to those that kvnode supports.
 package struct BucketSettings: Sendable {
-  /// The settings under their names in queries, in the order in which they can be made.
+  /// The kinds of settings, in the order in which they must be applied. The raw values are their names in S3 queries.
   package enum Kind: String, CaseIterable, Sendable {
     case versioning
     case locks = "object-lock"
     case lifecycle, cors, policy, tagging
 
-    /// Whether versions would be lost without it.
+    /// Whether versions would be lost without this setting.
     package var isAboutVersions: Bool { self == .versioning || self == .locks }
 
     package var words: String {
@@ -23,25 +23,28 @@ package struct BucketSettings: Sendable {
     }
   }
 
+  /// One setting of a bucket, in a form that can be applied and compared.
   package struct Setting: Sendable {
-    /// What makes it here.
+    /// The request body that applies the setting to this cluster.
     package let document: [UInt8]
-    /// What it does, in words that are safe for a terminal. Two stores write the same setting differently.
+    /// The setting's effects, as text that is safe for a terminal. These are compared instead of the documents, because
+    /// two stores format the same setting differently.
     package let effects: [String]
   }
 
   package private(set) var settings: [Kind: Setting] = [:]
-  /// Nil if the bucket has never had versioning.
+  /// The bucket's versioning; nil if it has never been enabled.
   package private(set) var versioning: BucketVersioning?
-  /// What kvnode cannot have, each with the reason.
+  /// The settings that cannot be copied to kvnode, each with the reason.
   package private(set) var losses: [String] = []
-  /// Whether its policy lets clients without an access key change values.
+  /// Whether the bucket's policy lets clients without an access key change values.
   package private(set) var letsAllWrite = false
   private let bucket: S3BucketRules
 
   package init(of bucket: String) { self.bucket = S3BucketRules(of: bucket) }
 
-  /// Takes the answer to the GET of a setting; the kinds come in their order. `root` is nil if it is not XML.
+  /// Adds a setting from the body of the response to its GET. Kinds must be added in their declared order. `root` is
+  /// nil if the body is not XML.
   package mutating func add(_ kind: Kind, _ text: [UInt8], _ root: XMLElement?) throws(UnreadableAnswer) {
     do throws(S3Error) {
       guard let root else {
@@ -56,7 +59,7 @@ package struct BucketSettings: Sendable {
       case .lifecycle: try addLifecycle(root)
       case .cors: set(kind, text, try S3CORS(root, for: bucket).rules)
       case .tagging: set(kind, text, effects: try S3Tags(root, of: .bucket).tags.map { "\($0.key)=\($0.value)" })
-      // A store that has no policies may answer with the bucket's listing.
+      // A store that does not support policies may respond with the bucket's listing.
       case .policy: break
       }
     } catch {
@@ -65,7 +68,7 @@ package struct BucketSettings: Sendable {
     }
   }
 
-  /// Takes a setting that is never copied, by its name in queries.
+  /// Records a setting that is never copied as a loss, if it is in use. `name` is its name in S3 queries.
   package mutating func noteOther(_ name: String, _ root: XMLElement) {
     switch name {
     case "acl":
@@ -75,20 +78,20 @@ package struct BucketSettings: Sendable {
     }
   }
 
-  /// Leaves out a policy that has no effect at the source, or may have none.
+  /// Drops the policy, because it has or may have no effect at the source.
   package mutating func losePolicy(because reason: String) {
     settings[.policy] = nil
     lose("its policy, \(reason)")
   }
 
-  /// Leaves Object Lock without its default retention.
+  /// Removes the default retention, but keeps Object Lock enabled.
   package mutating func dropDefaultRetention() {
     guard settings[.locks] != nil else { return }
     let document = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
     set(.locks, Array(document.utf8), effects: ["enabled"])
   }
 
-  /// Notes something that stays behind.
+  /// Records a setting that is not copied.
   package mutating func lose(_ what: String) { losses.append(Self.shown(what)) }
 
   private mutating func addVersioning(_ root: XMLElement) throws(S3Error) {
@@ -107,7 +110,7 @@ package struct BucketSettings: Sendable {
     set(.locks, XMLWriter.document(root), effects: ["enabled\(standard ?? "")"])
   }
 
-  /// Rule by rule, since a rule that is left out only keeps more.
+  /// Adds the supported lifecycle rules. Rules can be dropped individually, since omitting one only keeps more data.
   private mutating func addLifecycle(_ root: XMLElement) throws(S3Error) {
     var possible: [XMLElement] = []
     for var rule in root.all("Rule") {
@@ -125,7 +128,7 @@ package struct BucketSettings: Sendable {
     }
     let document = XMLElement(name: root.name, children: possible)
     let rules = try S3Lifecycle(document, for: bucket).rules.map { rule in
-      // One without any time stands for ExpiredObjectDeleteMarker.
+      // A rule without any time stands for ExpiredObjectDeleteMarker.
       guard var expiry = rule.expiry, expiry.moment == nil, expiry.uploadSeconds == nil, !expiry.isAboutVersions else {
         return rule
       }
@@ -145,8 +148,9 @@ package struct BucketSettings: Sendable {
 
   private static func shown(_ text: String) -> String { PrintableText.sanitize(text.utf8) }
 
-  /// The kinds to be set at the target, and those that differ and stay. A bucket that is in use gets only what its versions need: its
-  /// administrator may have removed an expiry or public access on purpose.
+  /// Returns the kinds to set at the target, and those that differ but are left alone. A bucket that is in use gets
+  /// only the settings that its versions need, because its administrator may have removed an expiry or public access on
+  /// purpose.
   package func plan(for target: BucketSettings, isEmpty: Bool) -> (made: [Kind], differing: [Kind]) {
     let differing = Kind.allCases.filter {
       settings[$0] != nil && settings[$0]?.effects != target.settings[$0]?.effects

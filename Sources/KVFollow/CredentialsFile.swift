@@ -2,18 +2,19 @@ import KVCore
 import KVHTTP
 import KVS3
 
-/// Why a file has no usable access key. It never quotes the file, whose lines are secrets.
+/// The reason why a credentials file has no usable access key. The message never quotes the file, whose lines are
+/// secrets.
 package struct CredentialsError: Error, Equatable, CustomStringConvertible {
   package let description: String
 
   fileprivate init(_ description: String) { self.description = description }
 }
 
-/// A file in the form of AWS's `credentials`.
+/// Parsing of files in the format of AWS's `credentials`.
 extension S3Credentials {
   private typealias Profile = (name: String, settings: [String: String])
 
-  /// Without a `profile`, the file's only one is meant, or else `default`.
+  /// Reads the credentials of a profile. If `profile` is nil, uses the file's only profile, or else `default`.
   package init(parsing contents: [UInt8], profile wanted: String? = nil) throws(CredentialsError) {
     if let problem = TextFile.encodingProblem(of: contents) { throw CredentialsError(problem) }
     let profiles = try Self.profiles(in: contents)

@@ -1,15 +1,17 @@
-/// Notices that the source deletes a tenth of its keys within an hour. Its old versions must then outlast the keep time, in case
-/// no administrator has looked by then.
+/// Detects a mass deletion: the source deletes a tenth of its keys within an hour. The follower must then keep old
+/// versions beyond the keep time, in case no administrator has checked by then.
 package struct DeletionWatch: Equatable, Sendable {
   private static let countMin = 100
-  /// Fewer count only if they were all, and at least so many: lock files come and go.
+  /// Fewer than `countMin` deletions count only if they empty a source that had at least this many values, because lock
+  /// files come and go.
   private static let emptiedCountMin = 10
   private static let windowMilliseconds: Int64 = 3_600_000
   private static let stepMilliseconds: Int64 = 60_000
 
-  /// For each minute with deletions: how many, and of how many values.
+  /// The deletions of the last hour, by minute.
   private var steps: [Step] = []
 
+  /// The number of deletions in one minute, and the number of values before them.
   private struct Step: Equatable {
     let startMilliseconds: Int64
     var count: Int
@@ -18,7 +20,8 @@ package struct DeletionWatch: Equatable, Sendable {
 
   package init() {}
 
-  /// Takes some deletions, before which the source had so many values. True if they make too many.
+  /// Records `count` deletions from a source that had `valueCount` values. Returns true if the deletions of the last
+  /// hour amount to a mass deletion.
   package mutating func isTooMany(_ count: Int, of valueCount: Int, atMilliseconds now: Int64) -> Bool {
     guard count > 0 else { return false }
     steps.removeAll { abs(now - $0.startMilliseconds) > Self.windowMilliseconds }

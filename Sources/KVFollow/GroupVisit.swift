@@ -2,18 +2,20 @@ import KVCore
 import KVHTTP
 import KVS3
 
-/// Two kvnode clusters, as one task of a follower reaches them.
+/// Access to a source and a target that are both kvnode clusters, which can report digests and listings by slot.
 package protocol SlotSites: Sites {
   func sourceSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
   func targetSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
 }
 
-/// Finds the keys of one group that need work, by listing only the slots whose digests have no note.
+/// Finds and updates the keys of one group that differ between two clusters. Only the slots whose digests are not
+/// recorded in `SlotNotes` are listed.
 package struct GroupVisit<Stores: SlotSites> {
-  /// Brings a key up to date, and says whether that has succeeded. Without histories it lists the key by itself.
+  /// Brings a key up to date, and returns whether that has succeeded. If the histories are nil, the function must list
+  /// the key itself.
   package typealias Work = (_ key: [UInt8], Histories?) async throws(Stores.Failure) -> Bool
 
-  /// What a slot's two listings say of a key.
+  /// The result of comparing one key in the two listings of its slot.
   private struct Finding {
     let key: [UInt8]
     let histories: Histories?
@@ -46,7 +48,8 @@ package struct GroupVisit<Stores: SlotSites> {
     SlotsRequest(prefix: listing.wholePrefix, group: group, places: places)
   }
 
-  /// The source's listing is the later one, so that nothing is replaced by something older.
+  /// Lists and updates the slots at `places`. The source is listed after the target, so that nothing is replaced by an
+  /// older version.
   private func visit(_ places: [Int], _ work: Work) async throws(Stores.Failure) {
     let (target, source) = (try await sites.targetSlots(request(places)), try await sites.sourceSlots(request(places)))
     var worked: [(place: Int, source: [SlotKey], checked: Set<[UInt8]>)] = []
@@ -63,11 +66,11 @@ package struct GroupVisit<Stores: SlotSites> {
       if isDone { worked.append((place, source.listings[index], Set(found.filter { !$0.changes }.map(\.key)))) }
     }
     guard !worked.isEmpty else { return }
-    // A write may have been lost since, or followed by a late one. Only a listing proves what is there.
+    // List the target again, because a write may have been lost since, or followed by a delayed one.
     let after = try await sites.targetSlots(request(worked.map(\.place)))
     for (slot, keys) in zip(worked, after.listings) {
       let found = findings(slot.source, keys)
-      // What was looked at more closely, and needed no version, may still look different in a listing.
+      // A key that was checked in detail and needed no new version may still differ in a listing.
       if found.allSatisfy({ !$0.needsWork || !$0.changes && slot.checked.contains($0.key) }) {
         note(slot.place, found, source, after)
       }
@@ -86,7 +89,8 @@ package struct GroupVisit<Stores: SlotSites> {
     let byKey = { (keys: [SlotKey]) in Dictionary(keys.map { ($0.key, $0.versions) }) { first, _ in first } }
     let (theirs, ours) = (byKey(source), byKey(target))
     return Set(theirs.keys).union(ours.keys).sorted { $0.lexicographicallyPrecedes($1) }.map { key in
-      // A version that is damaged at the source would look like another one, and its good copy here like one to remove.
+      // A version that is damaged at the source would look like a different version, and its intact copy here would be
+      // removed.
       guard let wanted = theirs[key, default: []], let present = ours[key, default: []],
         !wanted.contains(where: \.listed.value.isDamaged)
       else {
@@ -101,7 +105,7 @@ package struct GroupVisit<Stores: SlotSites> {
     }
   }
 
-  /// The versions as S3 would list them, by which they are then read.
+  /// Converts the versions to the form in which S3 lists them, since they are then read through S3.
   private func shown(_ versions: [SlotKey.Version]) -> [SourceVersion] {
     let current = versions.first(where: \.listed.isCurrent)?.listed.record
     return versions.compactMap { version in
@@ -141,10 +145,11 @@ extension TargetVersion {
 }
 
 extension SourceListRequest {
-  /// With the bucket.
+  /// The prefix including the bucket's name.
   package var wholePrefix: [UInt8] { Array("\(bucket)/".utf8) + prefix }
 
-  /// How a request about these keys is sent. A store that does not know it lists one object.
+  /// Returns the HTTP target for a slots request about this listing's keys. A store that does not support the request
+  /// lists at most one object instead.
   package func target(of request: SlotsRequest) -> HTTPTarget {
     HTTPTarget(
       s3: Array(bucket.utf8),

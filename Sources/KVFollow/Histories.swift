@@ -1,12 +1,12 @@
 import KVCore
 import KVHTTP
 
-/// What a version is recognised by in both stores, which give it different ids.
+/// The time, size and ETag of a version. They identify it across both stores, which give it different ids.
 package struct Fingerprint: Hashable, Sendable {
-  /// Since 1970.
+  /// The time at which the version was stored, since 1970.
   package let storedAtMilliseconds: Int64
   package let byteCount: Int
-  /// S3's, without quotes; nil for a delete marker.
+  /// The S3 ETag without quotes; nil for a delete marker.
   package let entityTag: String?
 
   package init(storedAtMilliseconds: Int64, byteCount: Int = 0, entityTag: String? = nil) {
@@ -21,29 +21,29 @@ package struct Fingerprint: Hashable, Sendable {
   }
 }
 
-/// An entry of a listing of either store. Its key begins with the bucket.
+/// An entry in a listing of either store. Its key begins with the bucket's name.
 package protocol KeyedVersion: Sendable {
   var key: [UInt8] { get }
 }
 
-/// A version in the store that is followed.
+/// A version in the source, the store that is followed.
 package struct SourceVersion: KeyedVersion, Equatable {
   package let key: [UInt8]
-  /// Nil in a bucket without versioning.
+  /// The source's version id; nil in a bucket without versioning.
   package let id: String?
   package let fingerprint: Fingerprint
   package let isCurrent: Bool
-  /// Only the listing of a slot tells these.
+  /// A hash of the version's metadata and tags. Only the listing of a slot provides it and `lock`.
   package var detailsHash: UInt64?
   package var lock: VersionLock?
-  /// Whether its time does not say when it has become the current version.
+  /// Whether the version's time differs from the time at which it became current.
   package var isMisdated = false
 
   package init(key: [UInt8], id: String?, _ fingerprint: Fingerprint, isCurrent: Bool) {
     (self.key, self.id, self.fingerprint, self.isCurrent) = (key, id, fingerprint, isCurrent)
   }
 
-  /// What stands for the deletion of a key of which the source has nothing left.
+  /// Creates a delete marker for a key of which the source has no versions left.
   package init(deletionOf key: [UInt8], atMilliseconds time: Int64) {
     self.init(key: key, id: nil, Fingerprint(storedAtMilliseconds: time), isCurrent: true)
   }
@@ -53,22 +53,22 @@ package struct SourceVersion: KeyedVersion, Equatable {
   }
 }
 
-/// A version in this cluster.
+/// A version in the target, which is this cluster.
 package struct TargetVersion: KeyedVersion, Equatable {
   package let key: [UInt8]
   package let name: VersionName
   package fileprivate(set) var fingerprint: Fingerprint
   package let isCurrent: Bool
-  /// Nil for a marker, and if the bytes are damaged.
+  /// The checksum of the bytes; nil for a delete marker, or if the bytes are damaged.
   package var checksum: ValueChecksum?
   package var writer: VersionWriter?
   package var isDamaged = false
-  /// Whether too few of its hosts answer.
+  /// Whether too few of the version's owners respond to determine its state.
   package var isUndecided = false
-  /// Of an old version.
+  /// The time at which an old version was replaced; nil for the current version.
   package var replacedAtMilliseconds: Int64?
   package var lock = VersionLock()
-  /// Only the listing of a slot tells it.
+  /// A hash of the version's metadata and tags. Only the listing of a slot provides it.
   package var detailsHash: UInt64?
 
   package init(key: [UInt8], name: VersionName, _ fingerprint: Fingerprint, isCurrent: Bool) {
@@ -78,7 +78,8 @@ package struct TargetVersion: KeyedVersion, Equatable {
 
 /// The versions of one key in both stores, newest first.
 package struct Histories: Sendable {
-  /// Each history is held in memory. Of a longer one, only so many versions and one more are read.
+  /// The maximum number of versions of a key, since they are held in memory. One more is read, to detect that a key has
+  /// too many.
   package static let versionsMax = 100_000
 
   package let key: [UInt8]
@@ -87,8 +88,8 @@ package struct Histories: Sendable {
 
   package init(key: [UInt8], source: [SourceVersion], target: [TargetVersion]) {
     (self.key, self.source) = (key, source)
-    // Without versioning, S3 lists whole seconds. A former first site knows the milliseconds of what it has sent, and so does a source
-    // once it has versioning.
+    // Match times at the precision of whole seconds, which is all that S3 lists without versioning. A former first site
+    // knows the milliseconds of the values that it has sent, and so does a source once versioning is enabled.
     guard let plain = source.first(where: { $0.id == nil || $0.original.isNull })?.fingerprint else {
       self.target = target
       return
@@ -103,21 +104,21 @@ package struct Histories: Sendable {
   }
 }
 
-/// A listing that is read key by key. It belongs to one task.
+/// Reads a paginated listing one key at a time. An instance must be used by only one task.
 package final class HistoryReader<Version: KeyedVersion, Failure: Error> {
-  /// Gives nil after the last page.
+  /// Fetches the next page; returns nil after the last.
   private let nextPage: () async throws(Failure) -> [Version]?
   private var page: ArraySlice<Version>? = []
 
   package init(nextPage: @escaping () async throws(Failure) -> [Version]?) { self.nextPage = nextPage }
 
-  /// The key that comes next; nil at the end.
+  /// Returns the next key without consuming it; nil at the end of the listing.
   package func nextKey() async throws(Failure) -> [UInt8]? {
     while page?.isEmpty == true { page = try await nextPage().map { $0[...] } }
     return page?.first?.key
   }
 
-  /// The versions of that key, if it comes next.
+  /// Consumes and returns the versions of `key`; returns none unless it is the next key.
   package func take(_ key: [UInt8]) async throws(Failure) -> [Version] {
     var versions: [Version] = []
     while try await nextKey() == key, let version = page?.popFirst() {
@@ -128,7 +129,8 @@ package final class HistoryReader<Version: KeyedVersion, Failure: Error> {
 }
 
 extension Histories {
-  /// The next key of either listing; nil after the last. A key that a store lists out of order comes twice, with one history each time.
+  /// Returns the versions of the next key in either listing; nil after the last key. A key that a store lists out of
+  /// order is returned twice, each time with the versions of one store.
   package static func next<Failure>(
     of source: HistoryReader<SourceVersion, Failure>, and target: HistoryReader<TargetVersion, Failure>
   ) async throws(Failure) -> Histories? {

@@ -1,38 +1,42 @@
 import KVCore
 import KVHTTP
 
-/// The store that is followed and this cluster, as one task reaches them.
+/// One follower task's access to the source (the store that is followed) and the target (this cluster).
 package protocol Sites {
   associatedtype Failure: Error
 
   /// The source's host and port. Imported versions are marked with it.
   var sourceName: String { get }
 
-  /// This cluster's lifecycle may have removed a key's versions that were replaced before then; nil if it removes none.
+  /// Returns a time such that this cluster's lifecycle rules may have removed the key's versions that were replaced
+  /// before it; nil if they remove none.
   func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64?
 
-  /// Nil for an import.
+  /// Returns the second site's policy for the key; nil for an import.
   func policy(for key: [UInt8]) -> SitePolicy?
-  /// Since 1970.
+  /// The current time, since 1970.
   var nowMilliseconds: Int64 { get }
-  /// Remembers that the source lacks exactly these versions of the key. The result is as `KeyUpkeep` needs it.
+  /// Records that the source lacks exactly these versions of the key, and returns since when each has been missing.
+  /// Returns nil if the source has no versioning.
   func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]?
 
-  /// Newest first.
+  /// Returns the key's versions in the target, newest first.
   func targetHistory(of key: [UInt8]) async throws(Failure) -> [TargetVersion]
   func sourceHistory(of key: [UInt8]) async throws(Failure) -> [SourceVersion]
-  /// Whether the source itself answers that the key has no value, and no marker that its listing should have shown.
+  /// Returns whether the source confirms that the key has no value, and no delete marker that its listing should have
+  /// shown.
   func sourceLacks(_ key: [UInt8]) async throws(Failure) -> Bool
-  /// That of the key's value here.
+  /// Returns the import mark of the key's value in the target, if it has one.
   func importMark(of key: [UInt8]) async throws(Failure) -> ImportMark?
 
-  /// These return what the key holds afterwards; nil if either store no longer has what was listed.
+  /// Copies a version to the target. Like `delete`, it returns the key's new state, or nil if either store no longer
+  /// has what was listed.
   func copy(_ version: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
   func delete(as marker: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
 
-  /// Gives a copy the metadata, tags and lock that its original has now.
+  /// Updates a copy with the current metadata, tags and lock of its original.
   func amend(_ target: TargetVersion, like source: SourceVersion) async throws(Failure)
-  /// Removes a version here for good.
+  /// Permanently removes a version from the target.
   func remove(_ version: TargetVersion) async throws(Failure)
 }
 
@@ -50,12 +54,12 @@ extension Sites {
       isSecondSite: policy(for: histories.key) != nil)
   }
 
-  /// Nil for an import.
+  /// Returns the removals and amendments that a second site needs for the key; nil for an import.
   package func upkeep(_ histories: Histories) -> KeyUpkeep? {
     policy(for: histories.key).map { KeyUpkeep(histories, $0) { missingSince($0, of: histories.key) } }
   }
 
-  /// The fields of a follower's PUT or DELETE.
+  /// Returns the headers for a follower's PUT or DELETE.
   package func fields(of version: SourceVersion, lock: VersionLock = VersionLock(), over present: Expectation)
     -> HTTPFields
   {
@@ -73,7 +77,7 @@ extension Sites {
 }
 
 extension HTTPFields {
-  /// Those by which a follower is known in a request that stores no version.
+  /// The headers that identify a follower in a request that stores no version.
   package static var ofFollower: HTTPFields {
     var terms = VersionTerms()
     terms.original = Original(storedAtMilliseconds: 0)
@@ -81,14 +85,14 @@ extension HTTPFields {
   }
 }
 
-/// What a key must hold for a follower's write to be made. So a write that is repeated, or comes late, changes nothing.
+/// The state that a key must have for a follower's write to be applied. It makes a repeated or delayed write harmless.
 package enum Expectation: Equatable, Sendable {
   case nothing
   case version(VersionNumber)
-  /// One without an id.
+  /// A value without a version id, identified by its checksum.
   case value(ValueChecksum)
 
-  /// Nil if no condition names it.
+  /// Creates the expectation of the `current` version; returns nil if no condition can identify it.
   package init?(_ current: TargetVersion?) {
     switch (current?.name, current?.checksum) {
     case (nil, _): self = .nothing
@@ -98,14 +102,15 @@ package enum Expectation: Equatable, Sendable {
     }
   }
 
-  /// What the answer to a write says. `checksum` is nil after a deletion.
+  /// Creates the expectation from the response to a write. `checksum` is nil after a deletion.
   package init(after answer: HTTPFields, _ checksum: ValueChecksum?) {
     let number = answer[VersionRecord.numberField].flatMap { VersionNumber($0.utf8) }
     self = number.map(Self.version) ?? checksum.map(Self.value) ?? .nothing
   }
 }
 
-/// The work on one key. It keeps no state, so after any failure it is simply done again.
+/// Brings one key of the target up to date with the source. It keeps no state, so it can simply be run again after any
+/// failure.
 package struct KeyImport<Stores: Sites> {
   private static var racesMax: Int { 8 }
 
@@ -114,17 +119,18 @@ package struct KeyImport<Stores: Sites> {
 
   package init(of key: [UInt8], _ sites: Stores) { (self.key, self.sites) = (key, sites) }
 
-  /// Both histories as they are now. The source's is the later one, so that nothing is replaced by something older.
+  /// Lists the key's versions in both stores. The source is listed last, so that nothing is replaced by an older
+  /// version.
   package func histories() async throws(Stores.Failure) -> Histories {
     let target = try await sites.targetHistory(of: key)
     return Histories(key: key, source: try await sites.sourceHistory(of: key), target: target)
   }
 
-  /// What is to be done, without doing it.
+  /// Returns the outcome that `run` would have, without changing anything.
   package func decide(_ histories: Histories) async throws(Stores.Failure) -> KeyOutcome {
     let plan = sites.plan(histories)
     guard plan.writes else { return .reached(plan) }
-    // A second site keeps what it replaces.
+    // A second site may replace a client's value, because it keeps that value as an old version.
     if sites.policy(for: key) == nil, let current = histories.current, try await !isImported(current) {
       return histories.source.isEmpty ? .onlyHere : .writtenHere
     }
@@ -132,7 +138,7 @@ package struct KeyImport<Stores: Sites> {
     return .reached(plan)
   }
 
-  /// Makes the key like the source's. `listed` saves the first two requests.
+  /// Makes the key match the source. Passing the `listed` histories saves the first two requests.
   package func run(listed: Histories? = nil) async throws(Stores.Failure) -> KeyOutcome {
     var listed = listed
     for _ in 0..<Self.racesMax {
@@ -140,7 +146,7 @@ package struct KeyImport<Stores: Sites> {
       let outcome = try await decide(histories)
       guard case .reached(let plan) = outcome else { return outcome }
       let upkeep = sites.upkeep(histories)
-      // First, so that a site that is full makes room.
+      // Remove versions first, so that a full site frees space.
       guard try await remove(upkeep?.removals ?? [], histories) else { return .blocked(.unlisted) }
       if plan.writes {
         guard let present = Expectation(histories.current) else { return .blocked(.unreadable) }
@@ -152,14 +158,15 @@ package struct KeyImport<Stores: Sites> {
     return .changing
   }
 
-  /// False if the source has a key that its listing lacks.
+  /// Removes `versions` from the target. Returns false, and removes nothing, if the source has the key although its
+  /// listing does not show it.
   private func remove(_ versions: [TargetVersion], _ histories: Histories) async throws(Stores.Failure) -> Bool {
     if !versions.isEmpty, histories.source.isEmpty, try await !sites.sourceLacks(key) { return false }
     for version in versions { try await sites.remove(version) }
     return true
   }
 
-  /// False if either store has changed meanwhile.
+  /// Performs the plan's writes. Returns false if either store has changed meanwhile.
   private func carryOut(_ plan: KeyPlan, over first: Expectation, _ current: TargetVersion?)
     async throws(Stores.Failure) -> Bool
   {
@@ -177,8 +184,10 @@ package struct KeyImport<Stores: Sites> {
     return true
   }
 
-  /// No writer names the source of a value without an id, or of a second site's. Nor has the marker of an expiry one, which may be
-  /// replaced: that destroys nothing.
+  /// Returns whether an import may replace `version`.
+  ///
+  /// A value without an id, or one written for a second site, has no writer that names its source, so its import mark
+  /// is checked. A delete marker from an expiry has no writer either, but replacing it destroys nothing.
   private func isImported(_ version: TargetVersion) async throws(Stores.Failure) -> Bool {
     if let writer = version.writer, !writer.isFollower { return writer == sites.writer }
     if version.fingerprint.isMarker { return true }
@@ -187,13 +196,14 @@ package struct KeyImport<Stores: Sites> {
   }
 }
 
-/// What has become of a key, or would.
+/// The result of updating a key, or the predicted result in a dry run.
 package enum KeyOutcome: Equatable, Sendable {
-  /// As far as the plan's obstacle allows.
+  /// The plan was carried out, as far as its obstacle allows.
   case reached(KeyPlan)
   case blocked(KeyPlan.Obstacle)
-  /// A client has written it here, so it stays. The source has nothing under the key, or has something else.
+  /// A client has written the key in this cluster, so it is left alone. The source has nothing under the key
+  /// (`onlyHere`), or something different (`writtenHere`).
   case onlyHere, writtenHere
-  /// One of the stores has changed again and again, or the source does not send what it lists.
+  /// One of the stores has kept changing, or the source does not deliver what it lists.
   case changing
 }

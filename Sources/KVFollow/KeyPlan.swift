@@ -1,31 +1,33 @@
 import KVCore
 
-/// What a key of the target needs to become that of the source. It only adds versions, and is decided from the two histories alone.
+/// The writes that make a key in the target match the source. A plan only adds versions, and depends only on the key's
+/// two histories.
 package struct KeyPlan: Equatable, Sendable {
-  /// Why a key cannot be made like the source's.
+  /// The reason why a key cannot be made to match the source.
   package enum Obstacle: Equatable, Sendable {
     /// The source's listing lacks the key or its current version.
     case unlisted
-    /// A version here is damaged, or too few of its hosts answer.
+    /// A version in the target is damaged, or too few of its owners respond.
     case unreadable
     case tooManyVersions
-    /// So many versions are missing before one that is here.
+    /// The target lacks `count` versions that are older than one that it has.
     case gap(count: Int)
   }
 
-  /// The source's versions to be added, oldest first.
+  /// The source's versions to add, oldest first.
   package private(set) var additions: [SourceVersion] = []
-  /// Whether the key is to be deleted, as the source lists nothing of it.
+  /// Whether the key is to be deleted, because the source lists no version of it.
   package private(set) var deletes = false
-  /// A gap leaves the additions possible.
+  /// The reason why the key cannot fully match the source, if any. A gap does not prevent the additions.
   package private(set) var obstacle: Obstacle?
 
-  /// Versions that were replaced before that time leave no gap: between two runs, the same lifecycle may be quicker here than there.
-  /// A second site knows no gaps, and takes a damaged version for a missing one.
+  /// Creates the plan. Missing versions that were replaced before `expiredBeforeMilliseconds` are not a gap, because
+  /// between two runs the same lifecycle rule may act sooner in the target than in the source. A second site ignores
+  /// gaps, and treats a damaged version as missing.
   package init(_ histories: Histories, expiredBeforeMilliseconds: Int64? = nil, isSecondSite: Bool = false) {
     obstacle = Self.obstacle(in: histories, toleratesDamage: isSecondSite)
     guard obstacle == nil else { return }
-    // Two versions can look alike in a store that counts whole seconds. The older one has come first.
+    // Two versions can have the same fingerprint in a store that keeps whole seconds. The older one was copied first.
     var present = Dictionary(histories.target.map { ($0.fingerprint, 1) }, uniquingKeysWith: +)
     var gapCount = 0
     for version in histories.source.reversed() {
@@ -40,13 +42,14 @@ package struct KeyPlan: Equatable, Sendable {
     if gapCount > 0, !isSecondSite { obstacle = .gap(count: gapCount) }
     let (wanted, current) = (histories.source.first, histories.current)
     guard additions.isEmpty, wanted?.fingerprint.ofValue != current?.fingerprint.ofValue else { return }
-    // The source has removed versions for good. They stay here.
+    // The source has permanently removed versions. They stay in the target, and the source's current state is added on
+    // top.
     if let wanted { additions = [wanted] } else { deletes = true }
   }
 
   package var writes: Bool { deletes || !additions.isEmpty }
 
-  /// Whether the target has all that the source has.
+  /// Whether the target has everything that the source has.
   package var isDone: Bool { !writes && obstacle == nil }
 
   private static func obstacle(in histories: Histories, toleratesDamage: Bool) -> Obstacle? {
@@ -57,13 +60,14 @@ package struct KeyPlan: Equatable, Sendable {
 }
 
 extension Histories {
-  /// The target's current version, which may be a marker.
+  /// The target's current version, which may be a delete marker.
   package var current: TargetVersion? { target.first(where: \.isCurrent) }
 
-  /// Whether the source's listing does not begin with the one current version.
+  /// Whether the source's listing is inconsistent: its first version is not current, or a later one is.
   var isSourceAskew: Bool { source.first?.isCurrent == false || source.dropFirst().contains(where: \.isCurrent) }
 
-  /// Each value of the source that is here, with its newest copy that no newer value has taken.
+  /// The source's values that the target has, each paired with its newest copy that is not already paired with a newer
+  /// value.
   package var pairs: [(source: SourceVersion, target: TargetVersion)] {
     var copies = Dictionary(grouping: target.reversed(), by: \.fingerprint)
     return source.filter { !$0.fingerprint.isMarker }.compactMap { version in
@@ -73,6 +77,6 @@ extension Histories {
 }
 
 extension Fingerprint {
-  /// All deletions are alike to a reader.
+  /// The fingerprint of a value; nil for a delete marker, since all deletions look the same to a reader.
   fileprivate var ofValue: Fingerprint? { isMarker ? nil : self }
 }

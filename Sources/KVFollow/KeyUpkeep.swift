@@ -1,45 +1,49 @@
 import KVCore
 
-/// What a second site uses for one key in one pass. Its times are its own, since 1970: the first site's may be forged.
+/// The settings with which a second site updates one key in one pass. Times are since 1970 and come from the second
+/// site's own clock, because the first site's may be forged.
 package struct SitePolicy: Equatable, Sendable {
   package var keepSeconds: Int
   package let nowMilliseconds: Int64
-  /// Up to when the site was complete before this pass.
+  /// The time up to which the site was complete before this pass.
   package var completeMilliseconds: Int64?
-  /// Whether no version may be removed for now.
+  /// Whether the removal of versions is paused.
   package var isHolding = false
-  /// Whether each change of a key is noticed, also one of its tags or locks.
+  /// Whether the follower detects every change of a key, including changes of its tags or locks.
   package var seesDetails = false
 
   package init(keepSeconds: Int, nowMilliseconds: Int64) {
     (self.keepSeconds, self.nowMilliseconds) = (keepSeconds, nowMilliseconds)
   }
 
-  /// Whether a version cannot have become current at its time. It would have come earlier, or it would be before its predecessor.
+  /// Returns whether a version cannot have become current at its stated time: the time is before its predecessor's, in
+  /// the future, or in a span that was already complete.
   func isMisdated(_ version: SourceVersion, afterMilliseconds previous: Int64?, at now: Int64) -> Bool {
     let (time, lead) = (version.fingerprint.storedAtMilliseconds, VersionRecord.leadMillisecondsMax)
-    // The first copy of a value without versions does not show since when its key has had one.
+    // The first copy of an unversioned value does not show since when the key has had a value.
     if previous == nil, completeMilliseconds == nil, version.id == nil { return true }
     return time < max(previous ?? .min, (completeMilliseconds ?? 0) - lead) || time > now + lead
   }
 }
 
-/// What a second site has to do about a key beside adding versions.
+/// The work that a second site must do for a key besides adding versions: updating metadata, and removing versions that
+/// the source no longer has.
 package struct KeyUpkeep: Sendable {
-  /// When a removal that is held back is looked at again.
+  /// The delay after which a paused removal is checked again.
   static let laterMilliseconds: Int64 = 3_600_000
-  /// The owners remove a locked version only once most clocks have passed its date.
+  /// An extra delay after the end of a lock, because the owners remove a locked version only once most clocks have
+  /// passed its date.
   private static let lockMarginMilliseconds: Int64 = 60_000
 
   /// The values whose metadata, tags or locks may differ.
   package private(set) var amendments: [(source: SourceVersion, target: TargetVersion)] = []
   /// The versions that the source lacks, and that have been kept for long enough. Oldest first.
   package private(set) var removals: [TargetVersion] = []
-  /// When time alone brings the next removal.
+  /// The time at which the next removal becomes due, if the key does not change.
   package private(set) var dueMilliseconds: Int64?
 
-  /// `missingSince` is given all versions that the source lacks, and says since when that is known of each; nil if the source has no
-  /// versions, and so has lost each one when it was replaced.
+  /// Plans the upkeep. `missingSince` receives all versions that the source lacks, and returns since when each is known
+  /// to be missing. It returns nil if the source has no versioning, and so has lost each version when it was replaced.
   package init(_ histories: Histories, _ policy: SitePolicy, missingSince: ([VersionName]) -> [Int64]?) {
     guard !histories.isSourceAskew, histories.source.count <= Histories.versionsMax else { return }
     amendments = histories.pairs.filter { source, target in
@@ -70,7 +74,8 @@ package struct KeyUpkeep: Sendable {
     dueMilliseconds = min(dueMilliseconds ?? .max, isDue ? policy.nowMilliseconds + Self.laterMilliseconds : end)
   }
 
-  /// Nil if it stays. Of current versions, only the marker of a key that has nothing else goes.
+  /// Returns the earliest time at which the version may be removed; nil if it must stay. A current version is removed
+  /// only if it is a delete marker and the key has nothing else.
   private static func endMilliseconds(of version: TargetVersion, _ histories: Histories, _ policy: SitePolicy) -> Int64?
   {
     guard !version.lock.hasLegalHold, !version.isUndecided else { return nil }

@@ -1,44 +1,50 @@
 import KVCore
 import Synchronization
 
-/// The digests that a slot or a group has in both clusters. Their ballots differ, so the two are never equal.
+/// The digests of one slot or group in the source and the target. The clusters' ballots differ, so the two digests
+/// cannot be compared with each other.
 package struct DigestPair: Equatable, Sendable {
   package let source: UInt64
   package let target: UInt64
 
-  /// Nil if either is unsettled.
+  /// Returns nil if either digest is missing because the slot is unsettled.
   package init?(source: UInt64?, target: UInt64?) {
     guard let source, let target else { return nil }
     (self.source, self.target) = (source, target)
   }
 }
 
-/// For each slot, the digests of two listings that needed no work. That stays true at any age, so the notes are a cache: a lost or torn
-/// one only costs a visit.
+/// For each slot, the pair of digests of two listings that needed no work, so that the slot can be skipped while both
+/// digests are unchanged.
+///
+/// A note stays true at any age, so the notes are only a cache: a lost or torn note merely costs a visit.
 package final class SlotNotes: Sendable {
+  /// The record of one slot that needed no work.
   private struct Note {
-    /// Of the terms, the pair and the time below.
+    /// A hash of the terms, the pair of digests and `dueSeconds`.
     var hash: UInt64 = 0
-    /// When the slot is to be visited anyway, since 1970.
+    /// The time, since 1970, at which the slot must be visited even if it has not changed.
     var dueSeconds: UInt32 = 0
-    /// How many values the source had there.
+    /// The number of values that the source had in the slot.
     var valueCount: UInt32 = 0
   }
 
   private struct State {
     var notes = [Note](repeating: Note(), count: Slot.count)
-    /// The groups all of whose slots had notes.
+    /// The digests of the groups in which every slot had a valid note.
     var groups: [Int: (pair: DigestPair, dueSeconds: UInt32)] = [:]
   }
 
   package static let noteBytes = 16
-  /// Each slot is visited so often at least, and at different times.
+  /// The maximum time between two visits to a slot. Each slot's lifetime is shortened by a different amount, to spread
+  /// the visits.
   private static let lifetimeSeconds: Int64 = 7 * 86_400
 
   private let termsHash: UInt64
   private let state = Mutex(State())
 
-  /// `terms` has all that decides whether two listings need work. Notes that were made on other terms fit no pair.
+  /// Loads the `saved` notes. `terms` must contain every option that affects whether two listings need work; notes that
+  /// were made with other terms never match.
   package init(terms: String, saved: [UInt8] = []) {
     termsHash = FNV1a.hash(terms.utf8)
     var reader = ByteReader(saved)
@@ -52,7 +58,7 @@ package final class SlotNotes: Sendable {
     }
   }
 
-  /// A group's part of what `init` reads.
+  /// Returns one group's part of the encoding that `init` reads.
   package func bytes(ofGroup group: Int) -> [UInt8] {
     var writer = ByteWriter()
     for note in state.withLock({ state in Slot.all(inGroup: group).map { state.notes[$0.number] } }) {
@@ -63,10 +69,10 @@ package final class SlotNotes: Sendable {
     return writer.bytes
   }
 
-  /// How many values the source has, as far as noted.
+  /// The number of values in the source, according to the notes.
   package var valueCount: Int { state.withLock { $0.notes.reduce(0) { $0 + Int($1.valueCount) } } }
 
-  /// The groups to be visited, by the digests of all groups.
+  /// Returns the groups that need a visit, given both clusters' digests of all groups.
   package func groups(source: SlotsAnswer, target: SlotsAnswer, atMilliseconds now: Int64) -> [Int] {
     let known = state.withLock { $0.groups }
     return (0..<Slot.groupCount).filter { group in
@@ -75,14 +81,15 @@ package final class SlotNotes: Sendable {
     }
   }
 
-  /// The places to be visited, by the digests of a group's slots. If there are none, the group is noted.
+  /// Returns the places of the slots that need a visit, given both clusters' digests of the group's slots. If there are
+  /// none, records the group's digests.
   func places(of group: Int, source: SlotsAnswer, target: SlotsAnswer, atMilliseconds now: Int64) -> [Int] {
     state.withLock { state in
       var dueSeconds = UInt32.max
       let places = Slot.all(inGroup: group).filter { slot in
         guard let pair = DigestPair(source: source.slotDigests[slot.place], target: target.slotDigests[slot.place])
         else { return true }
-        // Neither has a key there.
+        // The slot is empty in both clusters.
         if pair.source == 0, pair.target == 0 { return false }
         let note = state.notes[slot.number]
         dueSeconds = min(dueSeconds, note.dueSeconds)

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVS3
 
-/// Why an answer of the source cannot be used.
+/// The reason why a response from the source cannot be used.
 package struct UnreadableAnswer: Error, Equatable, CustomStringConvertible {
   package let description: String
 
@@ -12,11 +12,11 @@ package struct UnreadableAnswer: Error, Equatable, CustomStringConvertible {
 /// The request for a page of the source's objects, or of their versions.
 package struct SourceListRequest: Equatable, Sendable {
   package let bucket: String
-  /// Within the bucket.
+  /// The prefix of the keys, without the bucket's name.
   package let prefix: [UInt8]
   package var isOfVersions: Bool
   package var limit = 1000
-  /// Where the page begins, as the last one has said.
+  /// The query parameters that continue the listing, taken from the previous page.
   var position: [String: [UInt8]] = [:]
 
   package init(bucket: String, prefix: [UInt8], isOfVersions: Bool) {
@@ -32,14 +32,15 @@ package struct SourceListRequest: Equatable, Sendable {
   }
 }
 
-/// A page of the source's listing. One that does not say whether it is the last is refused, since it would hide keys.
+/// A page of the source's listing. A page that does not say whether it is the last is rejected, since it could hide
+/// keys.
 package struct SourcePage: Equatable, Sendable {
   package private(set) var versions: [SourceVersion] = []
-  /// Nil after the last page.
+  /// The request for the next page; nil if this is the last.
   package private(set) var next: SourceListRequest?
 
   package init(_ document: XMLElement, answering request: SourceListRequest) throws(UnreadableAnswer) {
-    // A store that does not know ?versions may answer with its objects.
+    // A store that does not support ?versions may respond with a listing of its objects.
     guard document.name == (request.isOfVersions ? "ListVersionsResult" : "ListBucketResult"),
       let isTruncated = document["IsTruncated"].flatMap({ Bool($0.word) })
     else { throw UnreadableAnswer("it is not the listing that was asked for") }
@@ -63,7 +64,8 @@ package struct SourcePage: Equatable, Sendable {
     next = following
   }
 
-  /// Some stores put all markers of a page after all values, or before them. Only their times then say where they belong.
+  /// Merges delete markers and values into listing order. Some stores put all markers of a page before or after all
+  /// values, so only their times show where they belong.
   private static func inOrder(_ page: [SourceVersion]) -> [SourceVersion] {
     guard zip(page, page.dropFirst()).count(where: { $0.fingerprint.isMarker != $1.fingerprint.isMarker }) == 1 else {
       return page
@@ -101,13 +103,13 @@ package struct SourcePage: Equatable, Sendable {
       Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: isCurrent)
   }
 
-  /// An ETag without its quotes; nil for one that cannot be kept.
+  /// Returns an ETag without its quotes; nil if it is missing or cannot be stored.
   package static func entityTag(in text: String?) -> String? {
     guard let tag = text?.filter({ $0 != "\"" }), (1...255).contains(tag.utf8.count) else { return nil }
     return tag.utf8.allSatisfy(HTTPByte.isVisible) ? tag : nil
   }
 
-  /// In S3's encoding a plus is a blank.
+  /// Decodes a key. In S3's URL encoding, a plus sign stands for a space.
   private static func bytes(_ name: XMLElement, isEncoded: Bool) throws(UnreadableAnswer) -> [UInt8] {
     guard isEncoded else { return Array(name.text.utf8) }
     let spaced = name.text.utf8.map { $0 == UInt8(ascii: "+") ? HTTPByte.space : $0 }
@@ -117,7 +119,7 @@ package struct SourcePage: Equatable, Sendable {
 }
 
 extension HTTPTarget {
-  /// A path and a query in the one form that S3 signs, so that no store has another opinion of it.
+  /// Creates a target in the canonical form that S3 signs, so that no store can canonicalise it differently.
   package init(s3 path: [UInt8], _ query: [String: [UInt8]] = [:]) {
     let segments = path.split(separator: HTTPByte.slash, omittingEmptySubsequences: false)
     var text = segments.flatMap { [HTTPByte.slash] + PercentCoding.encode(component: $0) }

@@ -1,22 +1,25 @@
 import KVCore
 
-/// Which disks the next list has. A disk joins when its host reports it, and stays until its host says that it leaves or has failed
-/// for too long: silence alone changes nothing.
+/// Chooses the disks of the next member list from the hosts' reports.
+///
+/// A disk joins when its host reports it. It stays until its host reports that it is leaving or has failed for too
+/// long; missing heartbeats alone never remove a disk.
 struct DiskChoice {
-  /// A file system's size counts anew when it has changed by this part. That of ZFS changes all the time.
+  /// A file system's recorded size is updated only once it has changed by more than one part in this many, because the
+  /// size of a ZFS file system changes constantly.
   private static let growthPart = 10
 
   private let plan: LayoutPlan
   private let wish: DesiredMembers
   private let layout: Layout?
   private var chosen: [HostDisks] = []
-  /// Why a disk stays that should not, or the other way round. Other changes go on.
+  /// The reason why a disk cannot join or leave, if any. Other changes proceed regardless.
   private(set) var hindrance: String?
 
-  /// One entry for each host of the wish; nil if each has only its data directory.
+  /// The chosen disks of each desired host; nil if every host has only its data directory.
   var hosts: [HostDisks]? { chosen.allSatisfy(\.disks.isEmpty) ? nil : chosen }
 
-  /// `layout` is nil before the first.
+  /// Makes the choice, or throws the obstacle that prevents it. `layout` is nil before the first layout is decided.
   init(_ plan: LayoutPlan, _ wish: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
     (self.plan, self.wish, self.layout) = (plan, wish, layout)
     let isAnyListed = plan.all.contains { ($0.diskNumber > 0 || !$0.leaving.isEmpty) && wish.names.contains($0.host) }
@@ -44,7 +47,7 @@ struct DiskChoice {
     try checkRoomForHosts(layout)
   }
 
-  /// A change could not end if read-only disks were needed for a majority of the next owners.
+  /// Throws if a majority of the next owners would need a read-only disk, because such a change could never finish.
   private func checkWritable(_ layout: Layout) throws(LayoutPlan.Obstacle) {
     let readOnly = plan.readOnlyDisks(of: layout)
     guard !readOnly.isEmpty, chosen != layout.current.hostDisks || wish != layout.current.wish else { return }
@@ -56,10 +59,11 @@ struct DiskChoice {
     throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: \(remedy)")
   }
 
-  /// Other changes of the hosts bring room, and may begin on full disks.
+  /// Throws if removing hosts or adding copies would overfill a disk. Other changes of the hosts add capacity, so they
+  /// may begin while disks are full.
   private func checkRoomForHosts(_ layout: Layout) throws(LayoutPlan.Obstacle) {
     let present = layout.current.wish
-    // An only copy that is lost needs no room.
+    // Removing a lost host needs no free space if it held the only copies.
     let isShrinking = wish.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
     guard isShrinking || wish.copies > present.copies, let reason = lackOfRoom(layout) else { return }
     throw .init(text: "\(reason); or put the earlier list back on the hosts", cause: .moveBlocked)
@@ -67,7 +71,7 @@ struct DiskChoice {
 
   private var storingCount: Int { chosen.reduce(0) { $0 + $1.storingCount } }
 
-  /// What a host has now, and what it has reported besides.
+  /// Returns the disks that a host has in the current list (`present`), updated with those that it has reported.
   private mutating func reported(by name: String, _ present: HostDisks?) throws(LayoutPlan.Obstacle) -> HostDisks {
     guard let hello = plan.hello(name) else {
       guard let present else { throw .init(text: "no answer from \(name)", cause: .waitingForHost) }
@@ -105,7 +109,7 @@ struct DiskChoice {
       guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leaving.contains(member.diskNumber) == true
       else { continue }
       let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
-      // An only copy that is lost needs no room.
+      // Removing a lost disk needs no free space if it held the only copies.
       let (before, needsRoom) = (chosen, !isLost || layout.hasCopies)
       guard let reason = hasSources ? drop(member) ?? (needsRoom ? lackOfRoom(layout) : nil) : Self.fewCopies else {
         continue
@@ -114,7 +118,8 @@ struct DiskChoice {
     }
   }
 
-  /// One disk at a time: the others may be back before its values have moved.
+  /// Gives up one of the disks that have failed for `DiskGrace=`. Only one is given up at a time, because the others
+  /// may recover before its values have moved.
   private mutating func giveUpOverdue(_ layout: Layout) {
     guard layout.current.copies > 1, wish == layout.current.wish, chosen == layout.current.hostDisks else { return }
     for member in layout.current.members where plan.isOverdue(member) {
@@ -134,21 +139,23 @@ struct DiskChoice {
     member.diskNumber > 0 && !chosen.contains { $0.disks.contains { $0.id == member.disk } }
   }
 
-  /// The other silent disks are in the next list too, where they may share other slots than now.
+  /// Returns whether every value keeps a majority of its copies on responding disks. The other silent disks stay in the
+  /// next list, where they may share different slots, so they must be a minority under any placement.
   private func keepsMajorities(without member: LayoutMember, _ layout: Layout) -> Bool {
     let silent = Set(layout.current.members.filter { plan.hello($0.name)?.disk != $0.disk }.map(\.member))
     return layout.current.surelyKeepsMajorities(without: silent.subtracting([member.member]))
       && layout.current.keepsMajorities(without: silent)
   }
 
-  /// Many disks that fail at once have more likely lost their cable than their values.
+  /// Returns a reason to keep the disk if most disks of its host have failed. A shared cause such as a cable is then
+  /// more likely than a loss of data.
   private func commonFault(of member: LayoutMember, _ layout: Layout) -> String? {
     let disks = layout.current.members.filter { $0.storesValues && $0.host == member.host }
     let isCommon = disks.count > 1 && 2 * disks.count { plan.hello($0.name) == nil } > disks.count
     return isCommon ? "most disks of its host have failed" : nil
   }
 
-  /// Takes a disk out, or says why it must stay.
+  /// Removes the disk from `chosen` and returns nil, or returns the reason why it must stay.
   private mutating func drop(_ member: LayoutMember) -> String? {
     guard let host = wish.names.firstIndex(of: member.host) else { return nil }
     guard chosen[host].storingCount > 1 else { return "its host has no other disk" }
@@ -157,7 +164,8 @@ struct DiskChoice {
     return nil
   }
 
-  /// Which disk would be full after the change, by an estimate from what the disks hold now.
+  /// Returns a message that names a disk that would be full after the change, or nil. The estimate is based on what the
+  /// disks hold now.
   private func lackOfRoom(_ layout: Layout) -> String? {
     func loads(_ wish: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
       let names = zip(wish.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
@@ -166,13 +174,13 @@ struct DiskChoice {
       }
     }
     guard let before = layout.current.hostDisks else { return nil }
-    // A replacement has the name of its predecessor, but none of its values.
+    // Skip replacement disks, which have their predecessor's name but none of its values.
     let now = loads(layout.current.wish, before).filter {
       $0.share > 0 && plan.hello($0.name).flatMap { layout.member(of: $0.disk) } != nil
     }
     let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
     let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
-    // What goes to other failed disks will come to the rest too.
+    // Exclude the other failed disks too, since their share will later move to the remaining ones.
     var rest = chosen
     for (index, name) in wish.names.enumerated() {
       for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
@@ -183,13 +191,13 @@ struct DiskChoice {
 }
 
 extension LayoutPlan {
-  /// Whether a disk's host answers, and says that it has failed for `DiskGrace=`.
+  /// Returns whether the disk's host responds, and reports that the disk has failed for `DiskGrace=`.
   func isOverdue(_ member: LayoutMember) -> Bool {
     member.diskNumber > 0 && hello(member.name) == nil
       && hello(member.host)?.overdue.contains(member.diskNumber) == true
   }
 
-  /// Whether a change only adds or removes disks, and their hosts have since asked for the opposite.
+  /// Returns whether the running change only adds or removes disks, and their hosts have since requested the opposite.
   func areDisksTakenBack(_ layout: Layout) -> Bool {
     guard let next = layout.next, !layout.leadsAway else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
@@ -200,7 +208,7 @@ extension LayoutPlan {
 }
 
 extension MemberList {
-  /// The members that store values by this list, and not by the other.
+  /// Returns the members that store values in this list but not in `other`.
   func storing(notIn other: MemberList) -> [LayoutMember] {
     let others = Set(other.members.filter(\.storesValues).map(\.disk))
     return members.filter { $0.storesValues && !others.contains($0.disk) }

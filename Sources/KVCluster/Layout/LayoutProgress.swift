@@ -1,24 +1,24 @@
 import KVCore
 
-/// How a change of the layout gets on, in words.
+/// The progress of a change of the layout, worded for the status.
 package struct LayoutProgress: Equatable, Sendable {
   package var text: String
-  /// What the operator has to resolve before anything goes on.
+  /// The problem that the administrator must resolve before the change can continue, if any.
   package let problem: Problem?
-  /// How long it will still take, as far as can be told.
+  /// The estimated time remaining; nil if unknown.
   package var secondsLeft: Int?
 
-  /// Without a cause, the change goes on by itself.
+  /// `cause` is nil if the change continues without intervention.
   package init(text: String, cause: Problem.Code? = nil) {
     (self.text, problem) = (text, cause.map { Problem($0, text) })
   }
 
-  /// The change waits for disks whose hosts answer.
+  /// Creates the progress of a change that waits for disks whose hosts respond.
   init(waitingForDisks text: String) {
     (self.text, problem) = (text, Problem(.waitingForHost, text, figures: ["disks": 1]))
   }
 
-  /// The hosts cannot agree on their first layout.
+  /// Creates the progress of hosts that cannot agree on their first layout.
   package init(founding reason: String, cause: Problem.Code = .changeBlocked) {
     let problem = Problem(cause, reason, figures: ["founding": 1])
     (text, self.problem) = (problem.line, problem)
@@ -28,7 +28,7 @@ package struct LayoutProgress: Equatable, Sendable {
 }
 
 extension LayoutPlan {
-  /// What goes on, or what that waits for; nil if all is as wished.
+  /// The progress of the running change, or what a change is waiting for; nil if the layout matches the configuration.
   package var progress: LayoutProgress? {
     guard let known else {
       if own.wish.names.isEmpty { return nil }
@@ -85,7 +85,7 @@ extension LayoutPlan {
       cause: .moveBlocked)
   }
 
-  /// Only what would be accepted, and helps.
+  /// Returns advice for a move that lacks free space. Only remedies that would be accepted and would help are named.
   func adviceOnRoom(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
     if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
@@ -93,7 +93,7 @@ extension LayoutPlan {
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
 
-  /// What goes on, and how far it is.
+  /// Describes the running change and how far it has progressed.
   private func change(from known: Layout, to next: MemberList) -> String {
     let share = "\(known.movedGroupCount * 100 / known.groups.count) %"
     if isTakenBack(known) { return "taking back the move to \(Self.listing(next.hosts.map(\.name))): \(share)" }

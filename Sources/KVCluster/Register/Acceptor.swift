@@ -1,42 +1,44 @@
 import KVCore
 
-/// How one disk votes about its keys (the acceptor of CASPaxos: Rystsov, "CASPaxos: Replicated State Machines without
-/// logs", 2018, section 2.2). It holds what the disk has promised; what it has accepted lies with the values.
+/// The CASPaxos acceptor with which one disk votes on its keys (Rystsov, "CASPaxos: Replicated State Machines without
+/// logs", 2018, section 2.2). It holds the disk's promises; accepted versions are stored with the values.
 ///
-/// Promises are not written to disk. One number is, the horizon: no ballot whose counter is above it is promised or used,
-/// and after a restart none at or below it. That refuses at least all that the promises would have refused.
+/// Promises are kept only in memory. The disk stores a single number, the *horizon*: no ballot with a counter above it
+/// is promised or used, and after a restart no ballot at or below it. That refuses at least every request that the lost
+/// promises would have refused.
 package struct Acceptor: Hashable, Sendable {
-  /// What is to be done, in this order, each durable before the next begins.
+  /// An action for the driver. Effects must be performed in order, and each must be durable before the next begins.
   package enum Effect: Hashable, Sendable {
-    /// The horizon is written; `raised(to:)` follows.
+    /// Write the new horizon to disk, and then call `raised(to:)`.
     case raiseHorizon(UInt64)
-    /// The key's file is exchanged, or its attribute alone.
+    /// Replace the key's file, or only its attribute if the bytes are already in place.
     case store(AcceptedVersion, from: Source)
-    /// The floor of the key's group rises. A node keeps floors in memory, and does that with the removal.
+    /// Raise the floor of the key's group. A node keeps floors in memory, and raises them as part of the removal.
     case raiseFloor(Ballot)
-    /// The key's file is removed.
+    /// Remove the key's file.
     case remove
     case answer(RegisterAnswer)
   }
 
-  /// Where the bytes of a value come from.
+  /// The location of the bytes of a version that is to be stored.
   package enum Source: Hashable, Sendable {
-    /// The staging area, under the upload id.
+    /// The bytes are in the staging area, under the upload id.
     case staging
-    /// They are in place, or there are none.
+    /// The bytes are already in the key's file, or the version is stored without bytes.
     case place
   }
 
-  /// How many keys may have a promise of their own. Those forgotten count for their whole group.
+  /// The maximum number of keys with individual promises. An evicted promise applies to the key's whole group.
   package static let promisesMax = 4096
-  /// How far the horizon is raised at once: at most one sync a second.
+  /// The margin by which the horizon is raised, which limits its syncs to one per second.
   package static let horizonStepMicroseconds: UInt64 = 1_000_000
 
+  /// The highest ballot that the disk has promised for one key.
   private struct Promise: Hashable {
     let ballot: Ballot
     let group: UInt8
-    /// The floor when the promise was given, if the key has been absent ever since. The group's floor rises with the purges of other
-    /// keys, and would refuse the ACCEPT without a proof that it was not taken.
+    /// The group's floor at the time of the promise, if the key has been absent ever since. The current floor rises
+    /// when other keys are purged, and would refuse the ACCEPT without proving that it was not accepted.
     var floor: Ballot?
   }
 
@@ -47,12 +49,12 @@ package struct Acceptor: Hashable, Sendable {
   private var highestCounter: UInt64
   private let startFloor: Ballot
   private var promises: [Key: Promise] = [:]
-  /// Keys in the order in which they got their promises.
+  /// The keys with promises, oldest first, for eviction.
   private var promisedKeys: [Key] = []
   private var groupFloors: [UInt8: Ballot] = [:]
   private var isIll = false
 
-  /// A disk's votes from its start on; `horizon` is what it has written.
+  /// Creates the acceptor when a node starts. `horizon` is the value that is stored on the disk.
   package init(
     horizon: UInt64, rules: Rules = .all, promisesMax: Int = Self.promisesMax,
     horizonStep: UInt64 = Self.horizonStepMicroseconds
@@ -65,21 +67,21 @@ package struct Acceptor: Hashable, Sendable {
     startFloor = rules.contains(.keepsHorizon) ? .last(of: horizon) : .none
   }
 
-  /// The horizon as the disk has it.
+  /// Records that a new horizon is durable.
   package mutating func raised(to horizon: UInt64) { self.horizon = max(self.horizon, horizon) }
 
-  /// Takes part in nothing at or below a horizon that was written, as a later process would. What a failed sync has left is
-  /// as unknown as before.
+  /// Refuses all ballots at or below the durable `horizon`, as a restarted process would. A disk that has stopped
+  /// voting after a failed sync stays stopped.
   package mutating func skipBallotsAfterRestore(_ horizon: UInt64) {
     let wasIll = isIll
     self = Acceptor(horizon: horizon, rules: rules, promisesMax: promisesMax, horizonStep: horizonStep)
     isIll = wasIll
   }
 
-  /// A sync has failed: what the disk has is not known until a restart.
+  /// Stops voting after a failed sync, because the disk's contents are unknown until a restart.
   package mutating func syncFailed() { if rules.contains(.stopsAtFailedSync) { isIll = true } }
 
-  /// The ballot of a round of this disk's own, and what is to be done before it is used.
+  /// Returns a new ballot for a round that this disk coordinates, and the effects to perform before the ballot is used.
   package mutating func ballot(
     for member: Member, above highest: Ballot, wallMicroseconds: UInt64
   ) -> (ballot: Ballot, before: [Effect]) {
@@ -88,8 +90,9 @@ package struct Acceptor: Hashable, Sendable {
     return (Ballot(counter: counter, member: member), reach(counter))
   }
 
-  /// A ballot for what this disk decides alone, or nil if the horizon has to be raised first. A clock that is beyond the
-  /// horizon is not followed: so nothing waits for a disk as long as the node raises the horizon in time.
+  /// Returns a ballot for a write that this disk decides alone, or nil if the horizon must be raised first. The clock
+  /// is ignored while it is beyond the horizon, so no write waits for a sync as long as the node raises the horizon in
+  /// time.
   package mutating func stamp(for member: Member, wallMicroseconds: UInt64) -> Ballot? {
     let counter = wallMicroseconds <= horizon ? max(wallMicroseconds, highestCounter + 1) : highestCounter + 1
     guard counter <= horizon else { return nil }
@@ -97,25 +100,28 @@ package struct Acceptor: Hashable, Sendable {
     return Ballot(counter: counter, member: member)
   }
 
-  /// A counter was promised or used in another register of the disk.
+  /// Records a counter that was promised or used in another register of this disk.
   package mutating func saw(_ counter: UInt64) { highestCounter = max(highestCounter, counter) }
 
-  /// Whether a round above a ballot was promised for the key.
+  /// Returns whether a ballot above `ballot` was promised for the key.
   package func outbids(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
     (promises[key]?.ballot ?? groupFloors[group] ?? .none) > ballot
   }
 
-  /// The key's file is removed without a request, so only the floor of its group covers what it held.
+  /// Records that the key's file is removed. From now on, only the group's current floor covers the version that it
+  /// held.
   package mutating func forget(_ key: Key) { promises[key]?.floor = nil }
 
-  /// Whether a ballot can be promised without anything being written.
+  /// Returns whether `ballot` can be promised without raising the horizon on disk.
   package func canPromiseAtOnce(_ ballot: Ballot) -> Bool { ballot.counter <= horizon }
 
   /// The highest counter that was promised or used.
   package var highest: UInt64 { highestCounter }
 
-  /// What a request about a key makes the disk do. `testimony` is what it holds, and `isStaged` whether the bytes of the
-  /// request's descriptor wait in the staging area. With `mayLackBytes` the disk records the version even without them.
+  /// Handles a request about a key, and returns the effects to perform.
+  ///
+  /// `testimony` is the disk's state of the key, and `isStaged` is true if the bytes of the requested version are in
+  /// the staging area. With `mayLackBytes`, the disk records the version even without its bytes.
   package mutating func step(
     _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: AcceptorState, isStaged: Bool,
     mayLackBytes: Bool = false
@@ -139,7 +145,7 @@ package struct Acceptor: Hashable, Sendable {
     _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState
   ) -> [Effect] {
     let highest = promised(key, group, testimony)
-    // The same request may come twice.
+    // The same request may arrive twice.
     let isRepeated = ballot == highest && ballot == promises[key]?.ballot && ballot > testimony.ballot
     guard ballot > highest || isRepeated else {
       return [.answer(.outbid(highest: highest, accepted: testimony.ballot))]
@@ -151,11 +157,11 @@ package struct Acceptor: Hashable, Sendable {
   private mutating func accept(
     _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState, by store: Effect?
   ) -> [Effect] {
-    // The same request may come twice; refusing the second would say that the first was not taken.
+    // The same request may arrive twice. Refusing the second would wrongly prove that the first was not accepted.
     if ballot == testimony.ballot, rules.contains(.wantsProof) { return [.answer(.done)] }
     let highest = promised(key, group, testimony)
     guard ballot >= highest, ballot > testimony.ballot else {
-      // Where nothing is, what was taken may have been forgotten since: that proves no more than the floor does.
+      // If the key is absent, an accepted version may have been purged since, so only the floor can be reported.
       return [.answer(.outbid(highest: highest, accepted: testimony.ballotOrFloor))]
     }
     guard let store else { return [.answer(.lacksBytes)] }
@@ -165,15 +171,15 @@ package struct Acceptor: Hashable, Sendable {
 
   private mutating func learn(_ ballot: Ballot, _ testimony: AcceptorState, by store: Effect?) -> [Effect] {
     if ballot <= testimony.ballot, !lacks(ballot, testimony.held) { return [.answer(.done)] }
-    // It may have been deleted since and forgotten; then again another key of the group may have raised the floor. Only a
-    // round can tell.
+    // The key may have been deleted and purged since, or another key of the group may have raised the floor. Only a
+    // round can determine which.
     if testimony.held == nil, ballot <= testimony.floor, rules.contains(.raisesFloor) {
       return [.answer(.outbid(highest: testimony.floor, accepted: .none))]
     }
-    // The promise is not looked at: a proposer that was promised more has seen, or will see, what is decided.
+    // The promise is not checked, because a proposer with a higher ballot has seen, or will see, the chosen value.
     guard let store else { return [.answer(.lacksBytes)] }
     highestCounter = max(highestCounter, ballot.counter)
-    // After a restart the horizon is the floor of what is absent: it must be above all that may be forgotten.
+    // After a restart the horizon is the floor for absent keys, so it must be above every ballot that may be purged.
     return reach(ballot.counter) + [store, .answer(.done)]
   }
 
@@ -188,12 +194,13 @@ package struct Acceptor: Hashable, Sendable {
       return [.remove, .answer(.done)]
     }
     forget(key)
-    // No higher than the deletion, so that rounds about other keys stay above it. The key's own promise stays.
+    // Raise the floor no higher than the tombstone, so that rounds for other keys stay above it. The key's own promise
+    // is kept.
     let floor = Effect.raiseFloor(max(testimony.floor, ballot))
     return (rules.contains(.raisesFloorFirst) ? [floor, .remove] : [.remove, floor]) + [.answer(.done)]
   }
 
-  /// Below this, no round gets anything for the key.
+  /// Returns the ballot below which the disk refuses all rounds for the key.
   private func promised(_ key: Key, _ group: UInt8, _ testimony: AcceptorState) -> Ballot {
     let own = promises[key]?.ballot ?? groupFloors[group] ?? .none
     return max(own, testimony.ballotOrFloor, startFloor)
@@ -208,7 +215,7 @@ package struct Acceptor: Hashable, Sendable {
     }
   }
 
-  /// Half at a time, so that moving up the rest costs each promise but little.
+  /// Evicts the older half of the promises. Evicting in bulk amortises the cost of shifting the remaining keys.
   private mutating func forgetOldestHalf() {
     let count = (promisedKeys.count + 1) / 2
     for key in promisedKeys.prefix(count) {
@@ -222,13 +229,13 @@ package struct Acceptor: Hashable, Sendable {
     counter > horizon ? [.raiseHorizon(counter + horizonStep)] : []
   }
 
-  /// Whether the disk has the vote, but not the bytes.
+  /// Returns whether the disk has accepted the version at `ballot` but lacks its bytes.
   private func lacks(_ ballot: Ballot, _ held: AcceptedVersion?) -> Bool {
     guard let held, held.ballot == ballot else { return false }
     return !held.hasBytes
   }
 
-  /// How the descriptor is stored, or nil if its bytes are missing.
+  /// Returns the effect that stores the version, or nil if its bytes are required and missing.
   private func store(
     _ ballot: Ballot, _ descriptor: ValueVersion, _ testimony: AcceptorState, _ isStaged: Bool, _ mayLackBytes: Bool
   ) -> Effect? {

@@ -1,19 +1,21 @@
 import KVCore
 
-/// What a disk may have forgotten of its groups with files that it has removed. It is kept in memory: after a restart all
-/// that an earlier process may have used or learned counts as forgotten.
+/// For each group, an upper bound on the ballots of the files that a disk has removed, such as purged tombstones.
+///
+/// Floors are kept only in memory. After a restart they start at the horizon, which covers every ballot that an earlier
+/// process may have used or learned.
 package struct Floors: Sendable {
   private let start: Ballot
   private var floors: [UInt8: Ballot] = [:]
 
-  /// The floors from a disk's start on; `horizon` is what it has written.
+  /// Creates the floors when a node starts. `horizon` is the value that is stored on the disk.
   package init(horizon: UInt64, rules: Rules = .all) {
     start = rules.contains(.floorsAtHorizon) ? .last(of: horizon) : .none
   }
 
-  /// The highest ballot that may have been forgotten of a group.
+  /// Returns the highest ballot that a removed file of the group may have had.
   package func floor(of group: UInt8) -> Ballot { floors[group] ?? start }
 
-  /// A file of the group is to be removed, whose ballot is that one or lower.
+  /// Raises the group's floor before a file with a ballot of at most `ballot` is removed.
   package mutating func forget(group: UInt8, upTo ballot: Ballot) { floors[group] = max(floor(of: group), ballot) }
 }

@@ -1,6 +1,6 @@
 import KVCore
 
-/// What a disk says of a key when what it has is compared with what another has.
+/// A disk's state of one key, as exchanged when two owners compare their copies.
 package struct KeyState: Hashable, Sendable {
   package let key: Key
   package let ballot: Ballot
@@ -10,32 +10,32 @@ package struct KeyState: Hashable, Sendable {
     (self.key, self.ballot, self.hasBytes) = (key, ballot, hasBytes)
   }
 
-  /// Whether a disk that holds this of the key lacks something that the other one has.
+  /// Returns whether a disk that holds `own` lacks this state's version or its bytes.
   package func isAhead(of own: AcceptedVersion?) -> Bool {
     guard let own else { return true }
     return own.ballot < ballot || (own.ballot == ballot && hasBytes && !own.hasBytes)
   }
 }
 
-/// What a disk has of the slots of a group, in a few bytes each: two disks that hold the same of a slot have the same number
-/// for it.
+/// A digest of each slot of a group on one disk. Two disks with the same contents in a slot have the same digest for
+/// it.
 package struct GroupDigest: Hashable, Sendable {
-  /// A number for each slot, 0 where nothing is.
+  /// The digest of each slot; 0 for an empty slot.
   package private(set) var slots: [UInt64]
 
-  /// Of a group without keys.
+  /// Creates the digest of an empty group.
   package init() { slots = Array(repeating: 0, count: Slot.countPerGroup) }
 
-  /// As another host has told it; nil if it has not as many slots.
+  /// Creates a digest from the numbers that a peer has sent; returns nil unless there is one for each slot.
   package init?(slots: [UInt64]) {
     guard slots.count == Slot.countPerGroup else { return nil }
     self.slots = slots
   }
 
-  /// Takes in what is held of a key. In which order keys are taken in makes no difference.
+  /// Adds a key's state to its slot's digest. The order in which keys are added does not matter.
   package mutating func add(_ state: KeyState, _ slot: Slot) { slots[slot.place] ^= Self.hash(state) }
 
-  /// Those of the slots of which the other holds something else.
+  /// Returns the slots among `wanted` whose digests differ from those in `other`.
   package func differing(from other: GroupDigest, among wanted: SlotSet) -> SlotSet {
     var differing = SlotSet()
     for place in slots.indices where wanted.contains(place) && slots[place] != other.slots[place] {
@@ -44,8 +44,8 @@ package struct GroupDigest: Hashable, Sendable {
     return differing
   }
 
-  /// A key's share in its slot's number: FNV-1a (Fowler, Noll, Vo) of 64 bits, and then the last step of SplitMix64, so that each
-  /// bit depends on all.
+  /// Returns a key's contribution to its slot's digest: 64-bit FNV-1a (Fowler, Noll, Vo), followed by the finalizer of
+  /// SplitMix64 so that each output bit depends on all input bits.
   package static func hash(_ state: KeyState) -> UInt64 {
     var hash: UInt64 = 0xcbf2_9ce4_8422_2325
     func take(_ byte: UInt8) { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }
@@ -60,16 +60,15 @@ package struct GroupDigest: Hashable, Sendable {
   }
 }
 
-/// Some of the slots of a group.
+/// A set of slots within one group, stored as a bitmap.
 package struct SlotSet: Hashable, Sendable {
   private var words: [UInt64]
 
-  /// None.
   package init() { words = Array(repeating: 0, count: (Slot.countPerGroup + 63) / 64) }
 
   package var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
 
-  /// By its place in its group.
+  /// Returns whether the set contains the slot at index `place` within the group.
   package func contains(_ place: Int) -> Bool { words[place / 64] >> (place % 64) & 1 == 1 }
 
   package func contains(_ slot: Slot) -> Bool { contains(slot.place) }
@@ -84,12 +83,12 @@ package struct SlotSet: Hashable, Sendable {
   }
 }
 
-/// A question about what a disk holds of a group, with the sender's version of the layout.
+/// A request about a disk's copies of one group, with the sender's version of the layout.
 package struct GroupQuestion: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64
   package let group: UInt8
-  /// The member that is asked. Another disk may have its host's name or address by now.
+  /// The member that the request is meant for. Another disk may have taken over its host's name or address.
   package let member: Member
 
   package init(version: UInt64, epoch: UInt64, group: UInt8, member: Member) {

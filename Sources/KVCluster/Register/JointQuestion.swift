@@ -1,35 +1,37 @@
-/// Concurrent reads of one key, coalesced: one reader asks for all that arrived before it began. What it
-/// hears says nothing of a write that was acknowledged since, so a reader that comes later waits for the next question.
+/// Coalesces concurrent reads of one key: a leading reader sends one request on behalf of all readers that arrived
+/// before it began.
+///
+/// The response may miss a write that was acknowledged after the request was sent, so a later reader waits for the next
+/// request.
 package struct JointQuestion<Waiter> {
   private let rules: Rules
-  /// Whether a reader asks, or is about to.
+  /// Whether a leading reader has a request in flight, or is about to send one.
   package private(set) var isTaken = false
-  /// For whom it is asked now.
+  /// The readers that the request in flight serves.
   private var askedFor: [Waiter] = []
   private var waiting: [Waiter] = []
 
-  /// A question that no reader asks yet.
   package init(rules: Rules = .all) { self.rules = rules }
 
-  /// How many wait for the next question.
+  /// The number of readers that wait for the next request.
   package var waitingCount: Int { waiting.count }
 
-  /// A reader arrives. True if it is to ask; else it waits.
+  /// Registers an arriving reader. Returns true if it becomes the leader; otherwise it must call `wait`.
   package mutating func take() -> Bool {
     defer { isTaken = true }
     return !isTaken
   }
 
-  /// The reader waits until it gets the result, or is the next to ask.
+  /// Queues a reader until it receives a result or becomes the next leader.
   package mutating func wait(_ waiter: Waiter) {
     precondition(isTaken, "no reader would answer it")
     waiting.append(waiter)
   }
 
-  /// The leading reader begins to ask.
+  /// Records that the leader is sending its request, which serves all readers queued so far.
   package mutating func begin() { (askedFor, waiting) = (waiting, []) }
 
-  /// The result is there. Returns the readers that get it, and the next to ask.
+  /// Ends the request in flight. Returns the readers that receive its result, and the next leader, if any.
   package mutating func end() -> (told: [Waiter], next: Waiter?) {
     var told = askedFor
     askedFor = []

@@ -1,19 +1,19 @@
 import KVCore
 
-/// What an owner is asked about a key.
+/// A request to one owner's register for a key.
 package enum RegisterRequest: Hashable, Sendable {
-  /// Say what is there.
+  /// Report the accepted version.
   case read
-  /// Promise to take part in no round below this one.
+  /// Promise to take part in no round below this ballot.
   case prepare(Ballot)
-  /// Take what the round decides on.
+  /// Accept the version that the round proposes.
   case accept(Ballot, ValueVersion)
-  /// Take what is known to be decided. Never sent for anything else.
+  /// Store a version that is known to be chosen. This must never be sent for any other version.
   case learn(Ballot, ValueVersion)
-  /// Forget a deletion that all owners hold.
+  /// Remove a tombstone that all owners hold.
   case purge(Ballot)
 
-  /// What is to be stored, if anything.
+  /// The version that the request asks to store, if any.
   package var descriptor: ValueVersion? {
     switch self {
     case .accept(_, let descriptor), .learn(_, let descriptor): descriptor
@@ -22,18 +22,18 @@ package enum RegisterRequest: Hashable, Sendable {
   }
 }
 
-/// What an owner answers.
+/// An owner's response to a `RegisterRequest`.
 package enum RegisterAnswer: Hashable, Sendable {
-  /// To `read`.
+  /// The response to `read`.
   case holds(AcceptorState)
-  /// To `prepare`.
+  /// The response to a successful `prepare`.
   case promised(AcceptorState)
-  /// To `accept`, `learn` and `purge`: done, and durable.
+  /// The response to a successful `accept`, `learn` or `purge`. The change is durable.
   case done
-  /// A higher round has been here; `accepted` is what is held now.
+  /// The owner has seen the higher ballot `highest`. `accepted` is the ballot of the version that it holds now.
   case outbid(highest: Ballot, accepted: Ballot)
-  /// The bytes are not here yet.
+  /// The owner does not have the value's bytes yet.
   case lacksBytes
-  /// The disk cannot, or may not, take part: it is full, ill, or no longer an owner.
+  /// The disk cannot or may not take part, because it is full, has failed, or is no longer an owner.
   case unable
 }

@@ -3,11 +3,11 @@ import KVCore
 /// The first proposal of a write that an owner may have accepted.
 struct Proposal: Hashable, Sendable {
   let ballot: Ballot
-  /// Nil if the key was absent.
+  /// The version that the write was to replace; nil if the key was absent.
   let replaced: ValueVersion?
 
-  /// Whether what a quorum holds proves that the write has not been chosen. A replaced value never returns, but absence does:
-  /// after a deletion is purged, only the floor shows it.
+  /// Returns whether a quorum's state proves that the write has not been chosen. A replaced value never returns, but a
+  /// key can become absent again: after a tombstone is purged, only the floor shows that it existed.
   func isUndecided(beside current: AcceptedVersion?, _ foundBallot: Ballot) -> Bool {
     current?.descriptor == replaced && (replaced != nil || foundBallot < ballot)
   }

@@ -1,11 +1,12 @@
 import KVCore
 
-/// Asks the owners of a key for what they hold, and answers once a quorum holds the same.
+/// The state machine of a quorum read: collects the owners' states of a key until a quorum reports the same ballot.
 package struct Reading: Sendable {
   package enum Outcome: Hashable, Sendable {
-    /// This is chosen; `behind` are those of the asked that said they hold something older, or lack the bytes.
+    /// This version is chosen. `holders` have its bytes; `behind` are the responding owners that hold an older version
+    /// or lack the bytes.
     case chosen(AcceptedVersion?, holders: [Member], behind: [Member])
-    /// The owners differ: only a round makes it certain.
+    /// The owners disagree, so a round must settle the key.
     case unsettled
     /// Too few owners answered.
     case unavailable
@@ -13,7 +14,7 @@ package struct Reading: Sendable {
 
   private let view: View
   private let rules: Rules
-  /// Whether all are waited for, as a repair does, or only a quorum.
+  /// Whether the read waits for all owners, as repair does, or only for a quorum.
   private let waitsForAll: Bool
   private var answers = Tally<AcceptorState>()
   private var others: Set<Member> = []
@@ -27,7 +28,7 @@ package struct Reading: Sendable {
   /// The owners to ask.
   package var asked: [Member] { view.voters }
 
-  /// An owner's answer; nil while more may come.
+  /// Records an owner's response. Returns the outcome, or nil if more responses are needed.
   package mutating func take(_ answer: RegisterAnswer, asked: Member, member: Member) -> Outcome? {
     let member = rules.contains(.countsDisks) ? member : asked
     guard view.hasVoter(member) else { return nil }
@@ -36,13 +37,13 @@ package struct Reading: Sendable {
     return waitsForAll ? nil : agreement()
   }
 
-  /// No other owner will answer.
+  /// Returns the outcome once no further owner will respond.
   package func end() -> Outcome {
     if let agreement = agreement() { return agreement }
     return answers.isQuorum(of: view) ? .unsettled : .unavailable
   }
 
-  /// Whether all owners hold the same deletion, so that it can be forgotten.
+  /// The ballot of a tombstone that all owners hold, which can therefore be purged; otherwise nil.
   package var deletionOfAll: Ballot? {
     guard !view.isMoving, let highest, highest.descriptor.isTombstone else { return nil }
     let isHolder = { (testimony: AcceptorState) in testimony.ballot == highest.ballot }
@@ -52,7 +53,7 @@ package struct Reading: Sendable {
     return isEnough ? highest.ballot : nil
   }
 
-  /// The highest of what was answered, decided or not.
+  /// The reported version with the highest ballot, whether or not it is chosen.
   package var highest: AcceptedVersion? { answers.highest?.held }
 
   private func agreement() -> Outcome? {
@@ -61,7 +62,8 @@ package struct Reading: Sendable {
     // Only one ballot can have a quorum.
     for testimony in answers.entries.lazy.map(\.vote)
     where answers.isQuorum(of: view, where: { $0.ballot == testimony.ballot }) {
-      // An owner that holds something newer was left so by a round that did not get through. That no lesson mends.
+      // An owner with a newer version got it from a failed round. Sending it the chosen version would not repair that,
+      // so a round is needed.
       if waitsForAll, let highest, highest.ballot > testimony.ballot { return nil }
       return outcome(of: testimony)
     }

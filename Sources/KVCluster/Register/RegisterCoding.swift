@@ -1,6 +1,6 @@
 import KVCore
 
-/// How what is said about keys is written.
+/// The wire encoding of requests and responses about keys.
 extension ByteReader {
   mutating func key() throws(Malformed) -> Key {
     let bytes = try bytes(max: Key.bytesMax)

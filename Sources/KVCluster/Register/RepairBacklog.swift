@@ -1,76 +1,80 @@
 import KVCore
 
-/// The keys of which it is known that an owner may hold less than the others, or that all of them hold a deletion: when
-/// each is to be looked at. It has room for some; the rest is found when what the owners have is compared.
+/// The queue of keys that need repair or have a tombstone to purge, with the time at which each is due. Its size is
+/// limited; keys that do not fit are found when the owners compare their digests.
 package struct RepairBacklog: Sendable {
-  /// What came of looking at a key.
+  /// The result of an attempt to repair a key.
   package enum Outcome: Equatable, Sendable {
-    /// Its owners hold the same, or those that are behind repair themselves.
+    /// The owners agree, or those that are behind are repairing their own copies.
     case done
-    /// Nothing can be done before then.
+    /// Nothing can be done before this time.
     case notBefore(Instant)
-    /// These gave no answer.
+    /// These owners did not respond.
     case waiting(for: [Member])
-    /// It did not work; why.
+    /// The attempt failed for this reason.
     case failed(String)
-    /// This disk has no room for so many bytes; why.
+    /// This disk lacks free space for `byteCount` bytes. The string is the error message.
     case lacksRoom(byteCount: Int, String)
   }
 
+  /// The reason why a key is in the backlog.
   package enum Kind: Hashable, Sendable {
-    /// An owner may hold less than the others.
+    /// An owner may have a stale copy, or none.
     case behind
-    /// It was deleted, which is to be forgotten.
+    /// The key has a tombstone that is to be purged.
     case deleted
   }
 
+  /// The scheduling state of one key.
   struct Entry: Equatable {
     var kind: Kind
     let since: Instant
     var due: Instant
     var failures = 0
-    /// The owners that had no word for it when it was looked at last.
+    /// The owners that did not respond in the last attempt.
     var waitingFor: Set<Member> = []
-    /// How many bytes this disk had no room for.
+    /// The number of bytes for which this disk lacked free space in the last attempt.
     var neededBytes: Int?
     var isTold = false
     var isInHand = false
-    /// When it is due again, if it was noted while it was in hand.
+    /// The time at which the key is due again, if it was added again while an attempt was in progress.
     var renewedDue: Instant?
   }
 
-  /// How many keys there is room for.
+  /// The default maximum number of keys.
   package static let countMax = 10_000
-  /// How long after a failure a key is looked at again: twice as long each time, up to the longest.
+  /// The delay after a key's first failure. It doubles with each further failure, up to `longestPause`.
   package static let firstPause = Duration.seconds(1)
   package static let longestPause = Duration.seconds(600)
   private static let roomPause = Duration.seconds(10)
 
   private let countMax: Int
   private(set) var entries: [Key: Entry] = [:]
-  /// Whether there was no room for some.
+  /// Whether keys that need repair were dropped because the backlog was full.
   package private(set) var isIncomplete = false
 
   package init(countMax: Int = Self.countMax) { self.countMax = countMax }
 
-  /// How many keys have an owner that may hold less than the others.
+  /// The number of keys of which an owner may have a stale copy.
   package var behindCount: Int { entries.values.count { $0.kind == .behind } }
 
-  /// How many of them wait for room on this disk.
+  /// The number of keys that wait for free space on this disk.
   package var lackingRoomCount: Int { entries.values.count { $0.neededBytes != nil } }
 
-  /// How many of them wait only for their turn or for these slow members, whose answers may have timed out.
+  /// Returns the number of keys needing repair that wait only for their turn, or for the `slow` members, whose
+  /// responses may have timed out.
   package func pendingCount(besideSlow slow: Set<Member>) -> Int {
     entries.values.count { $0.kind == .behind && $0.neededBytes == nil && $0.waitingFor.isSubset(of: slow) }
   }
 
-  /// Since when the first of them has been known.
+  /// The time at which the oldest key that needs repair was added.
   package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
 
-  /// When the next key is due that is not being looked at.
+  /// The earliest due time among the keys that are not being worked on.
   package var nextDue: Instant? { entries.values.lazy.filter { !$0.isInHand }.map(\.due).min() }
 
-  /// Takes note of a key. One that is known already, and did not come of itself to be waited for, keeps its place.
+  /// Adds a key. If it is already present, its due time is only ever brought forward, and only if no attempt has
+  /// failed.
   package mutating func note(_ key: Key, _ kind: Kind, at now: Instant, due: Instant, waitingFor: Set<Member> = []) {
     if let entry = entries[key] {
       if kind == .behind, entry.kind == .deleted { entries[key]?.kind = .behind }
@@ -78,7 +82,7 @@ package struct RepairBacklog: Sendable {
       if entry.failures == 0 { entries[key]?.due = kind == .behind ? min(entry.due, due) : entry.due }
       return
     }
-    // What was deleted leaves room for what is missing.
+    // Tombstones may fill only half of the backlog, which leaves space for keys that need repair.
     guard entries.count < (kind == .behind ? countMax : countMax / 2) else {
       isIncomplete = isIncomplete || kind == .behind
       return
@@ -86,10 +90,11 @@ package struct RepairBacklog: Sendable {
     entries[key] = Entry(kind: kind, since: now, due: due, waitingFor: waitingFor)
   }
 
-  /// One of the keys that are to be looked at now. Those that wait for an owner that is silent stay for later.
+  /// Returns a key that is due, and marks it as in progress. Keys that wait for one of the `silent` owners are
+  /// postponed.
   package mutating func take(at now: Instant, silent: Set<Member>) -> Key? {
     var (taken, blocked) = (Key?.none, [(Key, Entry)]())
-    // A change within the loop would copy all entries, while requests wait for the lock.
+    // Mutating `entries` within the loop would copy the dictionary while requests wait for the lock.
     for (key, entry) in entries where entry.due <= now && !entry.isInHand {
       if entry.waitingFor.isDisjoint(with: silent) {
         taken = key
@@ -102,7 +107,7 @@ package struct RepairBacklog: Sendable {
     return taken
   }
 
-  /// These answer again: nothing waits for them any longer.
+  /// Makes all keys that wait for `members` due now, because those members respond again.
   package mutating func answerAgain(_ members: Set<Member>, at now: Instant) {
     for (key, entry) in entries where !entry.waitingFor.isDisjoint(with: members) {
       entries[key]?.due = now
@@ -111,7 +116,7 @@ package struct RepairBacklog: Sendable {
     }
   }
 
-  /// The disk has room for so many bytes: the values that fit are due.
+  /// Makes the keys due whose values fit into `byteCount` bytes of free space.
   package mutating func haveRoom(for byteCount: Int, at now: Instant) {
     for key in entries.compactMap({ $0.value.neededBytes ?? .max <= byteCount ? $0.key : nil }) {
       entries[key]?.neededBytes = nil
@@ -119,12 +124,13 @@ package struct RepairBacklog: Sendable {
     }
   }
 
-  /// A key that was taken has been looked at. Why it failed, where it has for the second time and that was not told.
+  /// Records the outcome of an attempt on a key that `take` returned. Returns the reason for a failure if it should be
+  /// logged, which happens once per key and not for its first failed attempt.
   package mutating func finish(_ key: Key, _ outcome: Outcome, at now: Instant) -> String? {
     guard var entry = entries[key] else { return nil }
     let renewedDue = entry.renewedDue
     (entry.isInHand, entry.renewedDue) = (false, nil)
-    // An attempt that found no quorum has learned nothing about the room.
+    // An attempt that found no quorum has learned nothing about the free space.
     if case .waiting = outcome {} else { entry.neededBytes = nil }
     switch outcome {
     case .done:
@@ -150,13 +156,14 @@ package struct RepairBacklog: Sendable {
     }
   }
 
-  /// What the owners have was compared, and what differs was mended: nothing else is known to be amiss.
+  /// Records that the owners have compared and repaired all their copies, which covers any dropped keys.
   package mutating func compared() { isIncomplete = false }
 
   private mutating func postpone(_ key: Key, _ entry: Entry, at now: Instant) {
     var entry = entry
     var pause = Self.pause(afterFailures: entry.failures)
-    // Such a key makes the host unhealthy, and may have been deleted since. The more there are, the less often each is tried.
+    // A key that lacks free space makes the host unhealthy, and may have been deleted since, so retry it sooner. The
+    // delay grows with the size of the backlog.
     if entry.neededBytes != nil {
       pause = min(pause, max(Self.roomPause, Self.longestPause * entries.count / countMax))
     }
@@ -165,7 +172,7 @@ package struct RepairBacklog: Sendable {
     entries[key] = entry
   }
 
-  /// How long after so many failures in a row, and one more, a key is looked at again.
+  /// Returns the delay after a failure that follows `count` consecutive earlier failures.
   static func pause(afterFailures count: Int) -> Duration {
     min(firstPause * (1 << min(count, 20)), longestPause)
   }

@@ -1,11 +1,10 @@
 import KVCore
 
-/// One round about a key: what its proposer does until the write is decided, refused or in doubt (the proposer of CASPaxos;
-/// Rystsov 2018, section 2.2). It knows neither clock nor network: the driver that runs it tells it what happened, and does what it
-/// answers.
+/// The CASPaxos proposer for one key (Rystsov 2018, section 2.2), which runs until a write is chosen, refused or in
+/// doubt. It has no clock and does no I/O: a driver passes it events, and performs the effects that it returns.
 ///
-/// After an ACCEPT that may have been taken somewhere the write is proposed again only if a quorum shows that it was not chosen.
-/// From then on the round ends in success, which is certain, or in doubt.
+/// Once an owner may have accepted the write, it is proposed again only if a quorum shows that it was not chosen. From
+/// then on the round can only end in certain success or in doubt.
 package struct Round: Sendable {
   fileprivate enum State: Hashable {
     case waiting
@@ -14,28 +13,28 @@ package struct Round: Sendable {
     case finished
   }
 
-  /// What the owners have said to an ACCEPT.
+  /// The owners' responses to an ACCEPT.
   fileprivate struct Acceptances: Hashable {
     let held: AcceptedVersion
-    /// What a quorum makes true.
+    /// The round's outcome if a quorum accepts.
     let outcome: Outcome
-    /// Whether the outcome acknowledges no write, and a client waits for it.
+    /// Whether a full owner may vote without the bytes: a client is waiting, and the outcome acknowledges no write.
     let mayLackBytes: Bool
     var answers = Tally<Answer>()
 
     enum Answer {
       case done
-      /// It holds something older, and will not take it.
+      /// The owner holds an older version and refuses the proposal.
       case outbid
-      /// It cannot get the bytes.
+      /// The owner cannot get the bytes.
       case lacking
-      /// It was asked again, to accept without them.
+      /// The owner was asked again, to accept without the bytes.
       case askedAgain
       case other
     }
   }
 
-  /// All that a round has come to: rounds for the same purpose that have come to the same go on in the same way.
+  /// A snapshot of a round's state. Rounds with the same purpose and equal snapshots behave identically from then on.
   package struct Progress: Hashable, Sendable {
     fileprivate let state: State
     fileprivate let highest: Ballot
@@ -44,28 +43,28 @@ package struct Round: Sendable {
     fileprivate let proposal: Proposal?
   }
 
-  /// How often it begins anew before it gives up.
+  /// The number of attempts after which the round gives up.
   package static let attemptsMax = 5
 
-  /// Who votes.
+  /// The members that vote in the round.
   package let view: View
   private let purpose: Purpose
   private let rules: Rules
   private var state = State.waiting
   private var highest: Ballot
   private var attempt = 1
-  /// Nil if another round has tried the write first.
+  /// The write's first proposal; nil if this round has not made it, for example because another round has.
   private var proposal: Proposal?
   /// The highest ballot or floor among the last quorum of promises.
   private(set) package var foundBallot = Ballot.none
-  /// The owner that has promised and holds, with its bytes, what the round found.
+  /// An owner that has promised and has the bytes of the version that the round found.
   private(set) package var holder: Member?
   /// The owners that were asked to accept the last proposal without its bytes.
   private(set) package var withoutBytes: [Member] = []
-  /// Whether the write may have been taken somewhere.
+  /// Whether some owner may have accepted the write.
   private(set) package var mayBeWritten: Bool
 
-  /// A round; `mayBeWritten` where an earlier one for the same write has ended in doubt.
+  /// Creates a round. Pass true as `mayBeWritten` if an earlier round for the same write has ended in doubt.
   package init(_ purpose: Purpose, _ view: View, mayBeWritten: Bool = false, rules: Rules = .all) {
     self.purpose = purpose
     self.view = view
@@ -74,11 +73,11 @@ package struct Round: Sendable {
     highest = .none
   }
 
-  /// The first thing to do.
+  /// Returns the first effects of the round.
   package func start() -> [Effect] { [.wantBallot(above: highest, attempt: attempt)] }
 
-  /// The first thing to do if the write needs no promises: the caller has them at that ballot, or does not depend on what is there.
-  /// With `acceptingMarks` the bytes were stored earlier, and a full owner may vote without them.
+  /// Starts a write without the prepare phase: the caller has promises for `ballot`, or does not depend on the current
+  /// value. With `acceptingMarks`, the bytes were stored earlier and a full owner may vote without them.
   package mutating func start(proposingAt ballot: Ballot, acceptingMarks: Bool = false) -> [Effect] {
     guard let write = purpose.write else { preconditionFailure("only a write is proposed") }
     highest = ballot
@@ -87,7 +86,6 @@ package struct Round: Sendable {
       : propose(write, at: ballot)
   }
 
-  /// How far it has come.
   package var progress: Progress {
     Progress(state: state, highest: highest, attempt: attempt, mayBeWritten: mayBeWritten, proposal: proposal)
   }
@@ -111,8 +109,8 @@ package struct Round: Sendable {
     return [.send(.prepare(ballot), to: view.voters)]
   }
 
-  /// Only an answer to what was asked last counts. What is said to a PREPARE that came twice proves nothing of the ACCEPT
-  /// at the same ballot.
+  /// Handles a response if it belongs to the latest request. The response to a duplicated PREPARE proves nothing about
+  /// the ACCEPT at the same ballot.
   private mutating func take(_ answer: RegisterAnswer, to request: RegisterRequest, from member: Member) -> [Effect] {
     if case .outbid(let other, _) = answer { highest = max(highest, other) }
     guard view.hasVoter(member) else { return [] }
@@ -166,8 +164,9 @@ package struct Round: Sendable {
     return askWithoutBytes(tally) ?? again()
   }
 
-  /// The last resort for a value that one owner has, while another is full and a third is away: the full one gives its vote alone.
-  /// Without it the value could not be read, although it may have been acknowledged. Nil if that does not help.
+  /// Asks full owners to vote without the bytes; returns nil if that would not help. This is the last resort if one
+  /// owner has a value, another is full and a third is absent. Otherwise a value that may have been acknowledged could
+  /// not be read.
   private mutating func askWithoutBytes(_ tally: Acceptances) -> [Effect]? {
     let lacking = tally.answers.members { $0 == .lacking }
     guard tally.mayLackBytes, !lacking.isEmpty, tally.answers.count(where: { $0 == .outbid }) == 0,
@@ -181,7 +180,7 @@ package struct Round: Sendable {
     return [.sendWithoutBytes(.accept(tally.held.ballot, tally.held.descriptor), to: lacking)]
   }
 
-  /// A quorum has promised: what it holds decides what goes on.
+  /// Decides the next step from the states of the quorum that has promised.
   private mutating func decide(_ ballot: Ballot, _ promises: Tally<AcceptorState>) -> [Effect] {
     let current = promises.highest?.held
     foundBallot = promises.entries.lazy.map(\.vote.ballotOrFloor).max() ?? .none
@@ -213,13 +212,14 @@ package struct Round: Sendable {
     return confirm(current, at: ballot, mayLackBytes: true, then: Outcome.refused)
   }
 
-  /// The client has asked for this before, and it is in force, or will be: with other bytes it is not the same. Where this
-  /// write itself may be made yet, it does not come to that: it could come after whatever the client does next.
+  /// Handles a client's retry whose idempotency key matches the current value. It succeeds if the bytes are equal, and
+  /// is refused otherwise. This is not reached while the write itself may still take effect, because it could then
+  /// follow the client's next operation.
   private mutating func recognise(
     _ current: AcceptedVersion, as write: ValueVersion, _ isChosen: Bool, at ballot: Ballot
   ) -> [Effect] {
     let isSame = current.descriptor.hasContent(of: write)
-    // Where no owner is known to have the bytes, those that have come now are as good.
+    // If no owner is known to have the bytes, store those of the retry instead.
     if isSame, holder == nil { return propose(write, at: ballot) }
     let outcome = isSame ? Outcome.chosen : Outcome.refused
     if isChosen || !rules.contains(.recognisesOnlyChosen) { return finish(outcome(current)) }
@@ -231,7 +231,7 @@ package struct Round: Sendable {
     return accept(Acceptances(held: held, outcome: .chosen(held), mayLackBytes: false))
   }
 
-  /// What may be held by too few is proposed once more, so that it is certain.
+  /// Proposes the current version again, because it may not be on a quorum yet.
   private mutating func confirm(
     _ current: AcceptedVersion?, at ballot: Ballot, mayLackBytes: Bool = false,
     then outcome: (AcceptedVersion?) -> Outcome = Outcome.chosen
@@ -259,7 +259,7 @@ package struct Round: Sendable {
     }
   }
 
-  /// Too few have agreed.
+  /// Retries with a higher ballot after too few owners have agreed, or gives up after `attemptsMax` attempts.
   private mutating func again() -> [Effect] {
     noteTry()
     guard attempt < Self.attemptsMax else { return finish(mayBeWritten ? .unknown : .notWritten) }
@@ -274,7 +274,7 @@ package struct Round: Sendable {
     return finish(.moved)
   }
 
-  /// What was tried stays tried, unless all say that they hold something older and will not take it.
+  /// Sets `mayBeWritten`, unless every voter has refused the write and reported an older version.
   private mutating func noteTry() {
     guard case .accepting(let tally) = state, tally.held.descriptor.upload == purpose.write?.upload else { return }
     if tally.answers.count(where: { $0 == .outbid }) < view.voters.count { mayBeWritten = true }

@@ -1,12 +1,13 @@
 import KVCore
 
-/// What a round and its driver say to each other.
+/// The types through which a round and its driver communicate.
 extension Round {
-  /// What the round is to do.
+  /// The goal of a round: a conditional write, or settling the current value.
   package struct Purpose: Sendable {
-    /// What is written, or nil if what is there is only to be made certain.
+    /// The version to write; nil if the round only makes sure that the current value is chosen.
     package let write: ValueVersion?
-    /// Whether it may be written over what is there; nil stands for nothing, never for a deletion.
+    /// Returns whether the write may replace the current value. The argument is nil if the key is absent or deleted; it
+    /// is never a deletion.
     package let condition: @Sendable (ValueVersion?) -> Bool
     /// A ballot that an owner is known to hold. The round waits for that owner's promise even if it has a quorum.
     private(set) var awaited = Ballot.none
@@ -20,26 +21,27 @@ extension Round {
       self.condition = condition
     }
 
-    /// What is there is made certain.
+    /// Settles the key: makes sure that its current value is chosen.
     package static let certainty = Purpose(write: nil)
 
-    /// The same for a client that reads.
+    /// Settles the key for a client that waits to read it.
     package static var reading: Purpose {
       var purpose = certainty
       purpose.isForReader = true
       return purpose
     }
 
-    /// The same, if an owner was seen to hold something at that ballot. A quorum of disks that were restored from backups
-    /// would otherwise replace it with an older value.
+    /// Settles a key of which an owner was seen to hold a version at `ballot`. The round waits for that owner, because
+    /// a quorum of disks that were restored from backups would otherwise replace the version with an older one.
     package static func certainty(ofAtLeast ballot: Ballot) -> Purpose {
       var purpose = certainty
       purpose.awaited = ballot
       return purpose
     }
 
-    /// Has all owners accept the current value at a new ballot, for an owner that cannot learn it because its floor is above the
-    /// value's ballot. `certainty` would not do: it sends no ACCEPT if a quorum without that owner, which may be slow, holds the value.
+    /// Makes all owners accept the current value at a new ballot. This repairs an owner that cannot learn the value
+    /// because its floor is above the value's ballot. `certainty` is not enough: it sends no ACCEPT if a quorum without
+    /// that owner, which may be slow, holds the value.
     package static func renewal(ofAtLeast ballot: Ballot = .none) -> Purpose {
       var purpose = certainty(ofAtLeast: ballot)
       purpose.alwaysProposes = true
@@ -47,42 +49,46 @@ extension Round {
     }
   }
 
+  /// An input that the driver reports to the round.
   package enum Event: Hashable, Sendable {
-    /// The ballot that was asked for.
+    /// Delivers the ballot that `wantBallot` has requested.
     case begin(Ballot)
-    /// An owner's answer to that request; `member` is the disk that gave it.
+    /// An owner's response to a request. `member` is the disk that responded, which may differ from the one that was
+    /// `asked`.
     case answer(RegisterAnswer, to: RegisterRequest, asked: Member, member: Member)
-    /// The bytes that an owner lacked are there.
+    /// The owner has received the bytes that it lacked.
     case supplied(Member)
-    /// The owner answers, but cannot get them.
+    /// The owner responds, but cannot get the bytes.
     case unsupplied(Member)
-    /// No other owner will answer in time.
+    /// No further owner will respond in time.
     case timedOut
-    /// The owners are others by now.
+    /// The key's owners have changed.
     case moved
   }
 
+  /// An action for the driver to perform.
   package enum Effect: Hashable, Sendable {
-    /// `begin` follows, after a pause where this is not the first.
+    /// Choose a higher ballot and report it with `begin`. Back off first unless this is the first attempt.
     case wantBallot(above: Ballot, attempt: Int)
     case send(RegisterRequest, to: [Member])
-    /// The same, but an owner that has no room for the bytes may accept without them.
+    /// Like `send`, but an owner without free space for the bytes may accept without them.
     case sendWithoutBytes(RegisterRequest, to: [Member])
-    /// `supplied` follows if it works, and `unsupplied` may follow if not.
+    /// Transfer the bytes to the owner. Report `supplied` on success; reporting `unsupplied` on failure is optional.
     case supply(VersionID, to: Member)
     case finish(Outcome)
   }
 
+  /// The result of a round.
   package enum Outcome: Hashable, Sendable {
-    /// This is chosen: what was written, or what was there.
+    /// This version is chosen: either the write, or the value that the round found.
     case chosen(AcceptedVersion?)
-    /// The condition does not hold on this, which is chosen.
+    /// The write's condition does not hold for this version, which is chosen.
     case refused(AcceptedVersion?)
-    /// Nothing was written, for too few owners took part.
+    /// Nothing was written, because too few owners took part.
     case notWritten
-    /// No node can say whether it was, or will be, written.
+    /// The write is in doubt: it may have taken effect, or may still do so.
     case unknown
-    /// The owners are others by now, and a round of theirs is to go on.
+    /// The key's owners have changed, and a round with the new owners must continue.
     case moved
   }
 }

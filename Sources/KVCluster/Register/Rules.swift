@@ -1,75 +1,77 @@
-/// The rules of the registers, each of which a simulation can leave out to show that it is needed. A node keeps all.
+/// The safety rules of the keys' registers. A node applies all of them; a simulation can disable one to show that it is
+/// needed. docs/internals/replication.md lists them.
 package struct Rules: OptionSet, Hashable, Sendable {
   package let rawValue: UInt32
 
   package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-  /// All of them.
   package static let all = Rules(rawValue: .max)
 
-  /// A read is answered only from what a quorum reports at one ballot.
+  /// A read returns only a version that a quorum reports at one ballot.
   package static let readsOnlyChosen = Rules(rawValue: 1 << 0)
-  /// A condition fails only on what a quorum reports at one ballot.
+  /// A condition fails only on a version that a quorum reports at one ballot.
   package static let refusesOnlyOnChosen = Rules(rawValue: 1 << 1)
-  /// Agreement is on the ballot, not on the upload.
+  /// Owners agree only if they have the same ballot; the same upload is not enough.
   package static let agreesOnBallots = Rules(rawValue: 1 << 2)
   /// A write that may have been chosen is never applied again.
   package static let triesOnce = Rules(rawValue: 1 << 3)
-  /// A refusal proves that a write was not taken only if it says what is held instead, and a repeated ACCEPT is answered
-  /// as the first was.
+  /// A refusal proves that a write was not accepted only if it reports what the owner holds instead. A repeated ACCEPT
+  /// gets the same response as the first.
   package static let wantsProof = Rules(rawValue: 1 << 4)
   /// After a restart a disk takes part in no round at or below its horizon.
   package static let keepsHorizon = Rules(rawValue: 1 << 5)
-  /// A deletion is forgotten only once the floor of its group is as high.
+  /// Before a tombstone is purged, the floor of its group is raised to the tombstone's ballot.
   package static let raisesFloor = Rules(rawValue: 1 << 6)
-  /// A deletion is forgotten only where all owners hold it.
+  /// A tombstone is purged only if all owners hold it.
   package static let purgesFromAll = Rules(rawValue: 1 << 7)
-  /// Only what is chosen is told to the owners that missed it.
+  /// Repair sends only chosen values to the owners that have missed them.
   package static let teachesOnlyChosen = Rules(rawValue: 1 << 8)
-  /// Votes are counted by disk.
+  /// Votes are counted by disk, not by host.
   package static let countsDisks = Rules(rawValue: 1 << 9)
   /// An owner answers only coordinators with the same layout.
   package static let fences = Rules(rawValue: 1 << 10)
-  /// A member that becomes an owner again starts with nothing.
+  /// A member that becomes an owner again starts empty.
   package static let rejoinsEmpty = Rules(rawValue: 1 << 11)
-  /// A group is its new owners' only after a quorum of them has all of it.
+  /// A group switches to its new owners only after a quorum of them has all of its keys.
   package static let switchesWhenSynced = Rules(rawValue: 1 << 12)
-  /// A disk that has lost its contents is another member.
+  /// A disk that has lost its contents is a new member.
   package static let renumbersDisks = Rules(rawValue: 1 << 13)
-  /// What a killed process may have left unsynced is synced before the next one votes.
+  /// A node syncs whatever a killed process may have left unsynced before it votes.
   package static let syncsAtStart = Rules(rawValue: 1 << 14)
-  /// A disk whose sync has failed votes no more.
+  /// A disk stops voting after a failed sync.
   package static let stopsAtFailedSync = Rules(rawValue: 1 << 15)
-  /// A value is accepted only where its bytes are.
+  /// An owner accepts a value only if it has the bytes.
   package static let acceptsOnlyBytes = Rules(rawValue: 1 << 16)
-  /// The floor is durable before the file is gone.
+  /// The floor is durable before the tombstone's file is removed.
   package static let raisesFloorFirst = Rules(rawValue: 1 << 17)
-  /// A promise that is forgotten for want of room counts for its whole group.
+  /// A promise that is evicted from memory applies to its whole group.
   package static let remembersEvicted = Rules(rawValue: 1 << 18)
-  /// An answer to an earlier request is none to the present one.
+  /// A response to an earlier request does not count for the current one.
   package static let tellsRequestsApart = Rules(rawValue: 1 << 19)
-  /// What was found to be decided, or forgettable, is told under the layout by which it was asked for.
+  /// A repair or a purge is sent under the layout in which the owners were asked, not under a newer one.
   package static let datesLessons = Rules(rawValue: 1 << 20)
-  /// After a restart everything at or below the horizon counts as forgotten of keys that are absent.
+  /// After a restart, the horizon serves as the floor for absent keys.
   package static let floorsAtHorizon = Rules(rawValue: 1 << 21)
-  /// A deletion is forgotten only after all owners, holding it, have promised a ballot above all that they promised before.
+  /// A tombstone is purged only after all owners, while holding it, have promised a ballot above all their earlier
+  /// promises.
   package static let promisesBeforePurge = Rules(rawValue: 1 << 23)
-  /// A write that is handed to one owner after another is marked from the second on: the first may have made it.
+  /// A write that is handed to one owner after another is marked from the second on, because the first may have applied
+  /// it.
   package static let marksHandovers = Rules(rawValue: 1 << 24)
-  /// A member that stays an owner is brought up to what the others have decided before it counts for the new list, as is who
-  /// becomes one.
+  /// An owner that stays must catch up with the others' decisions, as a new owner does, before it counts towards the
+  /// quorum of the next list.
   package static let bringsAllUp = Rules(rawValue: 1 << 25)
-  /// A request that comes once more is not carried out again while its value is in force, nor refused because of it.
+  /// While a request's value is current, a retry is neither applied again nor refused because of that value.
   package static let recognisesRepeats = Rules(rawValue: 1 << 26)
-  /// A request is recognised only in what is, or has been made, certain.
+  /// A retry is recognised only in a chosen value.
   package static let recognisesOnlyChosen = Rules(rawValue: 1 << 27)
-  /// A request is recognised only where this attempt of it cannot be made any more, after what the client does next.
+  /// A retry is recognised only if the current attempt cannot take effect later, after the client's next operation.
   package static let recognisesOnlyUntried = Rules(rawValue: 1 << 28)
-  /// The owners that were given up count for how many a majority is, as far as others are left.
+  /// Owners that were given up still count for the size of a quorum, as long as enough others are left.
   package static let countsTheLost = Rules(rawValue: 1 << 29)
   /// A coalesced read answers only the requests that arrived before it was sent.
   package static let asksForEarlier = Rules(rawValue: 1 << 30)
-  /// A disk that was put back to an earlier state is another member, and begins with nothing.
+  /// A disk that was restored from a backup is a new member, and starts empty.
   package static let forgetsBackups = Rules(rawValue: 1 << 31)
   /// Losing the bytes of a value does not lose the vote for it.
   package static let keepsVotes = Rules(rawValue: 1 << 22)

@@ -1,13 +1,14 @@
 import KVCore
 
-/// What members have said, each once and in their order: a few, so that looking through all is faster than hashing.
+/// The votes of a round or read, one per member and sorted by member. There are so few that a linear search is faster
+/// than hashing.
 struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
   struct Entry: Hashable, Sendable {
     let member: Member
     var vote: Vote
   }
 
-  /// As many as there mostly are.
+  /// The capacity to reserve, which covers the usual number of voters.
   private static var usualCount: Int { 4 }
 
   private(set) var entries: [Entry] = []
@@ -19,7 +20,7 @@ struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
     return nil
   }
 
-  /// Takes note of what a member says, in place of what it said before.
+  /// Records a member's vote, replacing any earlier one.
   mutating func set(_ member: Member, _ vote: Vote) {
     if entries.isEmpty { entries.reserveCapacity(Self.usualCount) }
     let place = entries.firstIndex { $0.member >= member } ?? entries.endIndex
@@ -30,21 +31,21 @@ struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
     }
   }
 
-  /// Whether the owners that said something of the kind are enough to decide.
+  /// Returns whether the members whose votes satisfy the predicate form a quorum of `view`.
   func isQuorum(of view: View, where isMeant: (Vote) -> Bool = { _ in true }) -> Bool {
     view.isQuorum { member in self[member].map(isMeant) ?? false }
   }
 
-  /// How many said something of the kind.
+  /// Returns the number of votes that satisfy the predicate.
   func count(where isMeant: (Vote) -> Bool) -> Int { entries.count { isMeant($0.vote) } }
 
-  /// The owners that said something of the kind.
+  /// Returns the members whose votes satisfy the predicate.
   func members(where isMeant: (Vote) -> Bool) -> [Member] {
     entries.compactMap { isMeant($0.vote) ? $0.member : nil }
   }
 }
 
 extension Tally<AcceptorState> {
-  /// What is held at the highest ballot.
+  /// The reported state with the highest ballot.
   var highest: AcceptorState? { entries.max { $0.vote.ballot < $1.vote.ballot }?.vote }
 }

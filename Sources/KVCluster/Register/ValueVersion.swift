@@ -1,10 +1,11 @@
 import KVCore
 
-/// What a key's register holds: not the bytes, which were put beside it under their upload id, but what they are.
+/// The content of a key's register: a description of a value or a deletion. The value's bytes are transferred
+/// separately, under the upload id.
 package struct ValueVersion: Hashable, Sendable {
   package enum Kind: Hashable, Sendable {
     case value
-    /// The key was deleted. It stays known until all owners know of it.
+    /// The key was deleted. The deletion is kept until all owners hold it.
     case deletion
   }
 
@@ -13,9 +14,10 @@ package struct ValueVersion: Hashable, Sendable {
   package let valueBytes: Int
   package let committedAtNanoseconds: Int64
   package let checksum: ValueChecksum
-  /// By what the write is recognised when its client repeats it, where the client has said it.
+  /// The hash of the client's idempotency key, if any, by which a retry of the write is recognised.
   package let request: RequestToken?
-  /// Nil unless its key keeps versions. A deletion with a record is a delete marker, and is not forgotten.
+  /// The version's id and lock; nil unless the key keeps versions. A deletion with a record is a delete marker, and is
+  /// never purged.
   package var versionRecord: VersionRecord? { boxedRecord?.value }
   private let boxedRecord: Boxed<VersionRecord>?
 
@@ -32,34 +34,36 @@ package struct ValueVersion: Hashable, Sendable {
     self.request = request
   }
 
-  /// The stand-in for a value of which not even the attributes can be read. No bytes have its checksum.
+  /// The placeholder for a value whose attributes cannot be read. Its checksum matches no bytes.
   package static let unknown = ValueVersion(
     upload: VersionID(member: Member(0), counter: 0), kind: .value, valueBytes: 0, committedAtNanoseconds: 0,
     checksum: ValueChecksum(high: 0, low: 0))
 
-  /// Whether it is a deletion that can be forgotten once all owners hold it.
+  /// Whether this is a deletion that can be purged once all owners hold it.
   package var isTombstone: Bool { kind == .deletion && boxedRecord == nil }
 
-  /// Whether both are about the same bytes. Files that came by other means at one time have one upload id.
+  /// Returns whether both describe the same stored bytes. The content is compared too, because files that were not
+  /// written by a node can share an upload id.
   package func hasBytes(of other: ValueVersion) -> Bool {
     upload == other.upload && hasContent(of: other)
   }
 
-  /// Whether the bytes are alike, whichever upload they came with.
+  /// Returns whether both have the same kind, length and checksum, regardless of their uploads.
   package func hasContent(of other: ValueVersion) -> Bool {
     kind == other.kind && valueBytes == other.valueBytes && checksum == other.checksum
   }
 
-  /// Whether a client has asked for both by the same name: one of them repeats the other.
+  /// Returns whether both writes have the same idempotency key, so that one is a retry of the other.
   package func repeats(_ other: ValueVersion) -> Bool { request != nil && request == other.request }
 }
 
-/// What one disk has of a key.
+/// The version of a key that one disk has accepted.
 package struct AcceptedVersion: Hashable, Sendable {
-  /// The ballot at which it was accepted.
+  /// The ballot at which the disk accepted the version.
   package var ballot: Ballot
   package var descriptor: ValueVersion
-  /// Whether the bytes are there, and whole. Without them the disk still votes: losing bytes must not lose the vote.
+  /// Whether the disk has the bytes intact. Without them the disk still votes, because losing the bytes must not lose
+  /// the vote.
   package var hasBytes: Bool
 
   package init(ballot: Ballot, descriptor: ValueVersion, hasBytes: Bool) {
@@ -69,7 +73,7 @@ package struct AcceptedVersion: Hashable, Sendable {
   }
 }
 
-/// What one disk has of a key of a group that is gone through.
+/// One entry in a disk's listing of a moving group: a key and its accepted version.
 package struct HeldKey: Hashable, Sendable {
   package let key: Key
   package let ballot: Ballot
@@ -81,17 +85,18 @@ package struct HeldKey: Hashable, Sendable {
     self.descriptor = descriptor
   }
 
-  /// A key whose file cannot be read. It has the ballot that no version has.
+  /// Creates the entry for a key whose file cannot be read. It is marked by the ballot `.none`, which no version has.
   package init(unreadable key: Key) { self.init(key: key, ballot: .none, descriptor: .unknown) }
 
   var isUnreadable: Bool { ballot == .none }
 }
 
-/// What an owner says of a key when it is asked.
+/// The state of a key that an owner reports in response to a read or a prepare.
 package struct AcceptorState: Hashable, Sendable {
-  /// What it holds, or nil if it has nothing.
+  /// The accepted version; nil if the owner has no file for the key.
   package let held: AcceptedVersion?
-  /// The highest ballot that may have been forgotten with deletions of the key's group: "absent" is no ballot 0.
+  /// The highest ballot that a purged tombstone of the key's group may have had. An absent key counts as having this
+  /// ballot, not ballot 0.
   package let floor: Ballot
 
   package init(held: AcceptedVersion?, floor: Ballot) {
@@ -99,20 +104,20 @@ package struct AcceptorState: Hashable, Sendable {
     self.floor = floor
   }
 
-  /// The ballot of what is held.
+  /// The ballot of the accepted version; `.none` if there is none.
   package var ballot: Ballot { held?.ballot ?? .none }
 
-  /// The highest ballot that the disk may have accepted for the key, also if that has been purged.
+  /// The highest ballot that the disk may have accepted for the key, even if that version has been purged.
   var ballotOrFloor: Ballot { held?.ballot ?? floor }
 
-  /// Whether the disk has the bytes of that version, at any ballot.
+  /// Returns whether the disk has the bytes of `version`, at any ballot.
   package func hasBytes(of version: ValueVersion) -> Bool {
     held.map { $0.hasBytes && $0.descriptor.hasBytes(of: version) } ?? false
   }
 }
 
 extension AcceptedVersion {
-  /// The record of a mark whose version is not known.
+  /// The version that is recorded for a mark if the real version is unknown.
   package static let unknown = AcceptedVersion(
     ballot: Ballot(counter: 1, member: Member(0)), descriptor: .unknown, hasBytes: false)
 }

@@ -1,14 +1,15 @@
 import KVCore
 
-/// Who votes about the keys of a slot, as of one version of the layout.
+/// The members that vote on a slot's keys under one version of the layout, and the rule for their quorums.
 package struct View: Hashable, Sendable {
-  /// The version at which the slot's group last changed. Owners answer only coordinators with the same.
+  /// The layout version at which the slot's group last changed. Owners respond only to coordinators with the same
+  /// epoch.
   package let epoch: UInt64
-  /// The owners in order.
+  /// The current owners, in order of preference.
   package let owners: [Member]
-  /// Those to be, while the group moves: then a quorum is one of these and one of those.
+  /// The next owners while the group moves. A quorum then needs a majority of both sets of owners.
   package let nextOwners: [Member]?
-  /// Those among them that were given up. They have no vote.
+  /// The owners that were given up. They have no vote.
   package let lost: Set<Member>
 
   package init(epoch: UInt64, owners: [Member], nextOwners: [Member]? = nil, lost: Set<Member> = []) {
@@ -18,52 +19,51 @@ package struct View: Hashable, Sendable {
     self.lost = lost
   }
 
-  /// The members that are asked, each once.
+  /// The current and next owners that have a vote, without duplicates.
   package var voters: [Member] {
     let all = nextOwners.map { next in owners + next.filter { !owners.contains($0) } } ?? owners
     return lost.isEmpty ? all : all.filter { !lost.contains($0) }
   }
 
-  /// Whether the group is moving.
   package var isMoving: Bool { nextOwners != nil }
 
-  /// Whether a next owner that has no room for a value may count as having it, if these have its bytes. It must have missed the value
-  /// as a present owner, so that the move costs no copy.
+  /// Returns whether a next owner without free space for a value may count as having it. A majority of the next owners
+  /// must be among `holders`, which have the bytes. The member must also be a current owner that had missed the value,
+  /// so that the move loses no copy.
   package func mayStayWithoutBytes(_ member: Member, holders: [Member]) -> Bool {
     guard let nextOwners, owners.contains(member) else { return false }
     return Self.isMajority(holders, of: nextOwners)
   }
 
-  /// Whether the member votes.
   package func hasVoter(_ member: Member) -> Bool {
     !lost.contains(member) && (owners.contains(member) || nextOwners?.contains(member) == true)
   }
 
-  /// Whether these are enough to decide.
+  /// Returns whether `members` form a quorum.
   package func isQuorum(_ members: some Collection<Member>) -> Bool { isQuorum { members.contains($0) } }
 
-  /// Whether those voters of whom it holds are enough to decide.
+  /// Returns whether the voters that satisfy `hasVoted` form a quorum.
   func isQuorum(where hasVoted: (Member) -> Bool) -> Bool {
     if let nextOwners, !isQuorum(of: nextOwners, where: hasVoted) { return false }
     return isQuorum(of: owners, where: hasVoted)
   }
 
-  /// Whether those of whom it holds are enough of the owners by one list.
+  /// Returns whether the voters that satisfy `hasVoted` form a quorum of one list's `owners`.
   func isQuorum(of owners: [Member], where hasVoted: (Member) -> Bool) -> Bool {
     owners.count { !lost.contains($0) && hasVoted($0) } >= Self.quorumCount(of: owners, without: lost)
   }
 
-  /// How many of the present owners are enough.
+  /// The number of current owners that form a quorum.
   package var quorumCount: Int { Self.quorumCount(of: owners, without: lost) }
 
-  /// How many are enough: a majority, of the owners that were given up too. What was decided before is then found by whichever of
-  /// it is left. Where fewer are left than that, it takes them all.
+  /// Returns the size of a quorum: a majority of all owners, including those that were given up, so that any surviving
+  /// copy of an earlier decision is found. If fewer owners are left, all of them are needed.
   private static func quorumCount(of owners: [Member], without lost: Set<Member>) -> Int {
     let majority = owners.count / 2 + 1
     return lost.isEmpty ? majority : max(1, min(majority, owners.count { !lost.contains($0) }))
   }
 
-  /// Whether more than half of all are among these.
+  /// Returns whether `voters` include more than half of `all`.
   package static func isMajority<Voter: Equatable>(
     _ voters: some Collection<Voter>, of all: some Collection<Voter>
   ) -> Bool {

@@ -1,6 +1,7 @@
 import KVCore
 
-/// How this host's time of day stands to its monotonic clock. That changes if the clock is set, or the machine was suspended.
+/// The offset between this host's wall clock and its monotonic clock. It changes if the clock is set or the machine is
+/// suspended, which `holds` detects.
 package struct ClockSetting: Sendable {
   private let offsetNanoseconds: Int64
 
@@ -11,7 +12,8 @@ package struct ClockSetting: Sendable {
   }
 }
 
-/// The latest time of day that it can be. It is void once this host's clock jumps: all clocks may have jumped with it.
+/// An upper bound on the true wall-clock time. It becomes invalid once this host's clock jumps, because all clocks may
+/// have jumped with it.
 package struct ClockCeiling: Sendable {
   let offsetNanoseconds: Int64
   package let setting: ClockSetting

@@ -1,31 +1,33 @@
 import KVCore
 
-/// The times at which each stretch of a rule's keys needs a visit. Work then follows what expires or changes, not what is stored.
+/// Schedules the scans for one expiry rule, so that their cost depends on what expires or changes and not on how much
+/// is stored.
 ///
-/// A stretch is one page of a listing. Its visit finds the next time at which an entry may become due, and a change of a key brings that
-/// time forward. Times are seconds since 1970 that have certainly come.
+/// The rule's keys are divided into *stretches*, each one page of a listing. A visit to a stretch finds the next time
+/// at which an entry may become due, and a change of a key brings that time forward. Times are seconds since 1970, and
+/// `now` must be a time that has certainly passed.
 package struct ExpiryAgenda: Sendable {
-  /// What was found on a page.
+  /// The result of scanning one page.
   package struct Visit: Sendable {
-    /// Nil if only a change can make anything due.
+    /// The next time at which an entry may become due; nil if only a change can make one due.
     fileprivate var nextSeconds: Int?
     fileprivate var retrySeconds: Int?
-    /// Why something that is due has stayed.
+    /// The reason why an entry that is due could not be removed.
     package private(set) var failure: String?
     fileprivate var unsettled: Set<Slot> = []
     fileprivate var isComplete = true
 
     package init() {}
 
-    /// Notes the times at which an entry may become due.
+    /// Records the future times among `moments`, at which an entry may become due.
     package mutating func expect(_ moments: [Int], after now: Int) {
       for moment in moments where moment > now { nextSeconds = min(nextSeconds ?? .max, moment) }
     }
 
-    /// Whether anything is to be judged again.
+    /// Whether any entry must be evaluated again.
     package var needsRetry: Bool { retrySeconds != nil }
 
-    /// Notes that a key, or without one the whole page, is to be judged again at that time.
+    /// Schedules the keys of `slot`, or the whole page if it is nil, to be evaluated again at `seconds`.
     package mutating func retry(_ slot: Slot?, at seconds: Int, after failure: String? = nil) {
       self.failure = failure ?? self.failure
       if let slot { unsettled.insert(slot) } else { isComplete = false }
@@ -33,20 +35,22 @@ package struct ExpiryAgenda: Sendable {
     }
   }
 
-  /// With more changed keys, all of a stretch is judged again.
+  /// The maximum number of changed slots that a stretch tracks. Beyond it, the whole stretch is evaluated again.
   static let changedMax = 256
 
+  /// A range of keys that fits in one page of a listing, with its schedule.
   private struct Stretch {
-    /// Its first name. It ends where the next one begins.
+    /// The first name of the stretch, which ends where the next stretch begins.
     var from: [UInt8]
     var dueSeconds = Int.min
-    /// No change brings its visit forward to before this time.
+    /// The earliest time to which a change can bring the next visit forward.
     var restSeconds = Int.min
-    /// What was due by this time has been judged, unless it has changed since. Nil if nothing has.
+    /// Entries that were due by this time have been evaluated, unless they have changed since. Nil if all entries must
+    /// be evaluated.
     var judgedSeconds: Int?
-    /// A slot stands for its keys, in two bytes.
+    /// The slots of the changed keys. A slot takes only two bytes, unlike a key.
     var changed: Set<Slot> = []
-    /// That of its last visit.
+    /// The failure of the last visit, if any.
     var failure: String?
 
     mutating func noteChange(in slot: Slot?, dueAt moment: Int) {
@@ -60,29 +64,30 @@ package struct ExpiryAgenda: Sendable {
     }
   }
 
-  /// The least time between two visits of a stretch.
+  /// The minimum time between two visits to a stretch.
   package let periodSeconds: Int
   private var stretches = [Stretch(from: [])]
 
-  /// All keys are due for a visit.
+  /// Creates an agenda in which all keys are due for a visit.
   package init(periodSeconds: Int) { self.periodSeconds = periodSeconds }
 
-  /// Why something that is due has stayed; nil if no stretch has failed in its last visit.
+  /// The reason why a due entry could not be removed; nil if the last visit to every stretch succeeded.
   package var failure: String? { stretches.lazy.compactMap(\.failure).first }
 
-  /// Where the stretch begins that has been due for longest; nil if none is due.
+  /// Returns the first name of the stretch that has been due for longest; nil if none is due.
   package func dueStretch(at now: Int) -> [UInt8]? {
     stretches.lazy.filter { $0.dueSeconds <= now }.min { $0.dueSeconds < $1.dueSeconds }?.from
   }
 
-  /// Whether an entry has to be judged: it has changed, or one of its `moments` has passed since the last visit.
+  /// Returns whether an entry must be evaluated, because it may have changed or one of its `moments` has passed since
+  /// the last visit.
   package func needsJudging(_ name: [UInt8], in slot: Slot, _ moments: [Int], at now: Int) -> Bool {
     let stretch = stretches[index(of: name)]
     guard let judged = stretch.judgedSeconds else { return true }
     return stretch.changed.contains(slot) || moments.contains { judged < $0 && $0 <= now }
   }
 
-  /// Notes a change of the entries whose names begin with `stem`. None of them is due before `moment`.
+  /// Records a change of the entries whose names begin with `stem`. None of them is due before `moment`.
   package mutating func noteChange(of stem: [UInt8], in slot: Slot, dueAt moment: Int = .min) {
     var position = index(of: stem)
     repeat {
@@ -91,12 +96,13 @@ package struct ExpiryAgenda: Sendable {
     } while position < stretches.count && stretches[position].from.starts(with: stem)
   }
 
-  /// Notes that any key may have changed.
+  /// Records that any key may have changed.
   package mutating func noteUnknownChanges() {
     for position in stretches.indices { stretches[position].noteChange(in: nil, dueAt: .min) }
   }
 
-  /// Records the visit of a page that began at a stretch, and ended before `next` or at the last key.
+  /// Records the visit to a page that began at the stretch `from`, and ended before `next` or, if that is nil, at the
+  /// last key.
   package mutating func record(_ visit: Visit, from: [UInt8], before next: [UInt8]?, at now: Int) {
     var page = Stretch(from: from, restSeconds: now + periodSeconds, judgedSeconds: visit.isComplete ? now : nil)
     page.dueSeconds = min(max(visit.nextSeconds ?? .max, page.restSeconds), visit.retrySeconds ?? .max)
@@ -104,12 +110,13 @@ package struct ExpiryAgenda: Sendable {
     guard let next else { return stretches.replaceSubrange(index(of: from)..., with: [page]) }
     let last = index(of: next)
     var rest = stretches[last]
-    // It takes turns with the stretches that become due during a long scan.
+    // The remainder is due no earlier than now, so that it takes turns with stretches that become due during a long
+    // scan.
     (rest.from, rest.dueSeconds) = (next, max(rest.dueSeconds, now))
     stretches.replaceSubrange(index(of: from)...last, with: [page, rest])
   }
 
-  /// The position of the stretch in which a name lies.
+  /// Returns the index of the stretch that contains `name`.
   private func index(of name: [UInt8]) -> Int {
     var (low, high) = (0, stretches.count)
     while high - low > 1 {

@@ -1,18 +1,19 @@
 import KVCore
 
-/// What a host knows of whether its copy of the settings is the latest, without asking for each request.
+/// A lease that lets a host rely on its copy of the access keys and rules without asking other hosts for each request.
 ///
-/// A host vouches for the copy if it answers that it has no later one. That counts for `duration` from the question. A change is
-/// answered only after all hosts use it, or else after `duration` has passed since so many do that each majority has one of them. So
-/// a host for which a majority vouches has every change that was answered.
+/// A peer *vouches* for the copy by responding that it has no later one, which counts for `duration` from the time of
+/// the request. A change is acknowledged only after all hosts use it, or else `duration` after it has reached enough
+/// hosts that every majority includes one. So a host for which a majority vouches has every acknowledged change.
 package struct SettingsLease: Sendable {
   package static let duration = Duration.seconds(5)
-  /// A tenth longer, since the clocks of hosts differ in speed.
+  /// The time that a change waits for leases to expire. It is a tenth longer than `duration`, since the hosts' clocks
+  /// differ in speed.
   package static let waitingTime = duration * 1.1
-  /// From this age on a host is asked again, unless enough others vouch.
+  /// The age from which a host is asked again, unless enough others vouch.
   private static let renewalAge = Duration.seconds(2)
 
-  /// When each host was asked that has vouched.
+  /// For each host that has vouched, the time at which it was asked.
   private var askedAt: [String: Instant] = [:]
 
   package init() {}
@@ -21,21 +22,21 @@ package struct SettingsLease: Sendable {
     askedAt[host] = max(askedAt[host] ?? time, time)
   }
 
-  /// Forgets hosts that have left.
+  /// Forgets all hosts that are not in `hosts`.
   package mutating func keep(_ hosts: Set<String>) { askedAt = askedAt.filter { hosts.contains($0.key) } }
 
   package func isVouched(by host: String, at now: Instant) -> Bool {
     askedAt[host].map { now.since($0) < Self.duration } ?? false
   }
 
-  /// Until when a majority vouches; nil if it never has.
+  /// Returns the time until which a majority vouches; nil if no majority has ever vouched.
   package func end(among hosts: StoringHosts) -> Instant? {
     guard hosts.neededCount > 0 else { return Instant(nanoseconds: .max) }
     let times = hosts.others.compactMap { askedAt[$0] }.sorted(by: >)
     return times.count < hosts.neededCount ? nil : times[hosts.neededCount - 1].advanced(by: Self.duration)
   }
 
-  /// The hosts to ask now. While the lease runs they are as few as will renew it, and one to spare.
+  /// Returns the hosts to ask now. While the lease is valid, these are the fewest that renew it, plus one spare.
   package func due(among hosts: StoringHosts, at now: Instant) -> [String] {
     let stale = hosts.others.filter { host in askedAt[host].map { now.since($0) >= Self.renewalAge } ?? true }
     let lackingCount = hosts.neededCount - (hosts.others.count - stale.count)
@@ -46,7 +47,8 @@ package struct SettingsLease: Sendable {
   }
 }
 
-/// The hosts that store values, as one host sees them. Hosts that only relay may be many, and often off, so they count for no majority.
+/// The hosts that store values, as one host sees them. Hosts that only relay may be numerous and often offline, so they
+/// do not count towards a majority.
 package struct StoringHosts: Sendable {
   package let others: [String]
   private let ownCount: Int
@@ -67,9 +69,9 @@ package struct StoringHosts: Sendable {
 
   package var count: Int { others.count + ownCount }
 
-  /// How many of the others make a majority with this host.
+  /// The number of other hosts that are needed for a majority.
   var neededCount: Int { count / 2 + 1 - ownCount }
 
-  /// Whether a majority could do without this host and all others but these.
+  /// Returns whether the other hosts in `absent` form a majority on their own.
   package func haveMajority(among absent: [String]) -> Bool { others.count(where: absent.contains) > count / 2 }
 }

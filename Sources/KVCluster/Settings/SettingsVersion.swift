@@ -1,20 +1,22 @@
 import KVCore
 import KVHTTP
 
-/// Which state of the shared settings is the later one.
+/// The revision of the shared settings, which determines which of two copies is the later one.
 package struct SettingsStamp: Hashable, Comparable, Sendable {
-  /// That of a cluster whose settings were never changed.
+  /// The stamp of a cluster whose settings were never changed.
   package static let none = SettingsStamp(revision: 0, nonce: 0)
 
   package let revision: UInt64
-  /// If the record is lost with a disk, a revision can be used twice. All hosts still choose the same of the two.
+  /// A random tie-breaker. A revision can be used twice if the record is lost with a disk, and all hosts must still
+  /// choose the same copy.
   private let nonce: UInt64
 
   private init(revision: UInt64, nonce: UInt64) { (self.revision, self.nonce) = (revision, nonce) }
 
   package func next(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: revision + 1, nonce: nonce) }
 
-  /// Counts the restores. It is the upper half of the revision, so it outranks all changes that a restore has abandoned.
+  /// The number of restores. It is the upper half of the revision, so a new era outranks all changes that a restore has
+  /// abandoned.
   package var era: UInt64 { revision >> 32 }
 
   package func nextEra(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: (era + 1) << 32, nonce: nonce) }
@@ -33,9 +35,9 @@ package struct SettingsStamp: Hashable, Comparable, Sendable {
   }
 }
 
-/// One state of the shared settings: the value of their reserved key, and what each host keeps of it.
+/// One revision of the shared settings. It is the value of their reserved key, and each host keeps a copy.
 package struct SettingsVersion: Hashable, Sendable {
-  /// No client can read, list or write it.
+  /// The reserved key of the settings. No client can read, list or write it.
   package static let key: Key = {
     guard let key = try? Key(Key.reservedPrefix + "settings".utf8) else { preconditionFailure("it is short") }
     return key
@@ -51,7 +53,7 @@ package struct SettingsVersion: Hashable, Sendable {
 
   package func hash(into hasher: inout Hasher) { hasher.combine(stamp) }
 
-  /// These settings as the successor of earlier ones, with the changes in their history.
+  /// Returns these settings with their differences from `earlier` added to their history.
   package func recording(since earlier: SettingsVersion, by author: AdministrativeChange.Author, at time: HTTPDate)
     -> SettingsVersion
   {
@@ -61,8 +63,9 @@ package struct SettingsVersion: Hashable, Sendable {
     return SettingsVersion(settings, stamp)
   }
 
-  /// What a host that had the earlier version has not logged yet. The history has only the latest entries, and none of changes
-  /// that earlier releases made; so all other differences come first.
+  /// Returns the changes that a host with the `earlier` version has not logged yet. The history has only the latest
+  /// entries, and none for changes made by earlier releases, so the differences that it does not cover are returned
+  /// first.
   package func news(since earlier: SettingsVersion) -> [(
     change: AdministrativeChange, author: AdministrativeChange.Author
   )] {
@@ -92,12 +95,12 @@ package struct SettingsVersion: Hashable, Sendable {
   }
 }
 
-/// What a host tells of its copy of the settings, and of its clock. Every greeting has one.
+/// The revision of a host's copy of the settings, and a reading of its clock. Every heartbeat carries one.
 package struct SettingsNote: Hashable, Sendable {
   package let stamp: SettingsStamp
-  /// Its time of day, since 1970.
+  /// The sender's wall-clock time, since 1970.
   package let clockNanoseconds: Int64
-  /// The copy itself, if the other host may lack it.
+  /// The settings themselves, included if the receiver may lack this revision.
   package var version: SettingsVersion?
 
   package init(stamp: SettingsStamp, clockNanoseconds: Int64) {
@@ -118,7 +121,8 @@ package struct SettingsNote: Hashable, Sendable {
   }
 }
 
-/// When tokens were last used, in seconds since 1970. A token is known by its hash, so that a new one of the same name starts unused.
+/// The time at which each access key was last used, in seconds since 1970. Access keys are identified by their hashes,
+/// so a new one with the same name starts as unused.
 package struct TokenUses: Hashable, Sendable {
   private var seconds: [UInt64: UInt32] = [:]
 
@@ -128,10 +132,10 @@ package struct TokenUses: Hashable, Sendable {
 
   package mutating func note(_ token: Token, atSeconds now: Int) { seconds[Self.name(token)] = UInt32(clamping: now) }
 
-  /// Takes the later of both times for each token.
+  /// Keeps the later of the two times for each access key.
   package mutating func merge(_ other: TokenUses) { seconds.merge(other.seconds, uniquingKeysWith: max) }
 
-  /// Forgets all other tokens.
+  /// Forgets all access keys that are not in `tokens`.
   package mutating func keep(_ tokens: TokenList) {
     let names = Set(tokens.tokens.map(Self.name))
     seconds = seconds.filter { names.contains($0.key) }
@@ -147,7 +151,7 @@ package struct TokenUses: Hashable, Sendable {
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    // Those of the file and of the cluster.
+    // The limit covers the access keys of both the tokens file and the cluster.
     let uses = try reader.list(max: 2 * TokenList.countMax) { reader throws(ByteReader.Malformed) in
       (try reader.integer64(), try reader.integer32())
     }

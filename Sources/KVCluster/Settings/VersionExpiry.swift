@@ -1,20 +1,23 @@
 import KVCore
 import KVHTTP
 
-/// Which of a key's old versions and markers the rules have removed. Each `now` is a time that has certainly come.
+/// Decides which of a key's old versions and delete markers the rules remove. Every `now` must be a time that has
+/// certainly passed.
 package struct VersionExpiry: Sendable {
-  /// How long a hidden version stays after its rule was removed. This host may not know yet of a new rule that it was kept for.
+  /// The time for which a hidden version stays after its rule was removed. It may have been kept for a new rule that
+  /// this host does not know yet.
   package static let unruledSeconds = 10
   private static let countingSpanSecondsMin = 20
-  /// A date that is so far ahead comes from a wrong clock, and is not waited for.
+  /// A date that is more than this far in the future comes from a wrong clock, and is not waited for.
   private static let misdatedSeconds = 3600
 
   private let policy: VersionPolicy
   private let expiries: [Expiry]
 
-  /// Whether it was decided that hidden versions go: by the removal of their rule, or by suspending versioning.
+  /// Whether hidden versions may be removed, because their rule was removed or versioning was suspended.
   private let isReleased: Bool
-  /// An import brings old times, and must be complete before anything uses them. At a second site only the follower removes versions.
+  /// Whether a follower writes the key, in which case nothing expires. An import brings old times, and must be complete
+  /// before any rule acts on them. At a second site, only the follower removes versions.
   private let isFollowed: Bool
 
   package init(of key: [UInt8], _ settings: SharedSettings) {
@@ -24,11 +27,11 @@ package struct VersionExpiry: Sendable {
     expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
 
-  /// How often the versions below a rule's prefix are looked at; nil if the rule removes none.
+  /// Returns the interval between scans of the versions below a rule's prefix; nil if the rule removes none.
   package static func periodSeconds(of rule: PrefixRule) -> Int? {
     var span = rule.keepSeconds
     if let expiry = rule.expiry, expiry.isEnabled, expiry.isAboutVersions || expiry.moment != nil {
-      // A rule that only counts versions would have its pages listed every second.
+      // Without a minimum, a rule that only counts versions would list its pages every second.
       span =
         expiry.oldVersionSeconds.map { max($0, expiry.newerVersionCount == nil ? 0 : Self.countingSpanSecondsMin) }
         ?? 86_400
@@ -36,22 +39,24 @@ package struct VersionExpiry: Sendable {
     return span.flatMap { ExpirySchedule(Expiry(.after(seconds: $0)))?.periodSeconds }
   }
 
-  /// Whether the fate of an old version depends on the key's current one.
+  /// Returns whether deciding about an old version requires the key's current version.
   package func needsCurrent(for record: VersionRecord) -> Bool { record.isNull && policy.versioning != nil }
 
-  /// Whether S3 shows an old version.
+  /// Returns whether an old version is visible through S3.
   package func isShown(_ record: VersionRecord, current: VersionRecord?) -> Bool {
     !record.isNull || policy.versioning != nil && record.isShownToS3(current: current)
   }
 
-  /// An old version is due if it has all tags of one of these lists. `newerCount` old versions that S3 shows come before it.
+  /// Returns the tag lists that make an old version due: it is removed if it has all tags of any one list. `newerCount`
+  /// is the number of newer old versions that are visible through S3.
   package func tagLists(
     removing old: ListedValue, current: VersionRecord?, newerCount: Int, at now: HTTPDate
   ) -> [[Expiry.Tag]] {
     guard !isFollowed, let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
       !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
     else { return [] }
-    // If it was replaced before it was stored, either clock was wrong. The later date counts, unless it is far ahead.
+    // If the version was replaced before it was stored, one of the clocks was wrong. The later date counts, unless it
+    // is far in the future.
     let storedAt = record.storedAtMilliseconds
     let age = Self.age(
       of: Self.age(of: storedAt, at: now) >= -Self.misdatedSeconds ? max(replacedAt, storedAt) : replacedAt, at: now)
@@ -63,10 +68,11 @@ package struct VersionExpiry: Sendable {
     }.map(\.tags)
   }
 
-  /// Whether a current marker is due if its key has no old version.
+  /// Returns whether a current delete marker is due, provided that its key has no old versions.
   package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
     if isFollowed { return false }
-    // Its value may have been removed early. An undo must still see that the key had one.
+    // Keep the marker for the keep time even if the value was removed early, so that an undo can see that the key had a
+    // value.
     let age = Self.age(of: marker.storedAtMilliseconds, at: now)
     guard isShown(marker, current: marker) else { return releasesHidden(ofAge: age) }
     guard age >= policy.keepSeconds ?? .min else { return false }
@@ -77,7 +83,7 @@ package struct VersionExpiry: Sendable {
     }
   }
 
-  /// The seconds at which the time alone can make an old version, or a current marker, due.
+  /// Returns the seconds at which the passage of time alone can make an old version or a current delete marker due.
   package func moments(of record: VersionRecord) -> [Int] {
     let seconds = { HTTPDate(millisecondsSince1970: $0).secondsSince1970 }
     let storedAt = HTTPDate(millisecondsSince1970: record.storedAtMilliseconds)
@@ -93,7 +99,7 @@ package struct VersionExpiry: Sendable {
     return moments + starts.flatMap { start in spans.map { start + $0 + ExpirySchedule.marginSeconds } }
   }
 
-  /// Whether an old version stays although no rule keeps it, so that its rule may have been lost.
+  /// Returns whether an old version stays although no rule keeps it, which suggests that its rule was lost.
   package func lacksRule(_ record: VersionRecord, current: VersionRecord?) -> Bool {
     policy.keepSeconds == nil && (isShown(record, current: current) ? policy.versioning == nil : !isReleased)
   }

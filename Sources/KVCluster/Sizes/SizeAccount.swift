@@ -1,8 +1,9 @@
 import KVCore
 
-/// One host's view of a prefix with a size: the last count, and its own writes that the count may lack.
+/// One host's estimate of the usage of a prefix with a quota: the last cluster-wide count, plus the host's own writes
+/// that the count may have missed.
 package struct SizeAccount: Sendable {
-  /// The state of an account when a count began. The totals wrap around, and only their differences matter.
+  /// A snapshot of the account at the start of a count. The totals wrap around; only their differences matter.
   package struct Mark: Sendable {
     fileprivate var number = 0
     fileprivate var claimedBytes = 0
@@ -10,10 +11,12 @@ package struct SizeAccount: Sendable {
     fileprivate var time = Instant(nanoseconds: 0)
   }
 
-  /// For how long small writes rely on a count, and which share of its room they may take.
+  /// The time for which small writes may rely on the last count. Together they may take one `trustedShare`th of the
+  /// remaining quota.
   package static let trustedAge = Duration.seconds(2)
   package static let trustedShare = 100
-  /// For how long an incomplete count is repeated before it is used. Disks need a moment for a new rule or layout.
+  /// The time for which an incomplete count is repeated before it is used. Disks need a moment to adopt a new rule or
+  /// layout.
   package static let gracePeriod = Duration.seconds(3)
 
   private var present = Mark()
@@ -25,18 +28,19 @@ package struct SizeAccount: Sendable {
 
   // MARK: Writes
 
-  /// The use by the last count; nil before the first.
+  /// Returns the usage according to the last count; nil before the first count.
   package func countedUse(of size: PrefixSize) -> SizeUse? {
     last.map { SizeUse(size, usedBytes: $0.bytes, isComplete: $0.count.gaps.isEmpty) }
   }
 
-  /// The use with this host's writes that had not ended when the last count began.
+  /// Returns the usage including this host's writes that had not ended when the last count began.
   package func claimedUse(of size: PrefixSize) -> SizeUse {
     let uncountedBytes = present.claimedBytes &- (last?.mark.endedBytes ?? 0)
     return SizeUse(size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
   }
 
-  /// Whether a write needs no new count, although other hosts may have stored values since the last.
+  /// Returns whether a write may be admitted without a new count, although other hosts may have stored values since the
+  /// last one.
   package func isTrusted(forBytes byteCount: Int, of size: PrefixSize, at now: Instant) -> Bool {
     guard let last, now.since(last.endedAt) < Self.trustedAge else { return false }
     let admittedBytes = present.claimedBytes &- last.mark.claimedBytes
@@ -45,14 +49,14 @@ package struct SizeAccount: Sendable {
 
   package mutating func claim(bytes: Int) { present.claimedBytes &+= bytes }
 
-  /// Notes that claimed bytes are stored, or that their write has failed. The next count shows which.
+  /// Records that a write with claimed bytes has ended. The next count shows whether it has succeeded.
   package mutating func endClaim(bytes: Int) { present.endedBytes &+= bytes }
 
   package var hasOpenClaims: Bool { present.claimedBytes != present.endedBytes }
 
   // MARK: Counts
 
-  /// Asks for a count that begins after this call, and returns its number.
+  /// Requests a count that begins after this call, and returns its number.
   package mutating func requestCount() -> Int {
     wantedNumber = present.number + 1
     return wantedNumber
@@ -60,10 +64,11 @@ package struct SizeAccount: Sendable {
 
   package func hasCount(_ number: Int) -> Bool { last?.mark.number ?? 0 >= number }
 
-  /// Whether the next count must follow at once: it was asked for, or the last one was discarded.
+  /// Whether the next count must start immediately, because it was requested or the last one was discarded.
   package var isUrgent: Bool { !hasCount(max(wantedNumber, present.number, 1)) }
 
-  /// While this host takes writes, it counts so often that small ones never wait.
+  /// Returns whether a new count should start. While this host accepts writes, it counts often enough that small writes
+  /// never wait.
   package func isDue(at now: Instant, idlePeriod: Duration) -> Bool {
     guard let last, !isUrgent else { return true }
     let isWritten = present.claimedBytes != last.mark.endedBytes

@@ -1,9 +1,9 @@
 import KVCore
 
-/// The use of a prefix in the whole cluster, from the sums of the disks that have answered.
+/// The cluster-wide usage of a prefix, computed from the sums of the disks that have responded.
 ///
-/// The first two owners of a slot both count it. So for each first owner there is its own sum, and that of the second owners together.
-/// The higher one holds: a host that is down, or has missed writes, lowers only one of them.
+/// The first two owners of a slot both count it. So each first owner has two sums: its own, and the total reported by
+/// the second owners. The higher one is used, since a host that is down or has missed writes lowers only one of them.
 package struct SizeCount: Equatable, Sendable {
   package private(set) var sums = OwnerSums()
   /// The first owners of the slots that no disk has counted.
@@ -17,12 +17,13 @@ package struct SizeCount: Equatable, Sendable {
     for (member, answer) in answers { sums.raise(member, to: answer[member]) }
   }
 
-  /// Values that cannot be counted are still there.
+  /// Uses the `earlier` sums for the slots that could not be counted, since their values still exist.
   mutating func fillGaps(from earlier: SizeCount) { for owner in gaps { sums.raise(owner, to: earlier.sums[owner]) } }
 }
 
 extension Layout {
-  /// The members that count a slot. While it moves, the next owners may lack its values.
+  /// Returns the members that count a slot: its first two current owners. During a move, the next owners may still lack
+  /// its values.
   package func counters(of slot: Slot) -> ArraySlice<Member> {
     let owners = view(of: slot).owners
     return (lost.isEmpty ? owners : owners.filter { !lost.contains($0) }).prefix(2)
@@ -33,7 +34,7 @@ extension Layout {
     Set(lists.flatMap { $0.members.filter(\.storesValues).map(\.member) }).subtracting(lost)
   }
 
-  /// The first owners of the slots that only these members count.
+  /// Returns the first owners of the slots whose `counters` are all `absent`.
   package func gaps(without absent: Set<Member>) -> Set<Member> {
     guard !absent.isEmpty else { return [] }
     let all = groups.indices.lazy.flatMap(exampleSlots).map(counters)

@@ -1,12 +1,13 @@
 import KVCore
 
-/// A question to one disk for its sums of some prefixes.
+/// A request for the number of bytes that one disk stores below some prefixes.
 package struct SizeQuestion: Hashable, Sendable {
-  /// With the most members, the answer for so many prefixes is still below `NodeAnswer.writtenBytesMax`.
+  /// The maximum number of prefixes in a request. It keeps the response below `NodeAnswer.writtenBytesMax` even with
+  /// the maximum number of members.
   package static let prefixesMax = 32
 
   package let layoutVersion: UInt64
-  /// Another disk may have this one's name by now.
+  /// The member that the request is meant for. Another disk may have taken over its name.
   package let member: Member
   package let prefixes: [[UInt8]]
 
@@ -28,7 +29,7 @@ package struct SizeQuestion: Hashable, Sendable {
   }
 }
 
-/// The bytes of a prefix, divided by the first owners of their slots.
+/// The bytes below a prefix, broken down by the first owners of their slots.
 package struct OwnerSums: Hashable, Sendable {
   private static let byteCounts = 0...PrefixSize.byteCounts.upperBound
 
@@ -36,7 +37,8 @@ package struct OwnerSums: Hashable, Sendable {
 
   package init() {}
 
-  /// Sums are clamped only when they are read, so that taking a charge out always undoes adding it.
+  /// The sum for `owner`. Sums are clamped only when they are read, so that subtracting a charge always undoes adding
+  /// it.
   package subscript(owner: Member) -> Int { min(max(bytes[owner] ?? 0, 0), Self.byteCounts.upperBound) }
 
   package var totalBytes: Int { bytes.keys.reduce(0) { min($0 + self[$1], Self.byteCounts.upperBound) } }

@@ -1,10 +1,10 @@
 import KVCore
 
-/// What a host tells another one, each second, while it finds that one slow.
+/// A notice that a host sends each second to a peer that it finds slow.
 package struct SlownessNote: Hashable, Sendable {
-  /// Whether the administrator should know.
+  /// Whether the peer has been slow for long enough to report it to the administrator.
   package let isLasting: Bool
-  /// How long a sync takes on the sender's disks.
+  /// The duration of a sync on the sender's disks.
   package let syncMicroseconds: UInt32
 
   package init(isLasting: Bool, syncMicroseconds: UInt32) {
@@ -12,21 +12,23 @@ package struct SlownessNote: Hashable, Sendable {
   }
 }
 
-/// Whether other hosts find this one or its disks slow, and why they are. The others see only that; the cause can be measured only here.
+/// Tracks whether peers find this host or its disks slow, and diagnoses the cause. Peers see only the symptom; the
+/// cause can be measured only locally.
 package struct OwnSlowness: Sendable {
-  /// For how long a note counts. Those to a host that stalls come late.
+  /// The time for which a notice counts. Notices to a stalling host arrive late.
   private static let memory = Duration.seconds(5)
-  /// A host stalls if it oversleeps for this share of the time.
+  /// The host counts as stalling if its timers are late for more than this fraction of the time.
   private static let stallShareMin = 0.3
-  /// A disk is to blame if a sync takes so many times as long as elsewhere, and at least so long.
+  /// The disk is considered the cause if a sync takes this many times as long as at the peer, and at least
+  /// `syncMicrosecondsMin`.
   private static let syncFactor = 3
   private static let syncMicrosecondsMin = 2000
 
-  /// What the notes about the host, or about one disk, have said.
+  /// A summary of the notices about the host or about one disk.
   private struct Complaint {
     var notedAt: Instant?
     var lastingAt: Instant?
-    /// Nil if the syncs were fast at the last note.
+    /// The problem to report for slow syncs; nil if syncs were fast at the last notice.
     var slowSyncs: Problem?
 
     func isCurrent(at now: Instant) -> Bool { notedAt.map { now.since($0) < memory } ?? false }
@@ -35,20 +37,21 @@ package struct OwnSlowness: Sendable {
   }
 
   private var host = Complaint()
-  /// By their `MemberName`.
+  /// The complaints about this host's disks, by `MemberName`.
   private var disks: [String: Complaint] = [:]
   private var (lateSeconds, watchedSeconds) = (0.0, 0.0)
-  /// How many further disks of this host work.
+  /// The number of working disks of this host, not counting the data directory.
   package var diskCount = 0
 
   package init() {}
 
-  /// Whether the whole host is.
+  /// Returns whether peers find the host as a whole slow.
   package func isSlow(at now: Instant) -> Bool { host.isCurrent(at: now) }
 
   package func slowDiskNames(at now: Instant) -> [String] { disks.filter { $1.isCurrent(at: now) }.map(\.key) }
 
-  /// Takes a note about this host or one of its disks, where a sync takes so long.
+  /// Records a notice about this host or one of its disks. `syncMicroseconds` is the local duration of a sync on that
+  /// member.
   package mutating func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int, at now: Instant) {
     let usual = Int(note.syncMicroseconds)
     func enter(in complaint: inout Complaint) {
@@ -63,14 +66,15 @@ package struct OwnSlowness: Sendable {
     enter(in: &host)
   }
 
-  /// Takes note of a pause that should have taken less long. About the last five seconds count.
+  /// Records the actual duration of a sleep that should have lasted `wanted`. Samples decay over about five seconds.
   package mutating func slept(_ duration: Duration, inPlaceOf wanted: Duration) {
     let kept = max(1 - duration.inSeconds / Self.memory.inSeconds, 0)
     lateSeconds = lateSeconds * kept + max((duration - wanted).inSeconds, 0)
     watchedSeconds = watchedSeconds * kept + duration.inSeconds
   }
 
-  /// What the host reports. A process that stalls finds its syncs slow too, so that is looked at first.
+  /// Returns the problem that the host reports, if any. Stalls are checked first, because a stalling process also
+  /// measures slow syncs.
   package func problem(at now: Instant) -> Problem? {
     guard host.isLasting(at: now) else {
       return disksBehindSlowLink(at: now).contains { $0.isLasting(at: now) } ? Problem(.slowLink) : nil
@@ -81,7 +85,7 @@ package struct OwnSlowness: Sendable {
     return host.slowSyncs ?? Problem(.slowLink)
   }
 
-  /// What one of its further disks reports; nothing if the cause is the host's.
+  /// Returns the problem that one of the host's disks reports; nil if there is none, or the host is the cause.
   package func problem(ofDisk name: String, at now: Instant) -> Problem? {
     guard let disk = disks[name], disk.isLasting(at: now), !isSlow(at: now) else { return nil }
     if let problem = disk.slowSyncs { return problem }
@@ -90,7 +94,8 @@ package struct OwnSlowness: Sendable {
       .slowDisk, "requests wait for it, although most of its syncs are fast: it stalls, or its host's link is slow")
   }
 
-  /// A narrow link lets the host's greetings pass in time, so only its disks are found slow. Several at once, with fast syncs, show it.
+  /// Returns the complaints that indicate a slow link: several disks are slow at once although their syncs are fast.
+  /// Heartbeats still pass a narrow link in time, so peers blame only the disks.
   private func disksBehindSlowLink(at now: Instant) -> [Complaint] {
     let waiting = disks.values.filter { $0.isCurrent(at: now) && $0.slowSyncs == nil }
     return waiting.count >= max(2, (diskCount + 1) / 2) ? waiting : []

@@ -1,18 +1,20 @@
 import KVCore
 
-/// How quickly each other host answers and moves bytes, and which are several times worse than the rest.
+/// Tracks the latency and throughput of each peer, and identifies those that are several times slower than the rest.
 ///
-/// Hosts are only compared with each other. If all are slow, or this host's own link is, none is to blame.
+/// Peers are only compared with each other. If all of them are slow, or this host's own link is, none is marked as
+/// slow.
 package struct PeerSpeeds: Sendable {
-  /// How often `judge` is to be called.
+  /// The interval at which `judge` must be called.
   package static let period = Duration.seconds(1)
-  /// How many times the usual cost makes a period bad.
+  /// A period is bad if a peer's cost exceeds the usual cost by this factor.
   private static let slowFactor = 4.0
-  /// For how long a measure counts without new samples.
+  /// The time for which a measure is kept without new samples.
   private static let memory = Duration.seconds(30)
-  /// A slow host is avoided, so one request in this time must find out whether it still is slow.
+  /// The interval between trial requests to a slow host. Slow hosts are avoided, so only trials show that one has
+  /// recovered.
   private static let trialPause = Duration.seconds(5)
-  /// A read that costs more tries another owner even if nothing is known of that one: it is slower than 8 MiB/s.
+  /// The cost, equal to 8 MiB/s, above which a read tries another owner even if that owner's speed is unknown.
   private static let crawlCost = 0.125
 
   private var hosts: [String: [SpeedMeasure: SpeedSeries]] = [:]
@@ -20,12 +22,12 @@ package struct PeerSpeeds: Sendable {
 
   package init() {}
 
-  /// Takes note of how long a host was waited for, and how many bytes it moved meanwhile.
+  /// Records the time spent waiting for a host, and the bytes transferred in that time.
   package mutating func note(_ measure: SpeedMeasure, of name: String, waited: Duration, byteCount: Int = 0) {
     hosts[name, default: [:]][measure, default: SpeedSeries()].note(waited, byteCount: byteCount)
   }
 
-  /// Ends a period. Hosts that do not `answer` at all are forgotten: they are down, not slow.
+  /// Ends a period and updates `slowNames`. Hosts for which `answers` is false are forgotten: they are down, not slow.
   package mutating func judge(at now: Instant, on ownHost: String, answers: (String) -> Bool) {
     hosts = hosts.filter { answers($0.key) }
     for measure in SpeedMeasure.allCases { judge(measure, at: now, on: ownHost) }
@@ -39,7 +41,7 @@ package struct PeerSpeeds: Sendable {
       if let last = hosts[name]?[measure]?.lastSampleAt, now.since(last) > Self.memory { hosts[name]?[measure] = nil }
     }
     for (name, cost) in costs {
-      // An upload goes to all owners in step, so a slow one hides how fast the others are.
+      // An upload goes to all owners in lockstep, so a slow owner hides the speed of the others.
       let isBad =
         cost > measure.costMin
         && yardstick(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
@@ -48,8 +50,10 @@ package struct PeerSpeeds: Sendable {
     }
   }
 
-  /// The cost that a member is compared with. If this host's own link is slow, its disks and older samples of others still seem fast.
-  /// And beside its own disks, a slow host would not stand out.
+  /// Returns the cost with which a member is compared.
+  ///
+  /// Fresh samples of other hosts are preferred. If this host's own link is slow, its disks and older samples would
+  /// still appear fast; and a slow host would not stand out among its own disks.
   private func yardstick(for name: String, _ measure: SpeedMeasure, at now: Instant, on ownHost: String) -> Double? {
     let host = MemberName.host(of: name)
     func cost(of isMeant: (String) -> Bool) -> Double? {
@@ -61,7 +65,7 @@ package struct PeerSpeeds: Sendable {
       ?? cost { $0 != name && MemberName.host(of: $0) == host }
   }
 
-  /// The median of some hosts, or the lower of two.
+  /// Returns the median cost of the selected hosts, or the lower of the two middle values.
   private func median(_ cost: (SpeedSeries) -> Double?, _ measure: SpeedMeasure, of isMeant: (String) -> Bool)
     -> Double?
   {
@@ -69,17 +73,19 @@ package struct PeerSpeeds: Sendable {
     return costs.isEmpty ? nil : costs[(costs.count - 1) / 2]
   }
 
-  /// Whether a host has been slow for so long that the administrator should know.
+  /// Returns whether a host has been slow for long enough to report it to the administrator.
   package func isLasting(_ name: String) -> Bool { hosts[name]?.values.contains(where: \.isLasting) ?? false }
 
-  /// Whether the next such request to a slow host is to be made as if it were healthy.
+  /// Returns whether the next request of this kind to a slow host should be a trial, sent as if the host were healthy.
+  /// If so, schedules the following trial.
   package mutating func takeTrial(_ measure: SpeedMeasure, of name: String, at now: Instant) -> Bool {
     guard let series = hosts[name]?[measure], series.isSlow, now >= series.nextTrial ?? now else { return false }
     hosts[name]?[measure]?.nextTrial = now.advanced(by: Self.trialPause)
     return series.nextTrial != nil
   }
 
-  /// Whether a transfer that has waited so long for so many bytes would be much faster at one of these hosts.
+  /// Returns whether a transfer of `byteCount` bytes that has taken `waited` would be much faster from one of the hosts
+  /// in `names`.
   package func isCrawling(_ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String])
     -> Bool
   {

@@ -1,21 +1,22 @@
 import KVCore
 
-/// What is timed of another host. Each is compared only with the same of other hosts.
+/// A kind of request whose duration is measured for each peer. Peers are compared only within one kind.
 package enum SpeedMeasure: CaseIterable, Sendable {
   /// A message that needs no sync.
   case answer
-  /// An ACCEPT, which does.
+  /// An ACCEPT, which needs a sync.
   case acceptance
-  /// One of a value whose bytes do not come with it. It takes the longer the more of them there are.
+  /// An ACCEPT of a value whose bytes are not inline. Its duration grows with the size of the value.
   case largeAcceptance
-  /// A copy of a value, until it is on the host's disk.
+  /// The transfer of a copy, until it is on the peer's disk.
   case upload
   /// A relayed read.
   case download
-  /// A relayed write, or a disk's own share of one that this host coordinates.
+  /// A relayed write, or a local disk's share of a write that this host coordinates.
   case relayedWrite
 
-  /// A host that costs less is fast enough, whatever the others do. In seconds, for each MiB of a larger value.
+  /// The cost below which a host is never slow, however fast the others are. It is in seconds, or in seconds per MiB
+  /// for values above 1 MiB.
   var costMin: Double {
     switch self {
     case .answer: 0.05
@@ -26,30 +27,32 @@ package enum SpeedMeasure: CaseIterable, Sendable {
   }
 }
 
-/// The times of one measure of one host, and whether they have been too long.
+/// The samples of one `SpeedMeasure` for one host, and the resulting verdict on whether the host is slow.
 struct SpeedSeries: Sendable {
-  /// A host is slow after three bad periods, so a single stall does not count. It takes as many good ones to clear it.
+  /// A host is slow after three bad periods, so a single stall does not count. Clearing the verdict takes up to three
+  /// good periods.
   private static let slowScore = 3
   private static let scoreMax = 4
   private static let clearedScore = 1
-  /// How much a period changes the usual cost.
+  /// The weight of the latest period in the moving average `usualCost`.
   private static let smoothing = 0.3
-  /// For how long a sample shows how things are now. A crowded link holds answers up for seconds.
+  /// The time for which a sample counts as current. A congested link delays responses for seconds.
   private static let freshSpan = Duration.seconds(3)
-  /// For how long periods must have been bad before the administrator is told.
+  /// The time for which periods must have been bad before the administrator is notified.
   private static let lastingMin = Duration.seconds(10)
-  /// A host that is avoided has little to do, and may seem cured. If it is slow again within this time, it stays so for as long.
+  /// A host that is avoided has little load, and may appear to have recovered. If it becomes slow again within this
+  /// time, it stays marked as slow for this long.
   private static let relapseSpan = Duration.seconds(30)
 
-  /// Each sample counts by its duration. Otherwise the many quick answers of a host that stands still for most of the time would
-  /// hide the few slow ones.
+  /// The sums for the current period, in which each sample is weighted by its duration. Otherwise the many quick
+  /// responses of a host that stalls most of the time would hide the few slow ones.
   private var (weightedCost, seconds) = (0.0, 0.0)
   private var score = 0
   private var badPeriods: ClosedRange<Instant>?
   private(set) var isSlow = false
   private var clearedAt: Instant?
   private var relapsedAt: Instant?
-  /// Both are nil before the first period has ended.
+  /// The moving average of the periods' costs. Like `lastCost`, it is nil until the first period has ended.
   private(set) var usualCost: Double?
   private var lastCost: Double?
   private(set) var lastSampleAt: Instant?
@@ -61,7 +64,8 @@ struct SpeedSeries: Sendable {
 
   var isLasting: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.lastingMin } == true }
 
-  /// What other hosts are measured against. If this host's own link turns slow, the usual costs of all are too low for a while.
+  /// The cost with which other hosts are compared. It includes the last period, because if this host's own link becomes
+  /// slow, the averages of all hosts are too low for a while.
   var yardstick: Double? { usualCost.map { max($0, lastCost ?? 0) } }
 
   func isFresh(at now: Instant) -> Bool { lastSampleAt.map { now.since($0) < Self.freshSpan } ?? false }
@@ -77,7 +81,7 @@ struct SpeedSeries: Sendable {
     guard seconds > 0 else { return nil }
     let cost = weightedCost / seconds
     (weightedCost, seconds, lastSampleAt, lastCost) = (0, 0, now, cost)
-    // One bad period must not make a healthy host a lenient yardstick for long.
+    // Limit the effect of one bad period, so that a healthy host does not become a lenient baseline for long.
     usualCost = usualCost.map { $0 + Self.smoothing * (min(cost, 4 * $0) - $0) } ?? cost
     return cost
   }
