@@ -1,25 +1,27 @@
 import KVCore
 import KVLinux
 
-/// A host's configuration, read so that an upgrade neither stops the node nor separates it from its values.
+/// A host's configuration, read in such a way that an upgrade neither stops the node nor separates it from its values.
 ///
-/// Earlier releases ignored names in another case, such as `replicas=` and `[access]`. These count now. But if that makes the
-/// configuration of an upgraded host unusable, they stay ignored, in as few sections as possible.
+/// Earlier releases ignored names in the wrong letter case, such as `replicas=` and `[access]`. Such names now take
+/// effect. If that would make an upgraded host's configuration unusable, they stay ignored, in as few sections as
+/// possible.
 ///
-/// The data directory records these sections, and no other is ever added. Otherwise a later mistake, such as a missing tokens'
-/// file, would switch off a section that was in force, and open the host.
+/// The data directory records these sections, and none is ever added later. Otherwise a later mistake, such as a
+/// missing file of access keys, could disable a section that was in force and leave the host unprotected.
 package struct HostConfiguration {
-  /// The names of the sections, separated by spaces. It is kept with the file `id`, which is never replaced and is in every backup.
-  /// Earlier releases neither write nor read it.
+  /// The extended attribute that lists the case-sensitive sections, separated by spaces. It is set on the file `id`,
+  /// which is never replaced and is in every backup. Earlier releases neither write nor read it.
   static let attribute = "user.kvnode.case-sensitive"
   static let attributeBytesMax = 256
 
   package private(set) var configuration: Configuration
   package private(set) var warnings: [ConfigurationProblem]
-  /// The sections in which names in another case are still ignored.
+  /// The sections in which names in the wrong letter case are still ignored.
   private let caseSensitive: [String]
 
-  /// Reads the files. `isNode` is false for kvctl; `check` makes further checks of a candidate.
+  /// Reads the configuration files. `isNode` is false for kvctl. `check` applies further validation to a candidate
+  /// configuration.
   package init(
     _ files: ConfigurationFiles, isNode: Bool, check: (Configuration) throws(ConfigurationError) -> Void = { _ in }
   ) throws(ConfigurationError) {
@@ -28,9 +30,9 @@ package struct HostConfiguration {
     // A client's machine has no store, and nothing to protect.
     let ignorable = recorded ?? (isNode ? [] : earlier.sections)
     var cause: ConfigurationError?
-    // Reported beside any other cause: the user must not just correct the spelling.
+    // A conflict is reported in addition to any other error, because simply correcting the spelling would do harm.
     var conflict: ConfigurationProblem?
-    // kvctl cannot make all of the node's checks, and must come to the same result.
+    // kvctl cannot run all of the node's checks, so it uses the recorded sections to reach the same result.
     for sections in !isNode && recorded != nil ? [ignorable] : Self.subsets(of: ignorable) {
       do throws(ConfigurationError) {
         var (configuration, warnings) = try files.load(
@@ -43,7 +45,8 @@ package struct HostConfiguration {
         }
         if !ignorable.isEmpty { try check(configuration) }
         let others = (cause?.problems ?? []).filter { $0 != conflict }
-        // The other causes may quote a secret that stands in the place of its file, and clients can read the status.
+        // Only the conflict goes into the status, which clients can read. The other errors may quote a secret that was
+        // written in place of its file's name.
         if let conflict { configuration.ignoredLines.insert(IgnoredLine(conflict), at: 0) }
         warnings.insert(contentsOf: [conflict].compactMap(\.self) + others, at: 0)
         (self.configuration, self.warnings, caseSensitive) = (configuration, warnings, sections)
@@ -56,8 +59,8 @@ package struct HostConfiguration {
     throw cause
   }
 
-  /// Fails if the configuration is not to replace one that is in force. A start is not refused for this: it would take the
-  /// host's copies away.
+  /// Throws if a line about security is ignored, in which case this configuration must not replace the one in force. A
+  /// start is not refused for this reason, because that would make the host's copies unavailable.
   package func checkForReload() throws(ConfigurationError) {
     let lines = configuration.ignoredLines.filter(\.isAboutSecurity).map(\.problem)
     guard !lines.isEmpty else { return }
@@ -68,7 +71,8 @@ package struct HostConfiguration {
     throw ConfigurationError(problems: problems, warnings: warnings.filter { !lines.contains($0) })
   }
 
-  /// Records in the node's data directory that this configuration is in force.
+  /// Records the case-sensitive sections of this configuration in the data directory, once the configuration is in
+  /// force.
   package func record(inDataDirectory path: String) throws(SystemError) {
     let file = try File(path: "\(path)/\(StoreName.identifier)")
     let value = Array(caseSensitive.joined(separator: " ").utf8)
@@ -76,7 +80,8 @@ package struct HostConfiguration {
     try file.setAttribute(Self.attribute, value)
   }
 
-  /// Those of the sections that have not been in force in any case with the store; nil if there is no store.
+  /// Returns those of `sections` that may still be read case-sensitively, according to the store's record. Returns nil
+  /// if there is no store.
   private static func sections(among sections: [String], _ dataDirectory: String) -> [String]? {
     guard (try? File.status(ofPath: "\(dataDirectory)/\(StoreName.format)")) != nil else { return nil }
     do throws(SystemError) {
@@ -84,12 +89,13 @@ package struct HostConfiguration {
       guard let value = try file.attribute(attribute, bytesMax: attributeBytesMax) else { return sections }
       return String(decoding: value, as: UTF8.self).split(separator: " ").map(String.init).filter(sections.contains)
     } catch {
-      // The first release has no such file.
+      // The first release wrote no `id` file.
       return error.isAbsent ? sections : []
     }
   }
 
-  /// A line that never had an effect must not move the node away from its values, nor give it another host's place.
+  /// Returns a problem if a previously ignored line would change the node's data directory, or rename a node that is
+  /// listed in `[Peers]`. Such a line must not separate the node from its values or give it another host's place.
   private static func conflict(_ configuration: Configuration, _ name: String, _ dataDirectory: String)
     -> ConfigurationProblem?
   {
@@ -105,7 +111,7 @@ package struct HostConfiguration {
     return ConfigurationProblem(file: nil, line: nil, message: message)
   }
 
-  /// All subsets, the smallest first. There are 8 sections.
+  /// Returns all subsets, smallest first. There are at most 8 sections, so this is cheap.
   private static func subsets(of sections: [String]) -> [[String]] {
     sections.reduce([[String]()]) { subsets, section in subsets + subsets.map { $0 + [section] } }
       .sorted { $0.count < $1.count }

@@ -3,8 +3,8 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The time at which values count as stored. It is this host's time of day, unless the other hosts' clocks show that to be wrong: a
-/// value would then expire early, or have a date in the future.
+/// The clock for the storage times of values. It follows this host's wall clock, unless the other hosts' clocks show
+/// that to be wrong, in which case a value would expire early or be dated in the future.
 package final class StampClock: Sendable {
   /// How far this host's clock may be off before it is overruled.
   package static let toleranceSeconds = 1
@@ -16,7 +16,7 @@ package final class StampClock: Sendable {
 
   package init() {}
 
-  /// Since 1970.
+  /// The current time, in nanoseconds since 1970.
   package var nanoseconds: Int64 {
     let (own, offset) = (Instant.wallNanoseconds, floorOffsetNanoseconds.load(ordering: .relaxed))
     guard offset != Self.noFloor else { return own }
@@ -27,7 +27,7 @@ package final class StampClock: Sendable {
 
   package func setCeiling(_ latest: ClockCeiling?) { ceiling.withLock { $0 = latest } }
 
-  /// Sets the earliest time that it can be, as its distance from the monotonic clock.
+  /// Sets a lower bound for the current time, as an offset from the monotonic clock. Nil removes the bound.
   package func setFloor(offsetNanoseconds: Int64?) {
     floorOffsetNanoseconds.store(offsetNanoseconds ?? Self.noFloor, ordering: .relaxed)
   }

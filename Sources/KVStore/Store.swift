@@ -4,34 +4,35 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// The values that this node keeps, one plain file each. docs/internals/formats.md specifies the layout.
+/// The values on one disk, each stored as a plain file. docs/internals/formats.md specifies the format.
 ///
-/// A value is staged where no reader sees it and committed by one rename, so that a reader sees the old value
-/// or the new one, whole. `StoreThreads.swift` says where its calls may block.
+/// A value is staged where no reader sees it and is committed by a single rename, so a reader sees either the complete
+/// old value or the complete new one. `StoreThreads` describes the threads on which calls may block.
 ///
-/// The store opens the directory and puts its parts together. Each part is given those that it uses, and none knows the store.
+/// The store opens the data directory and assembles its components. Each component is given the others that it uses,
+/// and none refers back to the store.
 package final class Store: Sendable {
   private struct State {
     var quarantinedCount = 0
-    /// The most bytes of fields that a file can have; nil if that has not been found out yet.
+    /// The maximum size of a file's fields; nil until it has been measured.
     var fieldsBytesMax: Int?
   }
 
   package let dataDirectory: DataDirectory
   package let features: StoreFeatures
-  /// How many values there are, and of how many bytes.
+  /// The number of values and their total size.
   package let usage = StoreUsage()
-  /// Copies of values that other hosts own, which give way to those of this one.
+  /// Cached copies of values that other hosts own. They are evicted when this host's own values need the space.
   package let cache = ValueCache()
-  /// When values count as stored.
+  /// The clock for the storage times of values.
   package let clock: StampClock
-  /// What there is, in order.
+  /// The ordered index of the stored keys.
   package let index: ValueIndex
   package let staging: StagingArea
   package let vanishedValues: VanishedValues
-  /// What makes changes durable.
+  /// Makes changes durable.
   package let syncs: Syncs
-  /// How the disk votes about its keys.
+  /// The disk's ballots and voting state.
   package let votes: BallotStore
   package let reserve: Reserve
   package let cacheFiles: CacheFiles
@@ -46,17 +47,17 @@ package final class Store: Sendable {
   package let blobs: StagedBlobs
   package let acceptor: AcceptorFiles
   package let groupFiles: GroupFiles
-  /// Whether the file system has turned read-only or writable since the store was opened.
+  /// Whether the last probe found that the file system has become read-only or writable since the store was opened.
   package let isRemounted = Atomic(false)
-  /// What the file system's options cost, in a line; nil if there is nothing to tell.
+  /// A one-line notice about mount options that slow the store down; nil if there are none.
   package let mountNotice: String?
-  /// Why the file system is unfit for values.
+  /// The reasons, if any, why the file system is unsuitable for values.
   package let fileSystemProblems: [Problem]
-  /// Where calls may block on the disk; nil if the thread that calls may as well wait.
+  /// The threads on which calls may block on the disk; nil if calls block the calling thread.
   let threads: StoreThreads?
-  /// Which groups have other owners too.
+  /// Records which groups this node decides alone and which have other owners too.
   let gates = OwnershipFence()
-  /// Held while the disk gets ready to vote.
+  /// Held while the disk syncs its earlier writes in preparation for voting.
   let preparation = Mutex(())
   /// Held while the file `layout` changes.
   let layoutChanges = Mutex(())
@@ -65,8 +66,10 @@ package final class Store: Sendable {
   package var audit: IndexAudit { IndexAudit(indexer: indexer) }
   package var joining: Joining { Joining(shelves: shelves, indexer: indexer, keyLog: keyLogWriter.keyLog) }
 
-  /// Opens the data directory, makes what is missing in it and empties `staging/`. Without `threads`, calls
-  /// block where they are made. So many small values stay open at most. A read-only file system is opened only with a directory for its index.
+  /// Opens the data directory, creates whatever is missing in it, and empties `staging/`.
+  ///
+  /// Without `threads`, calls block the calling thread. At most `keptOpenMax` small values are kept open. A read-only
+  /// file system is opened only if `readOnlyIndexPath` names a directory for its index.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
     threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock(),
@@ -105,12 +108,13 @@ package final class Store: Sendable {
     acceptor = AcceptorFiles(writer, blobs, features)
     groupFiles = GroupFiles(indexer, acceptor, changes, shelves, keyLog)
 
-    // What the last process had yet to log has gone with it.
+    // After a crash, the keys that the previous process had queued for the log are lost.
     if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
     indexer.lookAtDirectories()
     vanishedValues.record()
     if isReadOnly { return }
-    // The last process may have died between a rename and its sync. Where syncs are in order, that of the votes was enough.
+    // The previous process may have died between a rename and its sync. If syncs are ordered, the sync by `BallotStore`
+    // has already covered that.
     guard durability == .full, !isOrdered else { return }
     do throws(SystemError) { try dataDirectory.values.syncFileSystem() } catch { throw .unusable(path: path, error) }
   }
@@ -127,16 +131,17 @@ package final class Store: Sendable {
     return "\(shown) is mounted with journal_async_commit, so that each value is synced twice: mount it without"
   }
 
-  /// What the cluster knows the disk by.
+  /// The identifier by which the cluster knows this disk.
   package var disk: DiskID { votes.record.disk ?? DiskID(dataDirectory.identifier) }
 
-  /// A ballot for a value of this node's.
+  /// Returns a new ballot for a value that this node stores without a vote.
   package func stamp() async throws(SystemError) -> Ballot {
     if let ballot = votes.stampAtOnce() { return ballot }
     return try await threads.perform { () async throws(SystemError) in try votes.stamp() }
   }
 
-  /// A ballot for a round of this node's own; nil if the disk cannot say that it was given.
+  /// Returns a ballot above `highest` for a round that this node coordinates. Returns nil if the disk cannot durably
+  /// record its use.
   package func ballot(above highest: Ballot) async -> Ballot? {
     if let ballot = votes.ballotAtOnce(above: highest) { return ballot }
     do throws(SystemError) {
@@ -146,32 +151,36 @@ package final class Store: Sendable {
     }
   }
 
-  /// Takes part in nothing any more that the disk may have promised before it was put back. False if that cannot be written.
+  /// After a restore, makes the disk refuse all ballots that it may have promised before. Returns false if that cannot
+  /// be written.
   package func skipBallotsAfterRestore(_ remembered: DiskHistory) async -> Bool {
     await threads.perform { (try? votes.skipBallotsAfterRestore(remembered)) != nil }
   }
 
-  /// Notes that the disk's votes do not count. If that cannot be written, the next process is told again.
+  /// Records that the disk's votes do not count. If the write fails, the other hosts report the restore again to the
+  /// next process.
   package func withholdVotes() async { await threads.perform { _ = try? votes.withhold() } }
 
-  /// Leaves the directory in order: the next start finds what it needs. Nothing is stored after this.
+  /// Closes the store cleanly, so that the next start can reuse the index and the ballot horizon. Nothing may be stored
+  /// after this.
   package func close() throws(SystemError) {
     indexer.closeIndex()
     try votes.close()
   }
 
-  /// A page of the values of the keys that `isOwn` lets through.
+  /// Returns a page of the listing, restricted to the keys that `isOwn` accepts.
   package func page(_ request: ListRequest, isOwn: (Key) -> Bool) async throws(ValueIndex.Unusable) -> ListPage {
     try await threads.perform { () throws(ValueIndex.Unusable) in try indexPage(request, isOwn: isOwn) }
   }
 
-  /// The same on this thread.
+  /// Does the work of `page` on the calling thread.
   func indexPage(_ request: ListRequest, isOwn: (Key) -> Bool) throws(ValueIndex.Unusable) -> ListPage {
     indexer.update()
     return try index.page(request, isOwn: isOwn)
   }
 
-  /// `open` that waits until what it finds is durable. Inside a transfer.
+  /// Opens a key's value like `ValueFiles.open`, and waits until the value or its absence is durable. Must be called on
+  /// the store's threads, as within a transfer.
   package func openDurable(_ key: Key) async throws(StoreError) -> StoredValue? {
     let value = try files.open(key)
     if value == nil { audit.noteAbsence(of: key) }
@@ -179,7 +188,8 @@ package final class Store: Sendable {
     return value
   }
 
-  /// Writes, syncs and removes a small file, to find out whether the disk answers and, with `forValues`, would take a value.
+  /// Writes, syncs and removes a small file to test whether the disk responds. With `forValues`, also throws if there
+  /// is no free space for values.
   package func probe(forValues: Bool = true) throws(StoreError) {
     try syncs.checkWritable()
     if isOpenedReadOnly {
@@ -202,30 +212,32 @@ package final class Store: Sendable {
     if forValues { try freeSpace.makeSpace(for: 0) }
   }
 
-  /// The most bytes of fields that can be kept beside a value here, once a probe has found out.
+  /// The maximum size of a value's fields on this disk; nil until a probe has measured it.
   private(set) var fieldsBytesMax: Int? {
     get { state.withLock { $0.fieldsBytesMax } }
     set { state.withLock { $0.fieldsBytesMax = newValue } }
   }
 
-  /// When a packer and a check last exchanged a value's file, in nanoseconds since 1970. The counts do not follow these exchanges.
+  /// When `kvctl compress` and `kvctl check` each last exchanged a value's file, in nanoseconds since 1970. These
+  /// exchanges do not update `usage`.
   package var exchangeTimes: [Int64?] {
     [StoreName.packing, StoreName.quarantine].map { (try? dataDirectory.root.status(of: $0))?.modifiedAtNanoseconds }
   }
 
-  /// Whether the store was opened on a read-only file system. It then only serves its values, to clients and to their next owners.
+  /// Whether the store was opened on a read-only file system. It then only serves its values, to clients and to the
+  /// values' next owners.
   package var isOpenedReadOnly: Bool { dataDirectory.isReadOnly }
 
-  /// Frees the room that the index of a read-only store takes elsewhere.
+  /// Removes the index that a read-only store keeps in another directory, to free its space.
   package func discardTemporaryIndex() { if isOpenedReadOnly { try? index.place?.removeMap() } }
 
-  /// How many files were in `quarantine/` at the last look.
+  /// The number of files in `quarantine/` when it was last scanned.
   package var quarantinedCount: Int {
     get { state.withLock { $0.quarantinedCount } }
     set { state.withLock { $0.quarantinedCount = newValue } }
   }
 
-  /// Counts what the disk has made durable: while it grows, the store gets on. What the page cache takes or gives proves
-  /// nothing of the disk.
+  /// A counter that grows as long as the disk makes progress. It counts completed syncs, because reads and writes that
+  /// the page cache serves prove nothing about the disk.
   package var progress: Int { syncs.finishedCount }
 }

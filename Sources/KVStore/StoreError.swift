@@ -2,41 +2,42 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Why the store did not do what it was asked. The cases divide by what the caller does about them.
+/// The reason why a store operation failed. The cases are distinguished by how the caller responds to them.
 package enum StoreError: Error, Equatable, Sendable {
-  /// No room above the reserve: the client that asked may free space and try again.
+  /// There is no free space above the reserve. The client may free space and retry.
   case full(detail: String)
-  /// The disk cannot keep so many bytes of fields beside a value, however much space it has.
+  /// The value's fields exceed the file system's limit for attributes, which does not depend on the free space.
   case fieldsTooLarge(byteCount: Int, bytesMax: Int)
-  /// A sync failed earlier, so the store takes no further change until it is restarted.
+  /// The store accepts no changes until it is restarted, because a sync has failed or the file system is read-only.
   case readOnly(reason: String)
-  /// Another process keeps a directory to itself: the client that asked may try again.
+  /// Another process holds a directory's lock. The client may retry.
   case locked(directory: String)
-  /// The key was changed, and it is not known whether the disk has that.
+  /// The key was changed, but it is unknown whether the change has reached the disk.
   case unsynced(reason: String)
-  /// Other nodes own the key too, so that nothing is done without them.
+  /// Other nodes now own the key too, or the layout has changed, so this node may not make the change as it was
+  /// decided.
   case shared
-  /// The key has versions, which only rounds may change, also with one owner.
+  /// The key has versions, so only a voting round may change it, even if it has a single owner.
   case versioned
-  /// A round that others have begun about the key is above this attempt.
+  /// Another round for the key has a higher ballot than this attempt.
   case outbid
-  /// The value on disk is not what was stored.
+  /// The value on the disk differs from what was stored.
   case damaged(detail: String)
-  /// The key's value is not as the request demands.
+  /// The key's value does not satisfy the request's preconditions.
   case preconditionFailed
-  /// The key's value came with the same idempotency key, and is another.
+  /// The key's value was stored with the same idempotency key, but has different content.
   case repeatedOtherwise
-  /// Anything else that the file system refused.
+  /// Any other file system error.
   case failed(SystemError)
 
-  /// The error as it is told to the client that asked about the key.
+  /// Returns the failure to report to the client that requested the operation on the key.
   package func failure(_ operation: KVCore.Operation, _ key: Key) -> Failure {
     var failure = Failure(kind, "\(operation.rawValue) \(key): \(reason)")
     if case .failed = self { failure.mayPass = true }
     return failure
   }
 
-  /// The error in words, without the key.
+  /// A description of the error that does not name the key.
   package var reason: String {
     switch self {
     case .full(let detail): detail
@@ -56,15 +57,15 @@ package enum StoreError: Error, Equatable, Sendable {
     }
   }
 
-  /// Whether the disk cannot read what it holds.
+  /// Whether the disk has failed to read stored data.
   package var isDiskFault: Bool { if case .failed(let error) = self { error.isDiskFault } else { false } }
 
-  /// Runs system calls that read.
+  /// Runs system calls that read, and converts their error into `failed`.
   static func reading<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try translatingError(StoreError.failed, calls)
   }
 
-  /// Runs system calls that write, and so may find the disk full.
+  /// Runs system calls that write, and converts their error into `full` or `failed`.
   static func writing<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try translatingError(StoreError.init(writing:), calls)
   }
@@ -81,11 +82,12 @@ package enum StoreError: Error, Equatable, Sendable {
   }
 }
 
-/// Under which condition a value may be replaced or removed; decided on the owner, together with the change.
+/// The condition under which a value may be replaced or removed. The owner evaluates it atomically with the change.
 package struct WriteCondition: Sendable {
   package static let none = WriteCondition(Preconditions(), for: .put)
 
-  /// What came with the same token holds no condition against itself.
+  /// The request's idempotency token. A value that was stored with the same token never fails the condition, so that a
+  /// retry succeeds.
   let request: RequestToken?
   private let preconditions: Preconditions
   private let operation: KVCore.Operation
@@ -97,17 +99,17 @@ package struct WriteCondition: Sendable {
     self.operation = operation
   }
 
-  /// Whether it holds whatever the key's value is.
+  /// Whether there is no precondition, so that the condition always holds.
   package var isEmpty: Bool { preconditions.isEmpty }
 
-  /// Fails unless the condition holds for the key's value, or for its absence.
+  /// Throws unless the condition holds for the key's value, or for its absence if `state` is nil.
   package func check(_ state: ValueState?) throws(StoreError) {
     guard preconditions.evaluate(state, for: operation) == .proceed else { throw .preconditionFailed }
   }
 }
 
 extension StoreError {
-  /// A call that failed while a value was being written.
+  /// Converts the error of a system call that writes: `full` if the disk is full, and `failed` otherwise.
   init(writing error: SystemError) {
     self = error.isDiskFull ? .full(detail: "no space: \(error)") : .failed(error)
   }

@@ -4,9 +4,9 @@ import Synchronization
 /// The threads on which a store's calls may block on the disk.
 package struct StoreThreads: Sendable {
   let disk: IOExecutor
-  /// For large values that clients send.
+  /// The threads that receive large request bodies.
   let arrivals: Lanes
-  /// For syncs, which a busy disk holds up for long.
+  /// The threads for syncs, which can take long on a busy disk.
   let sync: IOExecutor
 
   package init(disk: IOExecutor, arrivals: Lanes, sync: IOExecutor) {
@@ -16,16 +16,18 @@ package struct StoreThreads: Sendable {
   var isCurrent: Bool { disk.isCurrent || arrivals.isCurrent }
 }
 
-/// The store chooses its threads: what requests ask of it is `async`, and changes to them by itself.
+/// The store chooses its own threads: the methods that requests call are `async`, and switch to the store's threads
+/// themselves.
 ///
-/// A transfer alternates between a socket and a file, and would change threads for each piece. So it runs as a whole inside
-/// `receiving` or `using`, where it may open, stage and commit files. The store's periodic upkeep is started on `disk`.
+/// A transfer alternates between a socket and a file, and would switch threads for each piece. It therefore runs
+/// entirely inside `receiving` or `using`, where it may open, stage and commit files. The store's periodic maintenance
+/// is started on `StoreThreads.disk`.
 extension Store {
   /// Where the bytes of a file come from.
   package enum Origin: Sendable {
     /// A request's body, with its length if that is known.
     case body(byteCount: Int?)
-    /// Other files, or other nodes that this one asks.
+    /// Other files, or other nodes from which this node fetches the bytes.
     case cluster
   }
 
@@ -33,26 +35,28 @@ extension Store {
   package func receiving<Outcome, Failure>(
     from origin: Origin, _ transfer: () async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
-    // A large body stays on one thread: among others that wait with it, each piece would go on with another.
+    // Keep a large body on one thread. In the shared pool, each piece could resume on a different thread.
     guard case .body(let byteCount) = origin, Lanes.isForLarge(byteCount), let threads else {
       return try await threads.perform(transfer)
     }
     return try await threads.arrivals.run(transfer)
   }
 
-  /// Runs a transfer out of an open file, and closes it: the last to close one that was deleted waits until its space is free.
+  /// Runs a transfer out of an open file on the disk threads, and closes the file there. The last close of a deleted
+  /// file blocks until its space is freed.
   package func using<Opened: ~Copyable & Sendable, Outcome, Failure>(
     _ file: Handoff<Opened>, _ transfer: (consuming Opened) async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
     try await threads.perform { () async throws(Failure) in try await transfer(file.take()) }
   }
 
-  /// Closes a file that is not wanted after all.
+  /// Closes a file that is no longer needed, on the disk threads.
   package func close<Opened: ~Copyable & Sendable>(_ file: Handoff<Opened>) async {
     await threads.perform { _ = file.take() }
   }
 
-  /// Runs a change of the file `layout`, and of what follows from it for the values. One at a time.
+  /// Runs a change of the file `layout`, together with its consequences for the values, on the disk threads. Such
+  /// changes run one at a time.
   package func changingLayout<Outcome>(_ change: () -> Outcome) async -> Outcome {
     await threads.perform {
       var outcome: Outcome?

@@ -1,7 +1,7 @@
 import KVHTTP
 
-/// The name of one run of `kvctl backup`: when it began, such as `2026-03-01T020000.123Z`. It has no colon, which rsync would
-/// take for the end of a host's name.
+/// The name of one run of `kvctl backup`, which is the time at which the run began, such as `2026-03-01T020000.123Z`.
+/// The name has no colon, because rsync would read a colon as the end of a host name.
 package struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertible {
   private static let shape = Array("0000-00-00T000000.000Z".utf8)
 
@@ -17,7 +17,7 @@ package struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertib
     description = text
   }
 
-  /// The number of the day on which it began, in UTC; 1970-01-01 is 0. Nil if the name is no valid date.
+  /// The UTC day on which the backup began, counted from 1970-01-01 as day 0. Nil if the name is not a valid date.
   package var dayNumber: Int? {
     HTTPDate(timestamp: Array("\(description.prefix(10))T00:00:00Z".utf8)).map { $0.secondsSince1970 / 86_400 }
   }

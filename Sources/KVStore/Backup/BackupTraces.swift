@@ -1,11 +1,12 @@
 import KVHTTP
 import KVLinux
 
-/// What backups have left in a data directory. Times are in seconds since 1970.
+/// The evidence of backups in a data directory: the record of the last backup, and any snapshots. Times are in seconds
+/// since 1970.
 package struct BackupTraces: Sendable {
   /// When the last complete `kvctl backup` began.
   package var lastBackupSeconds: Int?
-  /// The target of that backup, as printable text. Nil if a release before 0.11.0 has made it.
+  /// The target of the last complete backup, as printable text. Nil if a release before 0.11.0 made that backup.
   package var lastBackupTarget: String?
   /// When each snapshot was made, by the name of its directory.
   package var snapshotSeconds: [String: Int] = [:]
@@ -20,7 +21,8 @@ package struct BackupTraces: Sendable {
         snapshotSeconds[name] = Int(status.modifiedAtNanoseconds / 1_000_000_000)
       }
     }
-    // The time shows that the file is about the same backup.
+    // The target file counts only if it starts with the time in `last-backup`, which shows that both describe the same
+    // backup.
     let opening = Array("\(lastBackupSeconds ?? -1) ".utf8)
     if let line = try root.contents(of: StoreName.lastBackupTarget, bytesMax: 4096), line.starts(with: opening) {
       lastBackupTarget = PrintableText.sanitize(line.dropFirst(opening.count).dropLast())

@@ -2,21 +2,24 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A data directory while `kvctl restore` replaces its contents, or `kvctl reset` erases them. No node of any release opens it before `finish`.
+/// A locked data directory whose contents `kvctl restore` is replacing or `kvctl reset` is erasing. Between `begin` and
+/// `finish`, nodes of every release refuse to open the directory.
 package final class StoreReplacement {
   /// The file that must not be copied with the others: `finish` writes it.
   package static let lastName = StoreName.format
-  /// The directories of a store, apart from snapshots. Any other is the administrator's, and stays.
+  /// The directories of a store, apart from snapshots. Any other directory belongs to the administrator and is left in
+  /// place.
   package static let directoryNames = [
     StoreName.values, StoreName.staging, StoreName.quarantine, StoreName.aside, StoreName.joining, StoreName.refused,
     StoreName.cache, StoreName.packing, StoreName.index,
   ]
-  /// A node that refuses the directory quotes this.
+  /// The content of the `format` file during a restore. A node that refuses the directory quotes this text in its
+  /// error.
   private static let unfinishedFormat = Array("half restored: run kvctl restore again\n".utf8)
 
   private let root: Directory
 
-  /// Locks the directory, and makes it if it is missing. Fails with `locked` if a node uses it.
+  /// Locks the directory, and creates it if it is missing. Throws `locked` if a node is using it.
   package init(path: String) throws(SystemError) {
     let root = try Directory(path: path, making: true)
     guard try root.lock() else { throw .locked }
@@ -28,7 +31,8 @@ package final class StoreReplacement {
     return try root.contents(of: StoreName.format, bytesMax: unfinishedFormat.count + 1) == unfinishedFormat
   }
 
-  /// The names in a data directory that belong to its store.
+  /// Returns the names in a data directory that belong to the store: all files, and the directories in
+  /// `directoryNames`.
   package static func ownNames(in root: borrowing Directory) throws(SystemError) -> [String] {
     var names: [String] = []
     for name in try root.names() {
@@ -38,21 +42,21 @@ package final class StoreReplacement {
     return names
   }
 
-  /// Makes nodes refuse the directory.
+  /// Marks the directory as half restored, so that nodes refuse it, and removes the index, the cache and all snapshots.
   package func begin() throws(SystemError) {
-    // A full disk needs room for the next step. A node can do without these.
+    // On a full disk, the next step needs free space. The index and the cache can be rebuilt.
     for name in [StoreName.index, StoreName.cache] { try Snapshot.remove(name, in: root) }
     try write(format: Self.unfinishedFormat)
     for name in try root.names() where Snapshot.isSnapshot(name) { try Snapshot.remove(name, in: root) }
   }
 
-  /// Makes all that was copied durable, and then a store.
+  /// Makes the copied files durable, and then writes the `format` file, which makes the directory a usable store again.
   package func finish(format: [UInt8]) throws(SystemError) {
     try root.syncFileSystem()
     try write(format: format)
   }
 
-  /// Leaves it empty instead.
+  /// Durably erases the store. `kvctl reset` calls this instead of `finish`.
   package func empty() throws(SystemError) {
     for name in try Self.ownNames(in: root) where name != StoreName.format { try Snapshot.remove(name, in: root) }
     try root.syncFileSystem()
@@ -66,7 +70,8 @@ package final class StoreReplacement {
     try root.replaceFile(StoreName.format, by: StoreName.newFormat, format)
   }
 
-  /// Confirms in a node's state directory that all its stores have changed on purpose.
+  /// Clears the record of a node's stores in its state directory, which confirms that the stores were changed on
+  /// purpose.
   package static func confirm(inStateDirectory state: borrowing Directory) throws(SystemError) {
     _ = try state.removeFile(StoreMemory.markerName)
     for name in try state.names() where name.hasPrefix("disk-") { try Snapshot.remove(name, in: state) }

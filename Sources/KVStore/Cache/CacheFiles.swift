@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The files of the cache. None is synced: what an earlier process has left is verified before it is used. On the disk threads.
+/// Manages the files in `cache/`, whose table is `ValueCache`. The files are never synced, so those left by an earlier
+/// process are verified before use. Unless noted otherwise, the synchronous methods must be called on the disk threads.
 package final class CacheFiles: Sendable {
   private let dataDirectory: DataDirectory
   let cache: ValueCache
@@ -15,18 +16,20 @@ package final class CacheFiles: Sendable {
     self.threads = threads
   }
 
-  /// How many bytes the cache may take now: what is configured, as far as `MinFree=` allows. On any thread.
+  /// Returns how many bytes the cache may use now: the configured size, reduced as far as `MinFree=` requires. May be
+  /// called on any thread.
   package func capacity(_ size: DiskAmount) -> Int {
     guard let space = try? reserve.space() else { return 0 }
     return min(size.bytes(filesystemBytes: space.totalBytes), reserve.room(in: space))
   }
 
-  /// Takes in what an earlier process has left, once, and removes what is incomplete.
+  /// Adds the files left by an earlier process to the cache, and removes incomplete ones. Only the first call has an
+  /// effect.
   package func load() {
     if cache.isLoaded { return }
     cache.changing.withLock { _ in
       if cache.isLoaded { return }
-      // A cache that cannot be read is an empty one; the first fill tells why.
+      // An unreadable cache counts as empty. The first attempt to fill it reports the error.
       guard let directory = try? dataDirectory.root.directory(StoreName.cache) else { return cache.load([]) }
       var found: [(value: CachedValue, writtenAtNanoseconds: Int64)] = []
       for name in (try? directory.names()) ?? [] {
@@ -40,7 +43,8 @@ package final class CacheFiles: Sendable {
     }
   }
 
-  /// Removes outdated files, and others until the cache has that size. Readers under way go on.
+  /// Removes the files of outdated values, and evicts other values until the cache fits in `size`. Reads in progress
+  /// are not affected.
   package func trim(to size: DiskAmount) {
     cache.changing.withLock { _ in
       for name in cache.unremoved.withLock({ exchange(&$0, with: []) }) { removeFile(name) }
@@ -52,20 +56,20 @@ package final class CacheFiles: Sendable {
     while let value = cache.evict(toBytes: bytesMax, sparingFills: true) { removeFile(value.name) }
   }
 
-  /// What cannot be removed now is tried again when the cache is next trimmed to its size.
+  /// Removes a cache file. If that fails, the next `trim(to:)` retries it.
   private func removeFile(_ name: String) {
     do throws(SystemError) { _ = try dataDirectory.root.directory(StoreName.cache)?.removeFile(name) } catch {
       cache.unremoved.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
     }
   }
 
-  /// Frees the space of one cached value at once, for a value that is to be stored; false if none is left. Its readers go on at an
-  /// owner.
+  /// Evicts one cached value and frees its space immediately, for a value that is about to be stored. Returns false if
+  /// nothing is left to evict. Readers of the evicted value continue their read from an owner.
   func shrink() -> Bool {
     load()
     return cache.changing.withLock { _ in
       guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
-      // A write after the file is emptied would leave zeros for readers to find.
+      // Close the output first: a write after the truncation would leave a hole that readers would see as zeros.
       value.output.withLock { $0 = nil }
       try? dataDirectory.root.directory(StoreName.cache)?.emptyFile(value.name)
       removeFile(value.name)
@@ -73,13 +77,14 @@ package final class CacheFiles: Sendable {
     }
   }
 
-  /// Makes room for a value, and its file. False if there is none, or the value is outdated.
+  /// Evicts other values as needed and creates the file for `value`. Returns false if there is not enough space, or if
+  /// the value is already outdated.
   package func createFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
     try cache.changing.withLock { _ throws(SystemError) in
       let othersBytesMax = capacity(size) - value.descriptor.valueBytes
       guard othersBytesMax >= cache.fillingBytes else { return false }
       trim(toBytes: othersBytesMax)
-      // Removed files keep their space while they are read.
+      // A removed file still occupies disk space while it is being read, so check the actual free space too.
       guard cache.counts.bytes <= othersBytesMax, (try? reserve.checkSpace(for: value.descriptor.valueBytes)) != nil,
         cache.addFile(of: value)
       else { return false }
@@ -91,7 +96,8 @@ package final class CacheFiles: Sendable {
     }
   }
 
-  /// Closes a file that was being written. A whole one gets its trailer, without which it only does not outlast the process.
+  /// Closes a file that was being written, after appending the trailer if the value is complete. A file without a
+  /// trailer is usable by this process, but is removed at the next start.
   package func closeFile(of value: CachedValue, isWhole: Bool) {
     if isWhole, let fields = value.progress.head?.fields {
       let trailer = CacheTrailer(key: value.key, descriptor: value.descriptor, fields: fields).encoded
@@ -100,7 +106,7 @@ package final class CacheFiles: Sendable {
     value.output.withLock { $0 = nil }
   }
 
-  /// A value's file for a reader; nil if it is gone or cannot be read.
+  /// Opens a cached value's file for a reader. Returns nil if the file is gone or cannot be opened.
   package func openFile(of value: CachedValue) async -> Handoff<File>? {
     await threads.perform {
       guard let file = cacheFile(of: value) else { return nil }
@@ -113,7 +119,8 @@ package final class CacheFiles: Sendable {
     return try? directory.openFile(value.name)
   }
 
-  /// Reads a value's file and compares it with its checksum. Readers may begin if it is whole.
+  /// Reads a cached value's file, compares it with its checksum, and returns the resulting phase. If the file is
+  /// intact, readers receive the value's head.
   package func verify(_ value: CachedValue) async -> CachedValue.Phase {
     await threads.perform {
       guard let directory = try? dataDirectory.root.directory(StoreName.cache),

@@ -4,32 +4,35 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// One version of a value in the cache, or on its way there. One task fills it, and any number of readers follow.
+/// One version of a value that is in the cache or is being fetched into it. One task writes the file, and any number of
+/// readers can read the bytes as they arrive.
 package final class CachedValue: Sendable {
+  /// The stage that the filling of a cached value has reached.
   package enum Phase: Sendable {
-    /// Its bytes are being fetched, or verified.
+    /// The bytes are being fetched or verified.
     case filling
     case complete
-    /// No further byte will come. Those that came are not known to be wrong.
+    /// No further bytes will arrive. The bytes received so far are not known to be wrong.
     case abandoned
-    /// The bytes had another checksum.
+    /// The bytes did not match the value's checksum.
     case damaged
   }
 
-  /// How far it is.
+  /// How much of a cached value is available to readers.
   package struct Progress: Sendable {
     package var phase = Phase.filling
-    /// What readers are told; nil until bytes are coming.
+    /// The metadata for responses to readers; nil until bytes start to arrive.
     package var head: ValueHead?
-    /// How many bytes may be read. The last one is held back until all are verified, so that no wrong value arrives whole.
+    /// How many bytes may be read. The last byte is withheld until all bytes are verified, so that no client receives a
+    /// corrupt value in full.
     package var readableBytes = 0
   }
 
   package let key: Key
   package let descriptor: ValueVersion
-  /// Its file's name in `cache/`.
+  /// The name of the value's file in `cache/`.
   let name: String
-  /// The file while it is written. Once it is taken out of here, no byte is written any more.
+  /// The file while it is being written. Setting this to nil prevents any further write.
   let output = Mutex<File?>(nil)
   private let state = Mutex<(progress: Progress, readers: [Interrupter])>((Progress(), []))
 
@@ -40,7 +43,7 @@ package final class CachedValue: Sendable {
 
   package var progress: Progress { state.withLock { $0.progress } }
 
-  /// Waits until the condition holds, the filling ends or the time is over, and says how far it is then.
+  /// Waits until `isEnough` holds, the filling ends or the timeout expires, and returns the progress at that time.
   package nonisolated(nonsending) func wait(for timeout: Duration, until isEnough: (Progress) -> Bool) async -> Progress
   {
     let deadline = Instant.after(timeout)
@@ -59,10 +62,10 @@ package final class CachedValue: Sendable {
     }
   }
 
-  /// Lets readers begin.
+  /// Publishes the value's head, so that waiting readers can start their responses.
   package func begin(_ fields: ValueFields) { update { $0.head = ValueHead(descriptor, fields) } }
 
-  /// Writes the next bytes, and lets readers have them. On the disk threads.
+  /// Writes the next bytes and makes them available to readers. Must be called on the disk threads.
   package func write(_ bytes: RawSpan, at offset: Int) throws(SystemError) {
     try output.withLock { file throws(SystemError) in
       guard try file?.write(bytes, at: offset) != nil else { throw .full(call: "write") }
@@ -71,7 +74,7 @@ package final class CachedValue: Sendable {
     update { $0.readableBytes = end }
   }
 
-  /// Ends the filling, unless it has ended.
+  /// Ends the filling with the given phase. Does nothing if the filling has already ended.
   func end(as phase: Phase) {
     update { progress in
       guard progress.phase == .filling else { return }
@@ -89,7 +92,8 @@ package final class CachedValue: Sendable {
   }
 }
 
-/// What stands behind the bytes in a complete file of the cache. docs/internals/formats.md specifies it.
+/// The metadata that follows the value's bytes in a complete cache file. docs/internals/formats.md specifies the
+/// format.
 struct CacheTrailer {
   private static let bytesMax = 8 << 10
 
@@ -107,7 +111,8 @@ struct CacheTrailer {
     return writer.bytes + checksum.value.bytes
   }
 
-  /// The trailer of a file, whose name begins with its offset; nil if there is none, or it is damaged.
+  /// Reads the trailer of a cache file, whose name starts with the trailer's offset. Returns nil if the trailer is
+  /// missing or damaged.
   static func read(_ name: String, in directory: borrowing Directory) -> CacheTrailer? {
     guard let offset = Int(decimalDigits: name.prefix { $0 != "-" }), offset < .max - bytesMax,
       let bytes = try? directory.openFile(name)?.bytes(offset..<offset + bytesMax)

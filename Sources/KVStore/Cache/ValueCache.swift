@@ -3,47 +3,51 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The table of the values in `cache/`: copies of what other hosts own, at most one version of a key. It takes no disk, and cannot
-/// tell whether a version still counts. `CacheFiles.swift` has the files.
+/// The in-memory table of the values in `cache/`, which are copies of values that other hosts own, with at most one
+/// version of each key. The table does no disk I/O and does not know whether a version is still current. `CacheFiles`
+/// manages the files.
 ///
-/// The least recently used value goes first. A single pass over many values displaces nothing, as only what is wanted twice comes in.
+/// The least recently used value is evicted first. A single scan over many values evicts nothing, because a value is
+/// only cached when it is requested a second time.
 package final class ValueCache: Sendable {
-  /// Smaller values cost little more than the question whether they are current.
+  /// The smallest value worth caching. Fetching a smaller value costs little more than asking whether the cached copy
+  /// is current.
   package static let valueBytesMin = 64 << 10
   static let countMax = 16 << 10
-  /// How many values are fetched or verified at a time.
+  /// The maximum number of values that are fetched or verified at the same time.
   private static let fillsMax = 16
-  /// How long a file is trusted after it was verified: as long as a stored value between two checks.
+  /// How long a file is trusted after its verification. This equals the interval between two scrubs of a stored value.
   private static let trust = Duration.seconds(7 * 86_400)
 
   /// The figures for status and metrics.
   package struct Counts: Sendable {
-    /// The space that the files take.
+    /// The disk space that the cache files use.
     package var bytes = 0
-    /// GETs that caused no transfer, and their bytes.
+    /// The number of GETs that were served without a transfer from an owner, and the bytes that this saved.
     package var hits = 0
     package var savedBytes = 0
-    /// Values that were thrown away because of their checksum.
+    /// The number of values that were discarded because of a checksum mismatch.
     package var damaged = 0
   }
 
-  /// What the caller of `claim` has to do for a value, until it calls `finish`.
+  /// The work that the caller of `claim` must do for a value, after which it must call `finish`.
   package enum Duty: Sendable {
     case fetch
     case verify
   }
 
+  /// The table's record of one key's cached value.
   private struct Entry {
     let value: CachedValue
     var usedAt: Instant
-    /// Nil while the value is filled.
+    /// The time after which the file must be verified again; nil while the value is being fetched or verified.
     var trustedUntil: Instant?
     var hasFile = false
   }
 
   private struct State {
     var entries: [Key: Entry] = [:]
-    /// Values that were replaced or deleted, and whose files are still there.
+    /// Values that were replaced or deleted, and whose files have not been removed yet.
     var outdated: [CachedValue] = []
     var counts = Counts()
     var fillCount = 0
@@ -55,14 +59,14 @@ package final class ValueCache: Sendable {
   }
 
   private let state = Mutex(State())
-  /// Held while files are made, removed or taken in.
+  /// Held while cache files are created, removed or loaded.
   let changing = Mutex(())
-  /// The names of files that have left the table and could not be removed; at most `countMax`.
+  /// The names of files that are no longer in the table but could not be removed; at most `countMax`.
   let unremoved = Mutex<[String]>([])
 
   package var counts: Counts { state.withLock { $0.counts } }
 
-  /// The space of the files that are being fetched or verified, which no other value displaces.
+  /// The total size of the files that are being fetched or verified. These are not evicted for other cached values.
   var fillingBytes: Int {
     state.withLock { state in
       state.entries.values.reduce(0) {
@@ -71,21 +75,22 @@ package final class ValueCache: Sendable {
     }
   }
 
-  /// Whether the files of an earlier process have been taken in.
+  /// Whether the files left by an earlier process have been loaded.
   package var isLoaded: Bool { state.withLock { $0.isLoaded } }
 
-  /// The version that is here of a key.
+  /// Returns the version of a key that is cached or being fetched, if any.
   package func descriptor(of key: Key) -> ValueVersion? { state.withLock { $0.entries[key]?.value.descriptor } }
 
-  /// Drops a key's value unless it is that version. Readers under way go on.
+  /// Drops a key's cached value unless it is the given version. Reads in progress are not affected.
   package func keepOnly(_ descriptor: ValueVersion?, of key: Key) {
     state.withLock { if $0.entries[key]?.value.descriptor != descriptor { $0.outdate(key) } }
   }
 
-  /// Has a key's value verified before it is used again.
+  /// Forces a key's cached value to be verified before its next use.
   package func distrust(_ key: Key) { state.withLock { $0.entries[key]?.trustedUntil? = .now } }
 
-  /// That version, and what the caller has to do for it if it is the first to ask. Nil if it is not here and cannot come now.
+  /// Returns the cached value for the given version, with a duty if this caller must fetch or verify it. Returns nil if
+  /// the version is absent and `mayFetch` is false, or if the duty would exceed `fillsMax`.
   package func claim(_ descriptor: ValueVersion, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)? {
     let now = Instant.now
     return state.withLock { state in
@@ -103,7 +108,7 @@ package final class ValueCache: Sendable {
     }
   }
 
-  /// Ends a duty. Only a complete value stays.
+  /// Ends the duty that `claim` assigned. The value stays in the cache only if `phase` is `complete`.
   package func finish(_ value: CachedValue, as phase: CachedValue.Phase) {
     state.withLock { state in
       state.fillCount -= 1
@@ -125,7 +130,8 @@ package final class ValueCache: Sendable {
     }
   }
 
-  /// Takes in the files of an earlier process, the oldest first. None is trusted.
+  /// Adds the values left by an earlier process, which must be ordered oldest first. Each is verified before its first
+  /// use.
   func load(_ values: [CachedValue]) {
     let now = Instant.now
     state.withLock { state in
@@ -139,7 +145,7 @@ package final class ValueCache: Sendable {
     }
   }
 
-  /// Counts the file that a value is about to get. False if the value is outdated already.
+  /// Accounts for the file that is about to be created for a value. Returns false if the value is already outdated.
   func addFile(of value: CachedValue) -> Bool {
     state.withLock { state in
       guard state.entries[value.key]?.value === value else { return false }
@@ -149,7 +155,8 @@ package final class ValueCache: Sendable {
     }
   }
 
-  /// Takes out the next value whose file has to go so that the rest has at most so many bytes; nil if none has to, or can.
+  /// Removes and returns the next value whose file must be deleted: an outdated value, or else the least recently used
+  /// one while the cache exceeds `bytesMax` or `countMax`. Returns nil if no value needs to be, or can be, evicted.
   func evict(toBytes bytesMax: Int, sparingFills: Bool) -> CachedValue? {
     state.withLock { state in
       if state.outdated.isEmpty, state.counts.bytes > bytesMax || state.entries.count > Self.countMax {

@@ -1,16 +1,16 @@
 import KVCore
 import KVLinux
 
-/// Lists of parts in a data directory that was copied without extended attributes.
+/// Recognition of part lists in a data directory that was copied without extended attributes.
 ///
-/// A list is known by its Content-Type, which is an attribute. Without it, the list's text would be served as the value, and its
-/// parts would be removed as unneeded.
+/// A part list is normally identified by its Content-Type, which is stored in an attribute. Without that attribute, the
+/// list's text would be served as the value, and its parts would be removed as unreferenced.
 extension ValueFields {
-  /// Enough of a file to tell most values from a list.
+  /// How many leading bytes suffice to distinguish most values from a part list.
   private static let openingBytes = 16
 
-  /// The fields for a file that has no attributes and holds a list; nil if it holds something else. The value's checksum and
-  /// its own fields are lost.
+  /// Reconstructs the fields of a file that has no attributes and contains a part list. Returns nil for any other
+  /// content. The whole value's checksum and its stored headers cannot be recovered.
   static func recovered(
     from file: borrowing File, _ status: File.Status, _ label: PackedLabel?
   ) throws(StoreError) -> ValueFields? {

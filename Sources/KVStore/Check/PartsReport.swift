@@ -1,36 +1,37 @@
 import KVCore
 import KVLinux
 
-/// What a node has found of the parts that the lists on its disk name.
+/// A node's report on whether the parts that are named by the part lists on its disk still exist.
 ///
-/// `kvctl check` reads one disk, and the weekly check has neither a network nor a token. So it asks its node through two files in
-/// `staging/`: the empty file `check` is the request, and `check-report` the answer.
+/// `kvctl check` reads only one disk, and the weekly check has neither network access nor an access key. The check
+/// therefore asks its node through two files in `staging/`: the empty file `check` is the request, and `check-report`
+/// is the response.
 package struct PartsReport: Equatable, Sendable {
   /// A value that lacks a part.
   package struct Gap: Equatable, Sendable {
     package let key: Key
-    /// Where in the value the first part begins that is missing or damaged.
+    /// The offset in the value of the first part that is missing or damaged.
     package let offset: Int
 
     package init(key: Key, offset: Int) { (self.key, self.offset) = (key, offset) }
   }
 
-  /// How many values a node names at most.
+  /// The maximum number of gaps that a report lists.
   package static let gapsMax = 20_000
   private static let version: UInt8 = 1
   private static let bytesMax = 64 + gapsMax * (Key.bytesMax + 16)
   private static let requestName = "check"
   private static let name = "check-report"
 
-  /// When the node began to look. The report says nothing of what was lost later.
+  /// When the node began its search. The report does not cover parts that were lost later.
   package let begunAt: Instant
   package var gaps: [Gap] = []
-  /// How many values lack a part beyond those that are named.
+  /// The number of values that lack a part but are not listed in `gaps`.
   package var furtherCount = 0
-  /// Of how many values a part could not be asked for.
+  /// The number of values with a part whose existence could not be checked.
   package var unansweredCount = 0
 
-  /// Nothing has been found yet.
+  /// Creates an empty report.
   package init(begunAt: Instant) { self.begunAt = begunAt }
 
   var written: [UInt8] {
@@ -60,29 +61,30 @@ package struct PartsReport: Equatable, Sendable {
   }
 }
 
-/// The side of `kvctl check`.
+/// The half of the exchange that `kvctl check` runs.
 extension PartsReport {
-  /// Why there is no report.
+  /// The reason why no report could be obtained.
   package struct Unavailable: Error, CustomStringConvertible {
     package let description: String
   }
 
   private static let pause = Duration.milliseconds(100)
 
-  /// Has the node that serves a data directory take note of `quarantine/` and look for the parts of its lists now.
+  /// Asks the node that serves a data directory to rescan `quarantine/` and to check the parts of its part lists now,
+  /// and waits up to `patience` for the report.
   package static func request(inDataDirectory path: String, within patience: Duration) async throws(Unavailable)
     -> PartsReport
   {
     let start = Instant.now
     do throws(SystemError) {
       let root = try Directory(path: path)
-      // A check that runs beside this one asks again.
+      // A concurrent check creates its request again if this removes it.
       defer { for name in [requestName, name] { _ = try? root.existing(StoreName.staging).removeFile(name) } }
       // A node holds an exclusive lock on its data directory.
       while try root.withSharedLock(waiting: false, {}) == nil {
         let staging = try root.existing(StoreName.staging)
         if let report = try read(in: staging), (start...Instant.now).contains(report.begunAt) { return report }
-        // A node that restarts forgets the request, and one that was at work already removes it.
+        // Repeat the request if it is gone: a restart discards it, and so does a node that finishes an earlier report.
         if try staging.status(of: requestName) == nil {
           do throws(SystemError) { _ = try staging.createFile(requestName) } catch {
             guard try staging.status(of: requestName) != nil else { throw error }
@@ -111,14 +113,14 @@ extension PartsReport {
   }
 }
 
-/// The side of the node.
+/// The node's half of the exchange.
 extension Store {
-  /// Whether a check waits for a report.
+  /// Returns whether a `kvctl check` is waiting for a report.
   package func isPartsReportRequested() async -> Bool {
     await threads.perform { PartsReport.isRequested(in: dataDirectory.staging) }
   }
 
-  /// Answers the checks that wait.
+  /// Writes the report for all waiting checks, and removes their request.
   package func publish(_ report: PartsReport) async throws(SystemError) {
     try await threads.perform { () throws(SystemError) in try report.answer(in: dataDirectory.staging) }
   }

@@ -2,60 +2,63 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The directory that damaged values are moved to. docs/internals/formats.md specifies its names.
+/// The directory `quarantine/`, to which damaged values are moved. docs/internals/formats.md specifies its file names.
 ///
-/// A mark stays in a value's place: an empty file that says where the value went. So a reader is told, and a PUT or DEL
-/// of the key replaces or removes the mark as it would the value. Value and mark change places in one step, in which no
-/// reader finds neither.
+/// A *mark* takes the place of a quarantined value: an empty file whose attribute names the file in quarantine. A
+/// reader therefore gets an error that explains the damage, and a PUT or DELETE of the key replaces or removes the mark
+/// as it would the value. The value and the mark are exchanged atomically, so a reader always finds one of them.
 package struct Quarantine: ~Copyable, Sendable {
   private static let nameBytesMax = 255
   private static let nameCharactersMax = 200
   private static let attemptsMax = 16
 
-  /// What a mark says in place of a name if the disk had no room for the value. Names in quarantine all have a dot.
+  /// The name that a mark records, instead of a file in quarantine, if the disk had no free space for the value. It
+  /// cannot collide with a real name, because all names in quarantine contain a dot.
   package static let noRoomName = Array("no-room".utf8)
 
   package let directory: Directory
 
-  /// The name in quarantine of the value that a file stands for, or nil if the file is a value itself.
+  /// Returns the quarantine name that a mark records, or nil if the file is not a mark.
   package static func markedName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]? {
     guard status.byteCount == 0 else { return nil }
     return try file.attribute(StoreName.markAttribute, bytesMax: nameBytesMax)
   }
 
-  /// Whether a name in quarantine is that of a mark which has not changed places with a value: there is a check at work,
-  /// or one was killed.
+  /// Returns whether a name in quarantine is absent, or is a mark that has not been exchanged with its value. Such a
+  /// mark belongs to a check that is still running or was killed.
   package static func isUnusedMark(_ name: String, in directory: borrowing Directory) throws(SystemError) -> Bool {
     guard let status = try directory.status(of: name) else { return true }
     guard status.isRegular, status.byteCount == 0, let file = try directory.openFile(name) else { return false }
-    // Nothing comes here without the record that shows its damage. A mark that was just made has no attribute at all.
+    // Every quarantined value has the attribute that revealed its damage, whereas a new mark never has that attribute.
     return try file.attribute(ValueAttribute.name, bytesMax: ValueAttribute.byteCountMax) == nil
   }
 
-  /// Makes sure that values can be moved here, and takes away what a killed check has left. False if another check
-  /// is at work.
+  /// Checks that the directory is writable, locks it, and removes the unused marks of a killed check. Returns false if
+  /// another check holds the lock.
   package func claim() throws(SystemError) -> Bool {
     try directory.checkWritable()
     guard try directory.lock() else { return false }
-    // What cannot be looked at is let lie: it must not keep any check from its work.
+    // Files that cannot be inspected are left alone, so that they do not block every later check.
     for name in try directory.names() { dropMark(name) }
     return true
   }
 
-  /// Moves a value's file here and returns its name. Nil if `name` leads to another file by now.
+  /// Moves a value's file into quarantine, leaves a mark in its place, and returns the file's new name. Returns nil if
+  /// `name` no longer refers to `file`.
   package func take(
     _ name: String, of key: Key, in source: borrowing Directory, _ file: borrowing File
   ) throws(SystemError) -> String? {
     let inode = try file.status().inode
     var record = Self.record(in: file, of: key)
     let markName = try makeMark(stem: "\(name.prefix(Self.nameCharactersMax)).\(inode)", record: record)
-    // Best effort: the file is worth keeping without its full name too.
+    // Best effort: the file is worth keeping even if its full key cannot be recorded.
     try? MovedKey.write(key, of: name, in: source, as: markName, in: directory)
     do throws(SystemError) {
       for _ in 0..<Self.attemptsMax {
         let exchange = try source.withExclusiveLock { () throws(SystemError) -> Exchange in
-          // The node may have recorded a vote since, which it must not forget. What is in the mark is durable before the mark
-          // is in place, and no disk is waited for under the lock.
+          // The node may have recorded a vote since the mark was made, and that vote must not be lost. The mark is
+          // updated and synced outside the lock, so that it is durable before the exchange and the lock is never held
+          // during a sync.
           let present = Self.record(in: file, of: key)
           guard present == record else { return .outdated(present) }
           return try source.exchange(name, ifInode: inode, with: markName, in: directory) ? .done : .replaced
@@ -78,37 +81,37 @@ package struct Quarantine: ~Copyable, Sendable {
     }
   }
 
-  /// What came of having a value and its mark change places.
+  /// The outcome of an attempt to exchange a value with its mark.
   private enum Exchange {
     case done
-    /// The name leads to another file by now.
+    /// The name now refers to another file.
     case replaced
-    /// This is recorded of the value by now, and the mark says something else.
+    /// The value's attribute has changed to these bytes since it was copied to the mark.
     case outdated([UInt8]?)
   }
 
-  /// What is recorded of a value; nil if nothing is, or it cannot be read.
+  /// Returns the encoded attribute of a value, or nil if it is missing or unreadable.
   private static func record(in file: borrowing File, of key: Key) -> [UInt8]? {
     (try? ValueAttribute.bytes(in: file, of: key)) ?? nil
   }
 
-  /// Has a mark say, durably, what is recorded of its value.
+  /// Durably replaces the mark's copy of its value's attribute.
   private func note(_ record: [UInt8]?, in markName: String) throws(SystemError) {
     guard let record, let mark = try directory.openFile(markName) else { throw .absent(call: "fgetxattr") }
     try mark.setAttribute(StoreName.markedRecordAttribute, record)
     try mark.sync()
   }
 
-  /// Removes a mark that was not used, and nothing else that may lie there under its name. If it stays, the next check
-  /// removes it.
+  /// Removes a file only if it is an unused mark. If the removal fails, the next check removes the mark.
   private func dropMark(_ name: String) {
     guard (try? Self.isUnusedMark(name, in: directory)) ?? false else { return }
     try? MovedKey.remove(of: name, in: directory)
     _ = try? directory.removeFile(name)
   }
 
-  /// Makes a mark under the name that the value's file is to have here, and returns that. What was recorded of the value
-  /// goes along: a disk that votes about the key must be able to say what was here, also when the file is removed from here.
+  /// Creates a mark under the name that the value's file will have in quarantine, and returns that name. The mark keeps
+  /// a copy of the value's attribute, because a disk that votes on the key must be able to report its version even
+  /// after the quarantined file is deleted.
   private func makeMark(stem: String, record: [UInt8]?) throws(SystemError) -> String {
     for attempt in 0..<Self.attemptsMax {
       let name = attempt == 0 ? stem : "\(stem).\(attempt)"
@@ -118,7 +121,7 @@ package struct Quarantine: ~Copyable, Sendable {
       do throws(SystemError) {
         try mark.setAttribute(StoreName.markAttribute, Array(name.utf8))
         if let record { try mark.setAttribute(StoreName.markedRecordAttribute, record) }
-        // Its user can make hard links only to files of its own.
+        // The node's user can create hard links only to files that it owns.
         try? mark.give(toOwnerOf: directory)
         try mark.sync()
       } catch {
@@ -132,7 +135,7 @@ package struct Quarantine: ~Copyable, Sendable {
 }
 
 extension Verifier {
-  /// Whether a mark is in the place of a key's value.
+  /// Returns whether a key's value has been replaced by a quarantine mark.
   package func isQuarantined(_ key: Key) async -> Bool {
     await files.perform {
       guard let place = try? files.openPlace(of: key) else { return false }
@@ -147,7 +150,8 @@ extension Verifier {
     return status
   }
 
-  /// Takes note that a key's value has gone to quarantine, unless the key has been written since.
+  /// Updates the index and the read caches after a key's value was moved to quarantine. Does nothing if the key has
+  /// been written since.
   func noteMark(of key: Key) {
     guard let place = try? files.openPlace(of: key) else { return }
     _ = try? changes.change(key, in: place, for: .damage) {
@@ -157,8 +161,8 @@ extension Verifier {
     }
   }
 
-  /// Has listings show the value of a file in quarantine as damaged, without waiting until the index is rebuilt. If the file is a
-  /// part, returns the key of its value.
+  /// Makes listings show the value of a quarantined file as damaged, without waiting for a rebuild of the index. If the
+  /// file is a part, returns the key of the value that it belongs to.
   package func noteQuarantined(_ name: String) -> Key? {
     guard let key = try? MovedKey.read(of: name, in: files.dataDirectory.quarantine) else { return nil }
     noteMark(of: key)
@@ -166,7 +170,7 @@ extension Verifier {
     return try? ValueFields.read(file)?.valueKey
   }
 
-  /// The same for all files in quarantine.
+  /// Calls `noteQuarantined` for every file in quarantine, and returns the keys of the values that have a part there.
   package func noteAllQuarantined() async -> [Key] {
     await files.perform {
       ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(
@@ -176,13 +180,15 @@ extension Verifier {
 }
 
 extension Directory {
-  /// Has a value's file change places with another. False if the name leads to another file by now. Under the exclusive lock.
+  /// Exchanges a value's file with another file. Returns false if `name` no longer has the given inode. The caller must
+  /// hold this directory's exclusive lock.
   func exchange(
     _ name: String, ifInode inode: UInt, with otherName: String, in other: borrowing Directory
   ) throws(SystemError) -> Bool {
     guard try status(of: name)?.inode == inode else { return false }
     guard try exchange(name, with: otherName, in: other) else { throw .absent(call: "renameat2") }
-    // A node changes what a name leads to under the same lock. A file that was put there by hand meanwhile is put back.
+    // A node takes the same lock to replace a file. If a file was put there by hand since the test above, undo the
+    // exchange.
     guard let taken = try? other.status(of: otherName), taken.inode != inode else { return true }
     _ = try exchange(name, with: otherName, in: other)
     try sync()

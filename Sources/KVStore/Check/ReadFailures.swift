@@ -7,11 +7,13 @@ import Synchronization
 package final class ReadFailures: Sendable {
   package static let retryPause = Duration.seconds(5)
   private static let retriesMin = 3
-  /// A bad sector can hold up its disk for seconds, so a bad file that no request wants is seldom read.
+  /// The retry interval for a bad file that no request asks for. It is long because reading a bad sector can stall the
+  /// disk for seconds.
   private static let badPause = Geometry.period(seconds: 600)
-  /// Further files are left to the check.
+  /// The maximum number of tracked files. Further failing files are left to the scrub.
   private static let countMax = 4096
 
+  /// The retry state of one failing file.
   private struct Entry {
     var failedRetryCount = 0
     var due: Instant
@@ -21,7 +23,7 @@ package final class ReadFailures: Sendable {
 
   private let entries = Mutex<[Key: Entry]>([:])
 
-  /// Records an error of a key's file, if it is the disk's fault.
+  /// Records an error of a key's file and schedules a retry, if the error is a disk fault.
   package func note(_ error: StoreError, of key: Key?, at now: Instant = .now) {
     guard error.isDiskFault, let key else { return }
     let due = now.advanced(by: Self.retryPause)
@@ -34,7 +36,7 @@ package final class ReadFailures: Sendable {
 
   package func isBad(_ key: Key) -> Bool { entries.withLock { $0[key]?.isBad == true } }
 
-  /// The bad files in words; nil if there is none.
+  /// A description of the bad files for the administrator; nil if there are none.
   package var text: String? {
     let keys = entries.withLock { $0.filter(\.value.isBad).keys }
     guard let first = keys.min(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) }) else { return nil }
@@ -43,7 +45,7 @@ package final class ReadFailures: Sendable {
 
   func keys(dueAt now: Instant) -> [Key] { entries.withLock { $0.filter { $0.value.due <= now }.map(\.key) } }
 
-  /// Whether the file is bad if it fails once more.
+  /// Returns whether one more failed retry would make the file count as bad.
   func isLastRetry(of key: Key) -> Bool { entries.withLock { $0[key]?.failedRetryCount ?? 0 } + 1 >= Self.retriesMin }
 
   func noteFailedRetry(of key: Key, at now: Instant) {

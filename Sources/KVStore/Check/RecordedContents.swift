@@ -7,7 +7,7 @@ package struct RecordedContents {
   package let checksum: ValueChecksum
   private let fileBytes: Int
 
-  /// Nil if the file has no record.
+  /// Reads the recorded length and checksum of a file. Returns nil if the file has neither an attribute nor a label.
   package init?(of file: borrowing File, _ status: File.Status, key: Key? = nil) throws(SystemError) {
     let attribute = try ValueAttribute.read(file, of: key)
     label = try PackedLabel.read(file, status, attribute)
@@ -17,12 +17,13 @@ package struct RecordedContents {
     (self.checksum, self.fileBytes) = (checksum, fileBytes)
   }
 
-  /// Nil if the file has the recorded length.
+  /// Returns a fault if the file's length differs from the recorded one, and nil otherwise.
   func lengthFault(_ status: File.Status) -> ScrubFinding.Fault? {
     fileBytes == status.byteCount ? nil : .length(recordedBytes: fileBytes, foundBytes: status.byteCount)
   }
 
-  /// Reads the whole file on the calling thread. Nil if it matches the record.
+  /// Reads the whole file on the calling thread and returns its fault, or nil if it matches the recorded length and
+  /// checksum.
   package func fault(of file: borrowing File, _ status: File.Status) -> ScrubFinding.Fault? {
     if let fault = lengthFault(status) { return fault }
     let reader = PlainReader(label)

@@ -3,10 +3,10 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Reads stored values from the disk and compares them with the checksums that were recorded when they came.
+/// Reads stored values from the disk and compares them with the checksums that were recorded when they were written.
 ///
-/// It may run while another process serves the same directory. A damaged value is moved to `quarantine/` only while its
-/// name still leads to the very file that was read: a value that was stored anew meanwhile is another one.
+/// A scrub may run while another process serves the same directory. A damaged value is moved to `quarantine/` only if
+/// its name still refers to the file that was read, so a value that was overwritten in the meantime is not affected.
 package struct Scrub: ~Copyable, Sendable {
   private static let readAttemptsMax = 3
 
@@ -14,16 +14,14 @@ package struct Scrub: ~Copyable, Sendable {
   private let values: Directory
   private let quarantine: Quarantine
   private let repairs: Bool
-  /// Whether other disks have the values too. An only copy with a read error stays in service.
+  /// Whether other disks hold copies of the values. If not, a value with a read error stays in service.
   private let hasCopies: Bool
   private let bytesPerSecondMax: Int?
 
-  /// A scrub of a data directory.
+  /// Prepares a scrub of the data directory at `path`, as `DataDirectory=` names it.
   ///
-  /// - Parameters:
-  ///   - path: The data directory, as `DataDirectory=` names it.
-  ///   - repairs: Whether damaged values are moved to `quarantine/`.
-  ///   - bytesPerSecondMax: How fast it reads at most, on the average; nil for as fast as the disk is.
+  /// With `repairs`, damaged values are moved to `quarantine/`. `bytesPerSecondMax` limits the average read rate; nil
+  /// means no limit.
   package init(dataDirectory path: String, repairs: Bool, bytesPerSecondMax: Int? = nil) throws(StoreOpenError) {
     let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
@@ -35,7 +33,7 @@ package struct Scrub: ~Copyable, Sendable {
       let isClaimed = try StoreOpenError.naming("\(path)/quarantine") { () throws(SystemError) in try quarantine.claim()
       }
       guard isClaimed else { throw .beingRepaired(path: path) }
-      // The node reports an index that cannot be written.
+      // A failure can be ignored here, because the node itself reports an index that cannot be written.
       try? IndexPlace.requestAudit(in: root)
     }
     self.root = root
@@ -46,13 +44,13 @@ package struct Scrub: ~Copyable, Sendable {
     self.bytesPerSecondMax = bytesPerSecondMax
   }
 
-  /// How far a run has got.
+  /// The mutable state of one run.
   private struct Progress {
     var summary = ScrubSummary()
     var pace: ScrubPace
     var unreadableKeys: [Key] = []
 
-    /// Goes past what cannot be looked at.
+    /// Counts and reports a path that could not be checked.
     mutating func leave(_ path: [String], _ error: SystemError, _ report: (ScrubEvent) -> Void) {
       let event = ScrubEvent.unchecked(path: path.joined(separator: "/"), error)
       summary.count(event)
@@ -60,8 +58,8 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// Goes through all values once, and calls `report` with each that is damaged and all that it could not look at. It
-  /// blocks on the disk.
+  /// Checks every value once, and calls `report` for each damaged value and each path that could not be checked. Blocks
+  /// on disk I/O.
   package borrowing func run(_ report: (ScrubEvent) -> Void) async throws(CancellationError) -> ScrubSummary {
     var progress = Progress(pace: ScrubPace(bytesPerSecondMax: bytesPerSecondMax))
     do throws(SystemError) {
@@ -73,7 +71,7 @@ package struct Scrub: ~Copyable, Sendable {
       await visit(shard, &progress, report)
     }
     if Task.isCancelled { throw CancellationError() }
-    // They have been reported to the caller in any case.
+    // A failure to write the file can be ignored, because the keys have already been passed to `report`.
     if repairs { try? UnreadableKeysFile.write(progress.unreadableKeys, in: root) }
     return progress.summary
   }
@@ -104,7 +102,8 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// Looks at one value. Nil if nothing is to be said of it, and where it was deleted since the directory was read.
+  /// Checks one value. Returns nil if there is nothing to report, or if the value was deleted after the directory was
+  /// read.
   private borrowing func check(
     _ key: Key, _ path: [String], in directory: borrowing Directory, _ progress: inout Progress
   ) async throws(SystemError) -> ScrubEvent? {
@@ -120,7 +119,7 @@ package struct Scrub: ~Copyable, Sendable {
       guard let file = try directory.openFile(name) else { return nil }
       let status = try file.status()
       inode = status.inode
-      // Root reads it all the same.
+      // The check may run as root, which can read files that the node cannot.
       if let owner = try values.status(of: "."), !status.isReadable(byOwnerOf: owner) {
         throw .denied(call: "openat by the owner of values/")
       }
@@ -146,13 +145,15 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// Whether the name leads to another file by now, or to none. A disk that does not tell has not replaced anything.
+  /// Returns whether the name now refers to another file or to none. Returns false if the disk fails to report the
+  /// status.
   private borrowing func isReplaced(_ name: String, in directory: borrowing Directory, inode: UInt?) -> Bool {
     guard let inode else { return false }
     do throws(SystemError) { return try directory.status(of: name)?.inode != inode } catch { return false }
   }
 
-  /// A read error is a fault of the copy if it comes again, and a mark can keep the vote. Any other is thrown.
+  /// Returns the file's fault, if any. A read error counts as a fault only if it repeats, other disks have copies, and
+  /// the attribute is readable so that a mark can preserve the vote. Any other error is thrown.
   private borrowing func lastingFault(of file: borrowing File, _ status: File.Status, _ progress: inout Progress)
     async throws(SystemError) -> ScrubFinding.Fault?
   {
@@ -189,14 +190,14 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// The checksum of the value as it is on the disk, or nil if the task was cancelled.
+  /// Computes the checksum of the value as it is stored on the disk. Returns nil if the task was cancelled.
   private borrowing func checksum(
     of file: borrowing File, by reader: PlainReader, _ pace: inout ScrubPace
   ) async throws(StoreError) -> ValueChecksum? {
     let checksum = Checksum()
     var (offset, readAhead) = (0, ReadAhead())
-    // What the kernel still holds of the file may be better than what the disk has; and a scrub leaves its memory
-    // to others.
+    // Drop cached pages before reading, because they may be intact while the disk is not, and afterwards, so that the
+    // scrub does not displace other data from the page cache.
     file.dropCached()
     defer { file.dropCached() }
     while true {
@@ -208,7 +209,8 @@ package struct Scrub: ~Copyable, Sendable {
     }
   }
 
-  /// Takes a damaged file out of service under its other name too. If that fails, the check finds it again under that name.
+  /// Quarantines a damaged file under its second key too, if it is a version with two hard links. If that fails, the
+  /// scrub finds the damage again under the second key.
   private borrowing func settleTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
     throws(SystemError)
   {
@@ -220,7 +222,8 @@ package struct Scrub: ~Copyable, Sendable {
     _ = settle(fault, twin, [path.fileName], in: directory, file, inode: inode)
   }
 
-  /// What is to be said of a damaged file, or nil if its name leads to another file by now.
+  /// Returns the finding for a damaged file, after moving the file to quarantine if `repairs` is set. Returns nil if
+  /// the name now refers to another file.
   private borrowing func settle(
     _ fault: ScrubFinding.Fault, _ key: Key, _ path: [String], in directory: borrowing Directory,
     _ file: borrowing File, inode: UInt
@@ -241,7 +244,7 @@ package struct Scrub: ~Copyable, Sendable {
 }
 
 extension StoreOpenError {
-  /// Runs a call whose error is about a data directory.
+  /// Runs `call`, and converts its error into `unusable` for the data directory at `path`.
   static func naming<Result: ~Copyable>(
     _ path: String, _ call: () throws(SystemError) -> Result
   ) throws(StoreOpenError) -> Result {
@@ -250,7 +253,7 @@ extension StoreOpenError {
 }
 
 extension Directory {
-  /// Opens a directory in this one that must be there.
+  /// Opens a subdirectory, and throws if it does not exist.
   func existing(_ name: String) throws(SystemError) -> Directory {
     guard let directory = try directory(name) else { throw .absent(call: "openat") }
     return directory

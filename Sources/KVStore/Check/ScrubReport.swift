@@ -1,17 +1,17 @@
 import KVCore
 import KVLinux
 
-/// What a scrub has to tell on its way.
+/// A problem that a scrub reports while it runs.
 package enum ScrubEvent: Equatable, Sendable {
-  /// A value is not what was stored.
+  /// A value differs from what was stored.
   case damaged(ScrubFinding)
-  /// A value was found damaged earlier and moved away, and its key has been neither stored anew nor deleted since. Both
-  /// paths are below the data directory: where it was, and where it was moved to.
+  /// A value was quarantined earlier, and its key has been neither rewritten nor deleted since. `path` is the value's
+  /// original location and `quarantinePath` its present one, both relative to the data directory.
   case lost(Key, path: String, quarantinePath: String)
-  /// A file or directory, at that path below the data directory, could not be looked at; the scrub went on.
+  /// A file or directory could not be checked, and the scrub continued. The path is relative to the data directory.
   case unchecked(path: String, SystemError)
 
-  /// The same with the store's directory before the path of its file.
+  /// Returns the event with `directory`, the store's location, prepended to the path of its file.
   package func below(_ directory: String) -> ScrubEvent {
     switch self {
     case .damaged(var finding):
@@ -24,22 +24,21 @@ package enum ScrubEvent: Equatable, Sendable {
   }
 }
 
-/// A stored value that is not what was stored.
+/// A damaged value that a scrub has found, and what was done about it.
 package struct ScrubFinding: Equatable, Sendable {
-  /// What is wrong with it.
+  /// The way in which a value is damaged.
   package enum Fault: Equatable, Sendable, CustomStringConvertible {
-    /// The bytes have another checksum than the one that was recorded.
+    /// The checksum of the bytes differs from the recorded one.
     case checksum(recorded: ValueChecksum, found: ValueChecksum)
-    /// The file has another length than the one that was recorded.
+    /// The length of the file differs from the recorded one.
     case length(recordedBytes: Int, foundBytes: Int)
-    /// The file is packed, and a frame or the table of frames is damaged.
+    /// The file is compressed, and a frame or the seek table is damaged.
     case packing
-    /// The disk does not give the bytes.
+    /// The disk returns an error when the file is read.
     case unreadable(SystemError)
-    /// The file is a list of parts, and the one at that offset of the value is missing or damaged.
+    /// The file is a part list, and the part at this offset of the value is missing or damaged.
     case part(offset: Int)
 
-    /// The fault in words.
     package var description: String {
       switch self {
       case .checksum(let recorded, let found): "its checksum is \(found), recorded was \(recorded)"
@@ -52,18 +51,15 @@ package struct ScrubFinding: Equatable, Sendable {
     }
   }
 
-  /// The value's key.
   package let key: Key
-  /// Its file below the data directory: `values/12/hashme`.
+  /// The path of the value's file, relative to the data directory, such as `values/12/hashme`.
   package fileprivate(set) var path: String
-  /// What is wrong.
   package let fault: Fault
-  /// Where it was moved to, below the data directory, or nil if it still lies in its place.
+  /// The path to which the file was moved, relative to the data directory; nil if it is still in place.
   package var quarantinePath: String?
-  /// Why it was not moved, where it should have been; or why the move may be undone by a power cut.
+  /// The error that prevented the move to quarantine, or that prevented making the move durable.
   package var moveError: SystemError?
 
-  /// A finding about a file that lies in its place.
   package init(key: Key, path: String, fault: Fault, quarantinePath: String? = nil, moveError: SystemError? = nil) {
     self.key = key
     self.path = path
@@ -73,28 +69,28 @@ package struct ScrubFinding: Equatable, Sendable {
   }
 }
 
-/// What a scrub has gone through.
+/// The totals of a scrub.
 package struct ScrubSummary: Equatable, Sendable {
-  /// How many values were looked at.
+  /// The number of values that were checked.
   package var values = 0
-  /// How many bytes they have.
+  /// The total size of the checked values.
   package var bytes = 0
-  /// How many of them are not what was stored.
+  /// The number of damaged values.
   package var damaged = 0
-  /// How many of the damaged ones were moved to `quarantine/`.
+  /// The number of damaged values that were moved to `quarantine/`.
   package var quarantined = 0
-  /// How many were found damaged earlier, moved away, and have not been stored anew or deleted since.
+  /// The number of values that were quarantined earlier and have been neither rewritten nor deleted since.
   package var lost = 0
-  /// How many of the intact ones are lists of parts, which may lie on other hosts.
+  /// The number of intact values that are part lists. Their parts may be stored on other hosts.
   package var lists = 0
-  /// How many have no recorded checksum, or parts that could not be asked for, so that nothing can be said of them.
+  /// The number of values that could not be verified, because they have no recorded checksum or their parts could not
+  /// be queried.
   package var unverified = 0
-  /// How many files lie among the values that no PUT would have named so. kvnode does not serve them.
+  /// The number of files in `values/` whose paths do not belong to any key. kvnode does not serve them.
   package var strays = 0
-  /// How many files and directories could not be looked at.
+  /// The number of files and directories that could not be checked.
   package var unchecked = 0
 
-  /// Nothing yet.
   package init() {}
 
   package init(sumOf summaries: [ScrubSummary]) {
@@ -116,9 +112,9 @@ package struct ScrubSummary: Equatable, Sendable {
   }
 }
 
-/// Keeps a scrub to its rate, and from holding its thread for good.
+/// Limits the read rate of a scrub, and makes it yield its thread regularly.
 package struct ScrubPace {
-  /// Waits shorter than this are saved up.
+  /// Shorter waits are accumulated until they reach this length.
   private static let waitMin = Duration.milliseconds(50)
 
   private let bytesPerSecondMax: Int?
@@ -130,7 +126,7 @@ package struct ScrubPace {
     self.bytesPerSecondMax = bytesPerSecondMax
   }
 
-  /// Counts what was read, and waits until the rate allows for more. False once the task is cancelled.
+  /// Counts bytes that were read, and waits until the rate limit allows more. Returns false once the task is cancelled.
   package mutating func moved(_ byteCount: Int) async -> Bool {
     bytesRead += byteCount
     guard let bytesPerSecondMax else {

@@ -1,7 +1,8 @@
 import KVCore
 import KVLinux
 
-/// The check of a value of which a reader has received wrong bytes or an error. It does not wait for the next check of all values.
+/// Verifies a single value after a reader has received wrong bytes or an error, so that the damage is handled without
+/// waiting for the next full scrub.
 package final class Verifier: Sendable {
   let changes: KeyChanges
   private let features: StoreFeatures
@@ -19,14 +20,14 @@ package final class Verifier: Sendable {
       guard let place = try files.openPlace(of: key), let value = try files.value(in: place),
         let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
       else { return }
-      // The file may have a second name. This one leads to a mark by now, which ends the recursion.
+      // A version's file may have a second key. This key now has a mark, which ends the recursion.
       if try quarantine(value.file, in: place), let twin = attribute.versionRecord.flatMap(key.twin) {
         try? await verify(version, of: twin)
       }
     }
   }
 
-  /// Reads those files of `readFailures` again that are due. On the disk threads.
+  /// Rereads the files in `readFailures` whose retry is due. Must be called on the disk threads.
   package func retryFailedReads() async {
     for key in readFailures.keys(dueAt: .now) where !Task.isCancelled {
       do throws(StoreError) {
@@ -39,8 +40,9 @@ package final class Verifier: Sendable {
     }
   }
 
-  /// An only copy stays in service: most of its bytes can still be read. A file with unreadable attributes stays too,
-  /// since its mark would not know the disk's vote.
+  /// Rereads a key's file, and quarantines it if it is damaged or has failed its last retry. An unreadable file stays
+  /// in service if it is the only copy, because most of its bytes can still be read. A file with unreadable attributes
+  /// stays too, because its mark could not preserve the disk's vote.
   private func retryRead(of key: Key) async throws(StoreError) {
     guard let place = try files.openPlace(of: key) else { return }
     let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(place.path.fileName) }
@@ -58,13 +60,15 @@ package final class Verifier: Sendable {
     _ = try quarantine(file, in: place)
   }
 
-  /// False if the name leads to another file by now. A read-only disk can only remember the damage.
+  /// Moves a file to quarantine. Returns false if its name now refers to another file. On a read-only disk, records the
+  /// damage in `readFailures` and throws.
   private func quarantine(_ file: borrowing File, in place: borrowing ValueFiles.Place) throws(StoreError) -> Bool {
     if files.dataDirectory.isReadOnly {
       try files.notingFailure(of: place.key) { () throws(StoreError) in throw .failed(.damaged(call: "read")) }
     }
     return try StoreError.writing { () throws(SystemError) in
-      // A check that is at work has claimed the directory. The lock of the value's directory keeps both from moving one file.
+      // Do not call `claim`, because a running check may hold that lock. The lock of the value's directory prevents
+      // both processes from moving the same file.
       let quarantine = Quarantine(directory: try files.dataDirectory.root.existing(StoreName.quarantine))
       guard try quarantine.take(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
         return false
@@ -79,7 +83,7 @@ package final class Verifier: Sendable {
 
 extension StoredValue {
   fileprivate func isIntact(_ attribute: ValueAttribute) async throws(StoreError) -> Bool {
-    // The fault may be in the page cache alone.
+    // The corruption may be only in the page cache, so read from the disk.
     file.dropCached()
     do throws(StoreError) { return try await PlainReader(label).checksum(of: file) == attribute.checksum } catch {
       guard case .damaged = error else { throw error }

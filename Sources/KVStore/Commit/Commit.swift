@@ -3,22 +3,22 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// How a staged value becomes its key's, and how a value goes.
+/// The commit of a staged value, for writes that this node decides alone.
 ///
-/// The order of the steps is the store's promise: content and attribute are on the disk before the name is, and the name
-/// before anyone is told.
-/// fdatasync(2) would not do, as it need not cover the attribute. After a failed fsync(2) the store takes no changes until it is opened
-/// anew, since a second one would report success for pages that the kernel has dropped.
+/// The store's durability guarantee rests on the order of the steps: the content and the attribute are durable before
+/// the name is, and the name is durable before the write is acknowledged. fdatasync(2) is not sufficient, because it
+/// need not cover the attribute. After a failed fsync(2), the store accepts no changes until it is reopened, because a
+/// second fsync would report success for pages that the kernel has dropped.
 extension StagedValue {
-  /// What a commit came to.
+  /// The result of a commit.
   package struct Commit: Equatable, Sendable {
-    /// What was recorded of the value.
+    /// The metadata that was recorded for the value.
     package let attribute: ValueAttribute
-    /// Whether the key had no value before; nil if the client had asked for it before, and there it was.
+    /// Whether the key had no value before; nil if the request was a retry whose value was already stored.
     package let created: Bool?
   }
 
-  /// Makes the value the key's, if the condition holds; durable before this returns.
+  /// Durably stores the staged value under its key, if the condition holds.
   package mutating func commit(
     fields: ValueFields = ValueFields(), if condition: WriteCondition = .none
   ) async throws(StoreError) -> Commit {
@@ -35,7 +35,7 @@ extension StagedValue {
       do throws(StoreError) {
         (commit, change) = try move(to: place, as: attribute, if: condition)
       } catch {
-        // A DEL of another key took the emptied directory away.
+        // A DELETE of another key removed the directory when it became empty.
         if case .failed(let failure) = error, failure.isAbsent, attempts < ValueFiles.placeAttemptsMax { continue }
         try await writer.awaitReason(of: error, key)
         guard case .outbid = error, outbidCount < ValueWriter.outbidMax else { throw error }
@@ -45,13 +45,15 @@ extension StagedValue {
         continue
       }
       try await writer.changes.makeDurable(change, in: place)
-      // Its host removes the file that it had before, which was durable.
+      // A value with a given storage time may come from `joining/`, where its durable original is removed next. Sync it
+      // even with `Durability=relaxed`.
       if storedAtNanoseconds != nil, !files.syncs.isWanted { try files.syncs.all(of: files.dataDirectory.values) }
       return commit
     }
   }
 
-  /// Gives the file its name in the place, if the condition holds and the client has not stored it before.
+  /// Renames the staged file into `place`, if the condition holds and the same request has not already stored the
+  /// value.
   private mutating func move(
     to place: borrowing ValueFiles.Place, as attribute: ValueAttribute, if condition: WriteCondition
   ) throws(StoreError) -> (Commit, KeyChange) {
@@ -70,7 +72,7 @@ extension StagedValue {
     guard let earlier, earlier.checksum == attribute.checksum, earlier.valueBytes == attribute.valueBytes else {
       throw .repeatedOtherwise
     }
-    // Its name is synced all the same: the process that put it there may have died before.
+    // The caller still syncs the directory, because the process that stored the value may have died before its sync.
     return (Commit(attribute: earlier, created: nil), KeyChange())
   }
 }

@@ -1,10 +1,14 @@
 import KVCore
 import Synchronization
 
-/// Locks under which a key's value is looked at and replaced or removed, so that a condition still holds when it is
-/// acted on. Keys share a few locks; each is held for a handful of system calls that wait for no
-/// disk, for the lock of a directory that a check has, and for the `KeyLog` when an only copy is removed.
+/// The locks under which a key's value is inspected and then replaced or removed, so that a condition still holds when
+/// the change is made.
+///
+/// The keys are hashed onto a small number of locks. A lock is normally held for a few system calls that do not wait
+/// for the disk. It is also held while waiting for a directory that a check has locked, and for the `KeyLog` when an
+/// only copy is removed.
 final class CommitLocks: Sendable {
+  /// A mutex in a class, so that it can be stored in an array.
   private final class Lock: Sendable {
     let mutex = Mutex(())
   }
@@ -14,7 +18,7 @@ final class CommitLocks: Sendable {
   /// Waits until every lock that is held now has been released.
   func passAll() { for lock in locks { lock.mutex.withLock { _ in } } }
 
-  /// Runs the body while no other does for the same key.
+  /// Runs `body` while holding the key's lock.
   func withLock<Result, Failure: Error>(
     for key: Key, _ body: () throws(Failure) -> Result
   ) throws(Failure) -> Result {

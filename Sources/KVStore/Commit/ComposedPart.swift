@@ -2,10 +2,10 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A part of a value on its way into another one.
+/// Copies a byte range of a stored value into a new value that is composed of several parts.
 ///
-/// All bytes of its source are read, also those around the part: only the whole has a checksum. Where the file system can have two
-/// files share their blocks, they are not written once more.
+/// The whole source is read, including the bytes outside the range, because only the whole value has a checksum. If the
+/// file system can share blocks between files, the bytes are not written again.
 package struct ComposedPart: ~Copyable {
   private let part: Composition.Part
   private let source: StoredValue
@@ -13,10 +13,10 @@ package struct ComposedPart: ~Copyable {
   private let checksum = Checksum()
   private var offset = 0
   private var readAhead = ReadAhead()
-  /// Up to where the new file has the blocks already.
+  /// The source offset up to which the new file already shares the source's blocks.
   private var sharedTo = 0
 
-  /// Nil if the value is not the one that is meant, or is too short.
+  /// Returns nil if `source` does not have the part's checksum or is too short.
   package init?(_ part: Composition.Part, of source: consuming StoredValue) {
     guard source.head.checksum == part.checksum, part.offsets.upperBound <= source.head.byteCount else { return nil }
     source.file.expectSequentialReading()
@@ -25,10 +25,11 @@ package struct ComposedPart: ~Copyable {
     self.source = source
   }
 
-  /// Whether all of it has been moved.
+  /// Whether the whole source has been read.
   package var isComplete: Bool { offset == source.head.byteCount }
 
-  /// Moves the next piece into a value that is to have so many bytes, and shows it to `look`. Returns how long it is.
+  /// Reads the next piece of the source and returns its length. If the piece is within the part, appends it to `value`
+  /// and passes it to `look`. `byteCount` is the final length of `value`.
   package mutating func move(
     into value: inout StagedValue, of byteCount: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
@@ -46,7 +47,7 @@ package struct ComposedPart: ~Copyable {
     }
     guard count > 0 else { throw .damaged(detail: "the file of '\(part.key)' ends at \(offset) bytes") }
     offset += count
-    // Damaged bytes would have a right checksum from now on.
+    // Without this check, damaged bytes would get a valid checksum in the new value.
     if isComplete, checksum.value != part.checksum {
       throw .damaged(detail: "'\(part.key)' has not the bytes that were stored")
     }

@@ -3,19 +3,20 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A change of what is kept beside a value. The value's bytes stay as they are.
+/// A change of a value's stored headers (its fields) that leaves the value's bytes as they are.
 package struct FieldsChange: Sendable {
   /// The checksum and the length that the value must have.
   let checksum: ValueChecksum
   let byteCount: Int
-  /// What is kept from now on, without digests.
+  /// The new fields, without digests.
   let fields: ValueFields
-  /// The digests that are kept besides. They are not computed: the value must have them already.
+  /// The algorithms whose digests are kept with the new fields. The digests are not computed: the value must already
+  /// have them.
   let digests: [StatedDigest.Algorithm]
-  /// When the value was stored; nil if it counts as stored now.
+  /// The storage time to record, in nanoseconds since 1970; nil for the current time.
   let storedAtNanoseconds: Int64?
 
-  /// Keeps these fields, and digests by these algorithms, beside the value with that checksum and length.
+  /// Creates a change that applies only to the value with the given checksum and length.
   package init(
     ofValueWith checksum: ValueChecksum, byteCount: Int, to fields: ValueFields, digests: [StatedDigest.Algorithm] = [],
     storedAtNanoseconds: Int64? = nil
@@ -24,14 +25,16 @@ package struct FieldsChange: Sendable {
     (self.fields, self.digests) = (fields, digests)
   }
 
-  /// The fields with those digests that the value has; nil if it lacks one.
+  /// Returns the new fields, including the requested digests from `present`. Returns nil if `present` lacks one of
+  /// them.
   func fields(replacing present: ValueFields) -> ValueFields? {
     let known = StatedDigest.kept(in: present.digests)
     let kept = digests.compactMap { algorithm in known.first { $0.algorithm == algorithm } }
     return kept.count == digests.count ? fields.with(kept) : nil
   }
 
-  /// What is recorded of a value after the change; nil if it is another one or lacks a digest.
+  /// Returns the attribute and fields that a value has after the change. Returns nil if the value has another checksum
+  /// or length, or lacks a requested digest.
   fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot, _ clock: StampClock)
     -> ChangedFields?
   {
@@ -45,7 +48,8 @@ package struct FieldsChange: Sendable {
     return ChangedFields(attribute: attribute, fields: fields)
   }
 
-  /// When the value counts as stored. Clients know times by the second: if they mean that of the value, it keeps its own.
+  /// Returns the storage time to record. Clients know times only to the second, so the value keeps its exact time if
+  /// the requested one falls in the same second.
   func storedAt(replacing present: ValueAttribute, _ clock: StampClock) -> Int64 {
     guard let wanted = storedAtNanoseconds else { return clock.nanoseconds }
     let before = present.committedAtNanoseconds
@@ -53,22 +57,23 @@ package struct FieldsChange: Sendable {
   }
 }
 
-/// What a change of fields has come to.
+/// The metadata of a value after a change of its fields.
 package struct ChangedFields: Equatable, Sendable {
-  /// What is recorded of the value now.
+  /// The value's new attribute.
   package let attribute: ValueAttribute
-  /// What is kept beside it now.
+  /// The value's new stored headers.
   package let fields: ValueFields
 }
 
-/// How the fields of a value change without a byte of it being written.
+/// Changing the fields of a value without rewriting its bytes.
 ///
-/// The attributes of the value's own file are set. First the one with the new version: if the process dies before the second one,
-/// the value has its old fields, whole, under a new version, and no client was told that they have changed. The other way round, one
-/// version could have two sets of fields, and owners that compare versions would take them for the same.
+/// Two attributes of the value's file are set in place, first the one with the new version. If the process dies before
+/// it sets the second, the value has its complete old fields under a new version, and no client has seen the change
+/// acknowledged. In the opposite order, one version could have two sets of fields, and owners that compare versions
+/// would consider them equal.
 extension ValueWriter {
-  /// Changes what is kept beside a key's value, if the condition holds, durably. Nil if the value must be written anew for that: it is
-  /// another one or lacks a digest, or its file has further names, such as a backup's.
+  /// Durably changes the fields of a key's value, if the condition holds. Returns nil if the caller must rewrite the
+  /// value instead: the value is absent or different, lacks a digest, or has further hard links, such as a backup's.
   package func change(
     _ change: FieldsChange, of key: Key, if condition: WriteCondition = .none, epoch: UInt64 = 0
   ) async throws(StoreError) -> ChangedFields? {

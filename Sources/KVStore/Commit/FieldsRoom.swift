@@ -1,15 +1,15 @@
 import KVCore
 import KVLinux
 
-/// How much can be kept beside a value on this disk. ext4 has one block for all attributes of a file, and a block may have
-/// 1024 bytes.
+/// The limit on the size of a value's stored headers on this disk. ext4 stores all attributes of a file in one block,
+/// which may be as small as 1024 bytes.
 extension Store {
-  /// The most bytes of fields that a version can have on this disk.
+  /// The maximum size of the fields of a value that also has a version record, on this disk.
   package var versionFieldsBytesMax: Int {
     (fieldsBytesMax ?? ValueFields.attributeBytesMax) - (ValueFields.attributeBytesMax - VersionRecord.fieldsBytesMax)
   }
 
-  /// Fails if the disk has no room for so many bytes of fields, however empty it is.
+  /// Throws if fields of this size exceed the file system's limit, which does not depend on the free space.
   package func checkFields(byteCount: Int) throws(StoreError) {
     guard let bytesMax = fieldsBytesMax, byteCount > bytesMax else { return }
     throw .fieldsTooLarge(byteCount: byteCount, bytesMax: bytesMax)
@@ -17,10 +17,10 @@ extension Store {
 }
 
 extension File {
-  /// The most bytes of fields that a new file takes; nil while the disk is full, which looks the same. The file's attributes
-  /// are changed.
+  /// Measures the maximum size of fields that a new file accepts, and overwrites this file's attributes to do so.
+  /// Returns nil if the disk is full, because a full disk gives the same errors as the limit.
   func fieldsBytesMax() throws(SystemError) -> Int? {
-    // The longest without versions.
+    // Reserve space for the longest attribute that a value without versions can have.
     try setAttribute(ValueAttribute.name, [UInt8](repeating: 0, count: ValueAttribute.byteCountWithToken))
     if takesFields(ValueFields.attributeBytesMax) { return ValueFields.attributeBytesMax }
     guard try hasSpace() else { return nil }
@@ -32,12 +32,13 @@ extension File {
     return try hasSpace() ? taken : nil
   }
 
-  /// Each file system says in its own way that an attribute is too large; one that fails does not take it either.
+  /// Returns whether the file accepts fields of this size. Any error counts as a refusal, because file systems report
+  /// an oversized attribute in different ways.
   private func takesFields(_ byteCount: Int) -> Bool {
     (try? setAttribute(ValueFields.attributeName, [UInt8](repeating: 0, count: byteCount))) != nil
   }
 
-  /// Whether the disk has a few blocks left, which are given back.
+  /// Returns whether the disk has a few free blocks, by allocating and releasing them.
   private func hasSpace() throws(SystemError) -> Bool {
     do throws(SystemError) {
       _ = try preallocate(byteCount: 1 << 16)

@@ -3,12 +3,13 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Whether a value fits on the disk, and what gives way to it.
+/// Decides whether a value fits on the disk, and frees space for it by evicting cached values and closing replaced
+/// files.
 package final class FreeSpace: Sendable {
   let reserve: Reserve
   private let cacheFiles: CacheFiles
   private let syncs: Syncs
-  /// Closes large files that have lost their names; nil if the thread that calls may as well wait.
+  /// Closes large unlinked files in the background; nil if they are closed on the calling thread.
   private let closer: FileCloser?
   private let threads: StoreThreads?
 
@@ -17,14 +18,16 @@ package final class FreeSpace: Sendable {
     (self.closer, self.threads) = (closer, threads)
   }
 
-  /// Fails if the disk takes no value of so many bytes, nor will once what was replaced before is gone from it.
+  /// Throws if the store is read-only, or if a value of this size does not fit even after replaced files are freed and
+  /// cached values are evicted.
   package func checkRoom(for byteCount: Int, of key: Key? = nil) async throws(StoreError) {
     try syncs.checkWritable()
     if key?.mayUseReserve == true || (try? reserve.checkSpace(for: byteCount)) != nil { return }
     try await threads.perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
   }
 
-  /// Why a value of so many bytes does not fit; nil if it does, or the disk has another fault.
+  /// Returns the reason why a value of this size does not fit. Returns nil if it fits, or if the check fails for
+  /// another reason than free space.
   package func lackOfRoom(for byteCount: Int) async -> String? {
     do throws(StoreError) { try await checkRoom(for: byteCount) } catch {
       if case .full = error { return error.reason }
@@ -32,12 +35,14 @@ package final class FreeSpace: Sendable {
     return nil
   }
 
-  /// How many bytes of values fit above the reserve; nil if not even an empty one does, or the disk does not say.
+  /// Returns how many bytes of values fit above the reserve. Returns nil if there is no free space, or if the disk
+  /// fails to report it.
   package func roomBytes() async -> Int? {
     await threads.perform { (try? reserve.space()).map(reserve.room(in:)).flatMap { $0 > 0 ? $0 : nil } }
   }
 
-  /// The same once what was replaced before takes none any more, and the cache has given way. On the disk threads.
+  /// Ensures that `byteCount` bytes fit, if necessary by waiting until replaced files are freed and by evicting cached
+  /// values. Throws if they still do not fit. Must be called on the disk threads.
   func awaitSpace(for byteCount: Int) throws(StoreError) {
     do throws(StoreError) { return try reserve.checkSpace(for: byteCount) } catch {
       guard case .full = error else { throw error }
@@ -46,12 +51,13 @@ package final class FreeSpace: Sendable {
     try makeSpace(for: byteCount)
   }
 
-  /// Removes cached values until so many bytes fit. A value that would not fit without any costs none.
+  /// Evicts cached values until `byteCount` bytes fit. Evicts nothing for a value that would not fit even with an empty
+  /// cache.
   func makeSpace(for byteCount: Int) throws(StoreError) {
     while true {
       do throws(StoreError) { return try reserve.checkSpace(for: byteCount) } catch {
         cacheFiles.load()
-        // Under the lock no file is counted out whose space is not yet free.
+        // While the lock is held, the cache's byte count includes every file whose eviction is still incomplete.
         let couldFit = cacheFiles.cache.changing.withLock { _ in
           (try? reserve.checkSpace(for: byteCount - cacheFiles.cache.counts.bytes)) != nil
         }
@@ -63,12 +69,13 @@ package final class FreeSpace: Sendable {
     }
   }
 
-  /// Frees the space of a large file that has lost its name, without a client having to wait for that.
+  /// Frees the space of a large unlinked file, in the background if possible, so that no client waits for it.
   func free(_ file: Handoff<File>) {
     if let closer { closer.close(file) } else { _ = file.take() }
   }
 
-  /// Runs a call that needs blocks or an inode. If the disk is full, it is repeated once replaced values and the cache are gone.
+  /// Runs a call that needs blocks or an inode. If the disk is full, frees replaced files, empties the cache and
+  /// retries once.
   func freeingSpace<Result: ~Copyable>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try StoreError.writing { () throws(SystemError) in
       do throws(SystemError) { return try call() } catch {
@@ -82,7 +89,8 @@ package final class FreeSpace: Sendable {
 }
 
 extension Key {
-  /// A full cluster must be able to revoke a key, and to free room by a rule. Their record is one value of 1 MiB at most.
-  /// A follower must be able to report that the cluster is full.
+  /// Whether this key may be written below `MinFree=`. A full cluster must still be able to revoke an access key and to
+  /// add a rule that frees space; the settings are one value of at most 1 MiB. A follower must be able to report that
+  /// the cluster is full.
   var mayUseReserve: Bool { self == SettingsVersion.key || bytes.starts(with: FollowerReport.keyPrefix) }
 }

@@ -3,21 +3,22 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Why a key changes. The reason selects the fence that the change must pass, and who has to learn of it.
+/// The reason why a key changes. It selects the fence that the change must pass, and whether readers must wait until
+/// the change is durable.
 enum ChangeReason {
-  /// A client's write. This node must have decided about the key alone ever since the epoch. A new version has a ballot, which
-  /// no round may have outbid.
+  /// A client's write. This node must have been the key's sole owner ever since the epoch. `ballot` is that of the new
+  /// version, if there is one, and no round may have outbid it.
   case client(epoch: UInt64, ballot: Ballot?)
-  /// A decision of the key's owners: a write with several copies, a repair, or a move between hosts. The layout that it was made
-  /// in must still be in force.
+  /// A decision of the key's owners: a replicated write, a repair, or a move between hosts. The layout under which the
+  /// decision was made must still be in force.
   case owners(isCurrent: () -> Bool)
-  /// This disk has missed what the owners decided, and gives up whole groups before it serves or votes again. There is no fence and
-  /// no wait for a check; the caller syncs once for each group.
+  /// This disk has missed decisions of the owners, and gives up whole groups before it serves or votes again. The
+  /// change passes no fence and does not wait for a check's directory lock. The caller syncs once for each group.
   case outdated
-  /// The value was found damaged. No layout keeps that from being noted.
+  /// The value was found damaged. The damage is recorded under any layout.
   case damage
 
-  /// Whether a client or another owner is told of the change, and relies on it from then on.
+  /// Whether the change is acknowledged to a client or to another owner, which then relies on it.
   fileprivate var isAcknowledged: Bool {
     switch self {
     case .client, .owners: true
@@ -26,36 +27,38 @@ enum ChangeReason {
   }
 }
 
-/// A change of a key that was made, and may not be durable yet.
+/// A change of a key that has been applied but may not be durable yet.
 struct KeyChange {
-  /// The size of the value that has lost its name; nil if none has.
+  /// The size of the value that was replaced or removed; nil if there was none.
   var oldSize: (valueBytes: Int, savedBytes: Int)?
-  /// Its file, if that is large.
+  /// The replaced or removed file, kept open if it is large.
   var oldFile: Handoff<File>?
-  /// What listings tell of the key now; nil if it has no value, or the edit is not visible.
+  /// The key's new listing entry; nil if the key has no value, or if the edit is not visible to readers.
   var listed: ListedValue?
   /// The file whose attributes were set; nil if only a name has changed.
   var editedFile: SharedFile?
-  /// What `setFields` has recorded.
+  /// The metadata that a `setFields` edit has recorded.
   var fields: ChangedFields?
   fileprivate var removesKey = false
-  /// What readers wait for until the change is durable.
+  /// The registration in `PendingSyncs`, which makes readers wait until the change is durable.
   fileprivate var pending: PendingSyncs.Change?
 
-  /// Whether a value has lost its name.
+  /// Whether a value was replaced or removed.
   var existed: Bool { oldSize != nil }
 }
 
-/// The one way in which the node changes a key: `change`, and then `makeDurable` before anyone is told.
+/// The only path by which the node changes a key. Callers use `change`, and then `makeDurable` before they acknowledge
+/// the change.
 final class KeyChanges: Sendable {
   let indexer: Indexer
   private let votes: BallotStore
   private let gates: OwnershipFence
   private let freeSpace: FreeSpace
   let shelves: Shelves
-  /// From which size on a file that has lost its name is freed only when that is durable, and no lock is held.
+  /// The size from which a replaced or removed file is kept open, so that its space is freed only after the change is
+  /// durable and outside any lock.
   let keptOpenBytesMin: Int
-  /// The shards in which another process has held a directory's lock for longer than is waited for.
+  /// The shards in which the last wait for a directory's lock, held by another process, has timed out.
   private let lockedShards = Mutex<Set<Int>>([])
 
   init(
@@ -70,10 +73,11 @@ final class KeyChanges: Sendable {
   private var index: ValueIndex { indexer.index }
   private var usage: StoreUsage { indexer.usage }
 
-  /// Changes a key, and with it the index, the counts, what is known of its file, and what its readers wait for.
+  /// Changes a key, and updates the index, the usage counts, `KnownValues` and `PendingSyncs` accordingly.
   ///
-  /// `decide` looks at the key and chooses the edit; no other change of the key comes in between. Returns nil if it chooses none, or
-  /// if the file that the edit is for is no longer the key's. `ballot` is that of a file that is to be removed, if it is known.
+  /// `decide` inspects the key and chooses the edit, and no other change of the key can intervene. Returns nil if
+  /// `decide` returns nil, or if the file that the edit refers to is no longer the key's file. `ballot` is the ballot
+  /// of the file to be removed, if it is known.
   func change(
     _ key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason, removing ballot: Ballot? = nil,
     decide: () throws(StoreError) -> KeyEdit?
@@ -84,7 +88,7 @@ final class KeyChanges: Sendable {
       try checkFence(of: key, group: group, for: reason)
       if case .client = reason { try checkHasNoVersions(in: place) }
       guard let edit = try decide() else { return nil }
-      // The ballot goes with the file, and the disk must not accept a lower one afterwards.
+      // Removing the file also removes its ballot, but the disk must not accept a lower ballot afterwards.
       if reason.isAcknowledged, edit.removesKey { votes.forget(key, upTo: ballot) }
       do throws(SystemError) { try index.cleanMark?.beginChange() } catch { throw .failed(error) }
       defer { index.cleanMark?.endChange() }
@@ -96,7 +100,7 @@ final class KeyChanges: Sendable {
       let pending = reason.isAcknowledged && edit.isVisible ? files.pendingSyncs.begin(key) : nil
       defer {
         if made == nil, let pending { files.pendingSyncs.cancel(pending) }
-        // An edit that has failed may have changed the file too.
+        // A failed edit may also have changed the file.
         index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         if made == nil ? edit.removesValue : old == nil && newBytes != nil { indexer.keyLogWriter.logLater(key) }
@@ -116,8 +120,9 @@ final class KeyChanges: Sendable {
 
   /// Makes a change durable, resumes the readers that wait for it, and frees the space of the old file.
   ///
-  /// The name is synced also if only attributes were set. An earlier change of the key may still wait for that, or a packer may have
-  /// given the file its name just now: a power cut must not bring back the file without these attributes.
+  /// The directory is synced even if only attributes were set. An earlier change of the key may not be synced yet, or
+  /// `kvctl compress` may just have exchanged the file, and a power cut must not bring back a file without these
+  /// attributes.
   nonisolated(nonsending) func makeDurable(_ change: KeyChange, in place: borrowing ValueFiles.Place)
     async throws(StoreError)
   {
@@ -129,7 +134,8 @@ final class KeyChanges: Sendable {
       } catch {
         throw StoreError(error, removesKey: change.removesKey)
       }
-      // Another's sync of the same directory may have failed meanwhile, and the kernel tells of that once.
+      // Another task's sync of the same directory may have failed meanwhile, and the kernel reports such a failure only
+      // once.
       try files.syncs.checkWritable()
     } catch {
       if let pending = change.pending { files.pendingSyncs.fail(pending, reason: error.reason) }
@@ -142,7 +148,8 @@ final class KeyChanges: Sendable {
     switch reason {
     case .client(let epoch, let ballot):
       guard gates.isAlone(group, since: epoch) else { throw .shared }
-      // A round of before may still be under way; it must find that it comes too late.
+      // An earlier round may still be in flight. The new version needs a higher ballot, so that the round cannot
+      // overwrite it.
       if let ballot, votes.outbids(ballot, key, group: UInt8(group)) { throw .outbid }
     case .owners(let isCurrent):
       guard isCurrent() else { throw .shared }
@@ -150,7 +157,7 @@ final class KeyChanges: Sendable {
     }
   }
 
-  /// Fails if a write that this node decides alone would destroy a version.
+  /// Throws if a write that this node decides alone would destroy a version.
   private func checkHasNoVersions(in place: borrowing ValueFiles.Place) throws(StoreError) {
     guard !place.key.isOldVersion else { throw .versioned }
     guard indexer.features.mayHaveVersions, case .held(let held?) = try indexer.records.recorded(place.key) else {
@@ -159,11 +166,12 @@ final class KeyChanges: Sendable {
     if held.descriptor.versionRecord != nil { throw .versioned }
   }
 
-  /// Makes the edit. If it will be acknowledged, no check or packer exchanges a file of the directory meanwhile: it would take what
-  /// the edit puts there, or leave a file that says what was recorded before.
+  /// Applies the edit. An edit that will be acknowledged holds the directory's shared lock, so that `kvctl check` and
+  /// `kvctl compress` cannot exchange a file meanwhile. An exchange could remove the file that the edit installs, or
+  /// install a file with outdated attributes.
   ///
-  /// A check needs a moment for that. Once one has stood still in there, none in the shard is waited for again until a
-  /// lock is had, so that not every request waits its second.
+  /// A check normally holds the lock only briefly. After one wait has timed out, later edits in the shard do not wait
+  /// until one of them gets the lock, so that a stalled check does not delay every request by a second.
   private func run(
     _ edit: KeyEdit, of key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason
   ) throws(StoreError) -> KeyChange? {
@@ -185,12 +193,13 @@ final class KeyChanges: Sendable {
 }
 
 extension KeyChange {
-  /// The size of the value that has got its name.
+  /// Returns the size of the value that the edit has installed, or nil if it installed none.
   fileprivate func newBytes(after edit: KeyEdit) -> Int? { if case .replace = edit { listed?.byteCount } else { nil } }
 }
 
 extension StoreError {
-  /// A client is not told to free space when it is trying to.
+  /// Converts the error of an edit. A failed removal is never reported as `full`, which would tell a client to free
+  /// space while it is trying to do so.
   fileprivate init(_ error: SystemError, removesKey: Bool) {
     self = removesKey ? .failed(error) : StoreError(writing: error)
   }

@@ -3,20 +3,22 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What happens to a key's file.
+/// An operation on a key's file, which `KeyChanges.change` applies.
 enum KeyEdit {
-  /// A file in `staging/` takes its place: a value, or without `listed` a tombstone.
+  /// Replaces the file with one from `staging/`: a value, or a tombstone if `listed` is nil.
   case replace(staged: String, listed: ListedValue?)
   case remove
-  /// It is kept in `aside/`, unless it is a tombstone.
+  /// Moves the file to `aside/`, or removes it if it is a tombstone.
   case moveAside
-  /// It is kept in `refused/`, unless it is a tombstone or a delete marker.
+  /// Moves the file to `refused/`, or removes it if it is a tombstone or a delete marker.
   case refuse(from: Walk.Place)
-  /// The open file gets the same bytes at another ballot, perhaps with another record of their version, if it is still the key's and has the ballot `over`.
+  /// Records a new ballot, and possibly a new version record, for the same bytes. Applies only if the open file is
+  /// still the key's file and has the ballot `over`.
   case setBallot(SharedFile, ValueAttribute, over: Ballot?)
-  /// The open file gets the version and the fields that `change` makes of the present ones, if it is still the key's.
+  /// Sets the attribute and fields that `change` derives from the present ones. Applies only if the open file is still
+  /// the key's file.
   case setFields(SharedFile, change: (ValueAttribute, ValueFields) -> ChangedFields?)
-  /// A check has exchanged it for a mark already.
+  /// Records that the file has already been exchanged for a quarantine mark. Changes no file.
   case noteMark(ListedValue)
 
   var removesKey: Bool {
@@ -28,7 +30,7 @@ enum KeyEdit {
 
   var removesValue: Bool { if case .replace(_, listed: nil) = self { true } else { removesKey } }
 
-  /// Whether readers may get another answer afterwards.
+  /// Whether the edit can change the response to a read.
   var isVisible: Bool {
     if case .setBallot(_, let attribute, _) = self { attribute.versionRecord != nil } else { true }
   }
@@ -36,7 +38,8 @@ enum KeyEdit {
 
 /// The system calls of each edit.
 extension KeyChanges {
-  /// Nil if the file that the edit is for is no longer the key's. Only for `change`, which holds the locks.
+  /// Performs an edit. Returns nil if the file that the edit refers to is no longer the key's file. Only `change`,
+  /// which holds the locks, may call this.
   func apply(
     _ edit: KeyEdit, of key: Key, in place: borrowing ValueFiles.Place, for reason: ChangeReason
   ) throws(SystemError) -> KeyChange? {
@@ -51,14 +54,14 @@ extension KeyChanges {
       try noteOldValue(in: place, &change)
       _ = try place.directory.removeFile(name)
     case .moveAside:
-      // A file that cannot be read is kept too.
+      // An unreadable file is moved too, so an error here is ignored.
       change.oldSize = try? indexer.size(of: name, in: place.directory, shard: place.path.shardNumber)
       try moveAside(key, from: place, for: reason)
     case .refuse(let source):
       change.oldSize = try? indexer.size(of: name, in: place.directory, shard: place.path.shardNumber)
       try shelves.moveToRefused(key, name, from: source)
     case .setBallot(let shared, let attribute, let before):
-      // A check may have put a mark in its place, which has the same ballot.
+      // Compare the inodes too, because a check may have replaced the file with a mark that has the same ballot.
       guard try place.directory.status(of: name)?.inode == shared.file.status().inode,
         try ValueAttribute.read(shared.file, of: key)?.ballot == before
       else { return nil }
@@ -76,12 +79,12 @@ extension KeyChanges {
     return change
   }
 
-  /// Measures the value that is about to lose its name.
+  /// Records the size of the value that is about to be replaced or removed, and keeps its file open if it is large.
   ///
-  /// The kernel frees a file's space when its last name and its last descriptor are gone. For a large one that takes
-  /// milliseconds, during which rename(2) holds up all other renames of the file system, and this the locks: so a large
-  /// file is left open. Where commits are asynchronous every file is: blocks that are free may be written by others before a
-  /// power cut gives the file its name back.
+  /// The kernel frees a file's space when its last name and its last descriptor are gone. For a large file this takes
+  /// milliseconds, during which rename(2) blocks all other renames on the file system and the caller holds its locks.
+  /// With `journal_async_commit`, every file is kept open, because freed blocks could be reused before a power cut
+  /// restores the file's name.
   private func noteOldValue(in place: borrowing ValueFiles.Place, _ change: inout KeyChange) throws(SystemError) {
     change.oldSize = try indexer.size(of: place.path.fileName, in: place.directory, shard: place.path.shardNumber)
     guard let size = change.oldSize, size.valueBytes >= keptOpenBytesMin,
@@ -102,8 +105,8 @@ extension KeyChanges {
     try aside.sync()
   }
 
-  /// Records a version and its fields, if the file is the key's alone, or leaves all as it was. If neither can be done, the store
-  /// takes no more changes.
+  /// Sets a new attribute and new fields, provided that the file is the key's intact value and has no other hard link.
+  /// If the fields cannot be set, restores the old attribute. If that fails too, the store accepts no more changes.
   private func setFields(
     of file: borrowing File, in place: borrowing ValueFiles.Place,
     _ change: (ValueAttribute, ValueFields) -> ChangedFields?
@@ -119,7 +122,8 @@ extension KeyChanges {
     do throws(SystemError) { try file.set(changed.fields) } catch {
       do throws(SystemError) {
         try file.setAttribute(ValueAttribute.name, present.encoded)
-        // Otherwise a power cut could keep the new version alone, which nothing would complete.
+        // Without this sync, a power cut could leave the new version with the old fields, and nothing would complete
+        // the change.
         try file.sync()
       } catch {
         throw files.syncs.failed(error)

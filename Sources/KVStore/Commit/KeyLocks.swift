@@ -1,34 +1,37 @@
 import KVCore
 import Synchronization
 
-/// Turns at keys.
+/// An asynchronous lock for each key.
 package typealias KeyLocks = Turns<Key>
 
-/// Turns at what tasks want to change, such as a key: one task at a time has it, across waits for the disk and for other
-/// nodes. Tasks that only look have a turn together.
+/// An asynchronous reader-writer lock for each subject, such as a key. One writer at a time holds a subject's lock, and
+/// may keep it while waiting for the disk or for other nodes. Readers share the lock and never wait for it.
 package final class Turns<Subject: Hashable & Sendable>: Sendable {
-  /// How many may wait for one subject.
+  /// The maximum number of tasks that may wait for one subject.
   static var waitingMax: Int { 256 }
 
+  /// The state of one held lock.
   private struct Turn {
-    /// How many look; none while a writer does something.
+    /// The number of readers that hold the lock; 0 while a writer holds it.
     var readerCount = 0
     var waiting: [CheckedContinuation<Void, Never>] = []
   }
 
-  /// What a task is at.
+  /// The subjects whose locks are currently held.
   private let turns = Mutex<[Subject: Turn]>([:])
 
   package init() {}
 
-  /// Runs the body when it is its turn; nil if too many are waiting.
+  /// Waits for the subject's exclusive lock and runs `body`. Returns nil without running it if too many tasks are
+  /// waiting.
   package func withTurn<Result: Sendable>(of subject: Subject, _ body: () async -> Result) async -> Result? {
     guard await take(subject) else { return nil }
     defer { pass(subject) }
     return await body()
   }
 
-  /// Runs the body, which only looks, at once; nil if a writer is at the key who may do more, or waits for that.
+  /// Runs the read-only `body` immediately under a shared lock. Returns nil without running it if a writer holds the
+  /// lock or is waiting for it.
   package func withLook<Result: Sendable>(at subject: Subject, _ body: () -> Result) -> Result? {
     let mayLook = turns.withLock { turns in
       guard let turn = turns[subject] else {
@@ -44,7 +47,7 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     return body()
   }
 
-  /// Whether a task waits for its turn.
+  /// Returns whether a task is waiting for the subject's lock.
   func isAwaited(_ subject: Subject) -> Bool { turns.withLock { $0[subject]?.waiting.isEmpty == false } }
 
   nonisolated(nonsending) private func take(_ subject: Subject) async -> Bool {
@@ -57,7 +60,7 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     }
     if let isMine { return isMine }
     await withCheckedContinuation { continuation in
-      // The task that was at the key may be through by now.
+      // The holder may have released the lock since the test above.
       let isFree = turns.withLock { turns in
         guard turns[subject] != nil else {
           turns[subject] = Turn()
@@ -71,7 +74,7 @@ package final class Turns<Subject: Hashable & Sendable>: Sendable {
     return true
   }
 
-  /// The end of a turn, or of a read.
+  /// Releases an exclusive or shared lock, and hands it to the next waiting task if no reader is left.
   private func pass(_ subject: Subject) {
     let next = turns.withLock { turns -> CheckedContinuation<Void, Never>? in
       guard var turn = turns[subject] else { return nil }

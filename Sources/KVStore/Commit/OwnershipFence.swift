@@ -3,12 +3,13 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Which groups of keys this node decides about alone, and since when. What it does alone is done under the lock of the key,
-/// where it looks here: so nothing that began alone is done any more once the group has other owners.
+/// Records which groups of keys this node decides alone, without votes, and since which epoch. Every such write checks
+/// the fence under the key's lock, so a write that began under sole ownership cannot take effect once the group has
+/// other owners.
 package final class OwnershipFence: Sendable {
   private struct State {
     var gates = [GroupOwnership](repeating: .alone, count: ValuePath.shards.count)
-    /// Whether nothing is done alone for a moment, whatever the gates say.
+    /// Whether all writes without votes are suspended, regardless of `gates`.
     var isHeld = false
   }
 
@@ -16,7 +17,7 @@ package final class OwnershipFence: Sendable {
 
   var isHeld: Bool { state.withLock { $0.isHeld } }
 
-  /// Whether this node has decided about the group alone ever since the epoch.
+  /// Returns whether this node has been the group's sole owner ever since the epoch, and its writes are not suspended.
   func isAlone(_ group: Int, since epoch: UInt64) -> Bool {
     state.withLock { !$0.isHeld && $0.gates[group] == GroupOwnership(epoch: epoch, isShared: false) }
   }
@@ -32,11 +33,10 @@ package final class OwnershipFence: Sendable {
 }
 
 extension Store {
-  /// Whether this node has decided about the key alone ever since the epoch.
+  /// Returns whether this node has been the key's sole owner ever since the epoch, and its writes are not suspended.
   package func isAlone(_ key: Key, since epoch: UInt64) -> Bool { gates.isAlone(key.slot.group, since: epoch) }
 
-  /// Sets the ownership of each group. When this returns, nothing is under way that began under the old gates of those
-  /// that differ.
+  /// Sets the ownership of each group. When this returns, no change that passed the old fence is still in progress.
   package func set(_ gates: [GroupOwnership]) {
     let isVoting = gates.contains { $0.isShared }
     if isVoting { syncForVotes() }
@@ -45,12 +45,12 @@ extension Store {
     if !isVoting { _ = syncs.set(isVoting: false) }
   }
 
-  /// Makes durable what was stored without that (Durability=relaxed), and all that comes from now on: other hosts are about to rely
-  /// on what this disk votes. That may take long, once. After a failure the disk votes no more.
+  /// Makes all earlier and future writes durable even with `Durability=relaxed`, because other hosts are about to rely
+  /// on this disk's votes. The first call may take long. If the sync fails, the disk stops voting.
   package func prepareToVote() async { await threads.perform { syncForVotes() } }
 
   private func syncForVotes() {
-    // The call that comes second waits for the first.
+    // The lock makes a second caller wait until the first caller's sync has finished.
     preparation.withLock { _ in
       guard syncs.set(isVoting: true) else { return }
       passCommits()
@@ -58,16 +58,17 @@ extension Store {
     }
   }
 
-  /// Whether writes that need no other node wait, while the hosts agree on the owners of keys.
+  /// Whether writes that this node would decide alone are suspended, while the hosts agree on the owners of keys.
   package var isHeld: Bool { gates.isHeld }
 
-  /// Has the node do nothing alone, or go on. When this returns, no change is under way that began before a hold.
+  /// Suspends or resumes the writes that this node decides alone. When a suspension returns, no earlier change is still
+  /// in progress.
   package func hold(_ isHeld: Bool) {
     guard isHeld != gates.isHeld else { return }
     gates.hold(isHeld)
     if isHeld { passCommits() }
   }
 
-  /// Waits until every change that has looked whether it may be made is made.
+  /// Waits until every change that has already passed the fence has been applied.
   package func passCommits() { files.locks.passAll() }
 }

@@ -2,23 +2,25 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The changes of keys that readers can see and a power cut may still take back.
+/// Tracks the changes of keys that are visible to readers but could still be undone by a power cut.
 ///
-/// A commit renames first and syncs the directory afterwards. In between, what clients are told about the key waits for the
-/// sync. A change whose sync has failed stays here until the process ends: nothing can tell any more whether the disk has it.
+/// A commit renames the file first and syncs the directory afterwards. In between, responses about the key wait for the
+/// sync. A change whose sync has failed stays registered until the process ends, because there is no way to find out
+/// whether it reached the disk.
 final class PendingSyncs: Sendable {
-  /// How long a reader waits for a sync at most.
+  /// The longest time that a reader waits for a sync.
   private static let waitMax = Duration.seconds(30)
 
-  /// A change of one key, by its place among all changes.
+  /// A handle for one registered change. Numbers increase in the order of registration.
   struct Change: Sendable {
     fileprivate let key: Key
     fileprivate let number: UInt64
   }
 
+  /// A change that is not durable yet, with the readers that wait for it.
   private struct Entry {
     let number: UInt64
-    /// Why it is not known whether the disk has the change; nil while the sync is under way.
+    /// The reason why the sync failed; nil while the sync is in progress.
     var failure: String?
     var readers: [Interrupter] = []
   }
@@ -30,10 +32,10 @@ final class PendingSyncs: Sendable {
   }
 
   private let state = Mutex(State())
-  /// How many keys have such changes, so that most readers need no lock.
+  /// The number of keys with pending changes. It lets readers skip the lock in the usual case that there are none.
   private let keyCount = Atomic<Int>(0)
 
-  /// Registers a change that readers will see in a moment. To be called under the key's lock.
+  /// Registers a change that is about to become visible to readers. The caller must hold the key's lock.
   func begin(_ key: Key) -> Change {
     state.withLock { state in
       state.lastNumber += 1
@@ -43,13 +45,14 @@ final class PendingSyncs: Sendable {
     }
   }
 
-  /// The change was not made after all.
+  /// Unregisters a change that was not applied.
   func cancel(_ change: Change) { remove(change) { $0 == change.number } }
 
-  /// The change is durable, and so are all earlier ones of the same key: their directory was synced after them.
+  /// Marks a change as durable, together with all earlier changes of its key, which the same directory sync has
+  /// covered.
   func end(_ change: Change) { remove(change) { $0 <= change.number } }
 
-  /// The sync has failed.
+  /// Records that the sync of a change has failed, and wakes its readers so that they report the failure.
   func fail(_ change: Change, reason: String) {
     let readers = state.withLock { state -> [Interrupter] in
       guard let index = state.entries[change.key]?.firstIndex(where: { $0.number == change.number }) else { return [] }
@@ -59,22 +62,22 @@ final class PendingSyncs: Sendable {
     for reader in readers { reader.interrupt() }
   }
 
-  /// Whether the last change of a key may not be durable. To be asked after the key's file was looked at.
+  /// Returns whether the last change of a key may not be durable. Call this after reading the key's file, not before.
   func contains(_ key: Key) -> Bool {
     keyCount.load(ordering: .sequentiallyConsistent) > 0 && state.withLock { $0.entries[key] != nil }
   }
 
-  /// How many readers wait for a key.
+  /// Returns the number of readers that are waiting for a key.
   func readerCount(of key: Key) -> Int {
     state.withLock { $0.entries[key]?.reduce(0) { $0 + $1.readers.count } ?? 0 }
   }
 
-  /// Waits until all changes of a key that were made by now are durable. Fails if a sync has failed or takes too long. To be
-  /// called after the key's file was looked at, on a thread of an executor.
+  /// Waits until all changes of a key made so far are durable. Throws if a sync has failed or takes too long. Call this
+  /// after reading the key's file, on a thread of an `IOExecutor`.
   func wait(for key: Key) async throws(StoreError) {
     guard contains(key) else { return }
     let deadline = Instant.after(Self.waitMax)
-    // Changes that come later are not waited for: a key that is written all the time can still be read.
+    // Do not wait for later changes, so that a key that is written continuously can still be read.
     var last = UInt64.max
     while true {
       let reader = Interrupter()
@@ -90,7 +93,8 @@ final class PendingSyncs: Sendable {
     }
   }
 
-  /// Has a reader told of the end of the last such change; nil if there is none.
+  /// Registers a reader to be woken when the key's latest change up to number `last` ends, and returns that change's
+  /// entry. Returns nil if no such change is pending.
   private func register(_ reader: Interrupter, for key: Key, upTo last: UInt64) -> Entry? {
     state.withLock { state in
       guard let index = state.entries[key]?.lastIndex(where: { $0.number <= last }) else { return nil }

@@ -1,7 +1,7 @@
 import KVCore
 import KVLinux
 
-/// The bytes and inodes that values must leave free on a disk, and the room above them.
+/// The bytes and inodes that values must leave free on a disk, and the capacity that remains above this reserve.
 package final class Reserve: Sendable {
   private let dataDirectory: DataDirectory
   private let features: StoreFeatures
@@ -13,19 +13,20 @@ package final class Reserve: Sendable {
     self.minimumFree = minimumFree
   }
 
-  /// The space of the file system with the values. What the cache takes counts as free.
+  /// Returns the space of the file system that holds the values. Space used by the cache counts as free.
   package func space() throws(SystemError) -> Directory.Space {
     var space = try dataDirectory.values.space()
     space.freeBytes = min(space.freeBytes + cache.counts.bytes, space.totalBytes)
     return space
   }
 
-  /// A store without tombstones and marks needs no reserve.
+  /// Returns whether the free inodes are below the reserve. A store without copies or versions writes no tombstones or
+  /// marks, so it needs no inode reserve.
   func lacksInodes(_ space: Directory.Space) -> Bool {
     space.freeInodes < space.reservedInodes && (features.hasCopies || features.mayHaveVersions)
   }
 
-  /// Fails if a value of so many bytes would eat into the reserve.
+  /// Throws if a value of this size would use reserved bytes or inodes.
   func checkSpace(for byteCount: Int) throws(StoreError) {
     let space = try StoreError.reading { () throws(SystemError) in try dataDirectory.values.space() }
     if lacksInodes(space) {
@@ -37,16 +38,17 @@ package final class Reserve: Sendable {
     throw .full(detail: "no space: \(space.freeBytes) bytes are free\(wanted), \(reserve) are reserved (MinFree=)")
   }
 
-  /// How many bytes can be stored before the reserve is reached.
+  /// Returns how many bytes can be stored before the reserve is reached.
   package func room(in space: Directory.Space) -> Int {
     lacksInodes(space) ? 0 : max(0, space.freeBytes - minimumFree.bytes(filesystemBytes: space.totalBytes))
   }
 }
 
 extension Directory.Space {
-  /// A deletion needs an inode for its tombstone, and a full owner some for its `SharedMarks`.
+  /// The inodes that values must leave free. A deletion needs one for its tombstone, and an owner with a full disk
+  /// needs some for its `SharedMarks`.
   var reservedInodes: Int { min(totalInodes / 16, 1 << 16) }
 
-  /// Marks must leave a few for deletions, which free others.
+  /// Whether a mark may use an inode. Marks must leave a few inodes for deletions, which free others.
   var hasInodeForMark: Bool { freeInodes >= min(reservedInodes / 4, 256) }
 }

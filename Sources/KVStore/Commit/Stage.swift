@@ -3,24 +3,24 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A value on its way into the store: a file in `staging/` that no reader sees.
+/// A value that is being written to a file in `staging/`, where readers cannot see it.
 ///
-/// It becomes the key's value by `commit`; one that goes away uncommitted is removed.
+/// `commit` makes it the key's value. If it is destroyed before it is committed or sealed, the file is removed.
 package struct StagedValue: ~Copyable {
-  /// How much is written before the kernel is told to start on it, so that the sync at the end finds little to do.
+  /// The number of bytes after which write-back is started, so that the final sync has little left to write.
   private static let writeBackBytes: Int = 8 << 20
-  /// How much of a value of unknown length is written between two looks at the free space.
+  /// The number of bytes written between two checks of the free space, for a value whose space is not preallocated.
   private static let spaceCheckBytes: Int = 16 << 20
 
   /// How many bytes have been written.
   package private(set) var byteCount: Int = 0
-  /// The key whose value it is to be.
+  /// The key under which the value will be stored.
   let key: Key
-  /// By what the request is recognised when it comes once more, where the client has said it.
+  /// The token by which a retry of the request is recognized, if the client sent an idempotency key.
   package var request: RequestToken?
-  /// When the value was first stored, in nanoseconds since 1970; nil if that is now.
+  /// When the value was first stored, in nanoseconds since 1970; nil to use the current time.
   package var storedAtNanoseconds: Int64?
-  /// Its name in `staging/`.
+  /// The name of the file in `staging/`.
   let name: String
   let writer: ValueWriter
   let epoch: UInt64
@@ -31,9 +31,10 @@ package struct StagedValue: ~Copyable {
   private var isPreallocated = false
   private var writeBackFrom: Int = 0
   private var isCommitted = false
-  /// What listings tell of it, once that is settled.
+  /// The value's listing entry; nil until its metadata has been computed.
   private(set) var listed: ListedValue?
-  /// What this value has replaced. Closing its file frees its space, which can wait until the client has its answer.
+  /// The file that this value has replaced. Closing it frees its space, which can wait until the client has its
+  /// response.
   private var replaced: Handoff<File>?
 
   init(key: Key, name: String, epoch: UInt64, writer: ValueWriter) throws(StoreError) {
@@ -53,8 +54,8 @@ package struct StagedValue: ~Copyable {
     if let replaced { writer.freeSpace.free(replaced) }
   }
 
-  /// Has the file share the blocks of a part of another one, to be added at its end, as far as the file system can. Returns
-  /// up to which offset of the part that was done. Where it was not, space is reserved for all of the value's bytes.
+  /// Appends a range of `source` by sharing its blocks, as far as the file system can, and returns the source offset up
+  /// to which blocks were shared. If none were, preallocates `valueBytes`, the final length of this value.
   package mutating func share(
     _ source: borrowing StoredValue, _ offsets: Range<Int>, of valueBytes: Int
   ) throws(StoreError) -> Int {
@@ -67,8 +68,8 @@ package struct StagedValue: ~Copyable {
     return sharedTo
   }
 
-  /// Takes over the next of those bytes of a file, which `share` may have brought here up to `sharedTo`, and shows them to
-  /// `look`. Returns how many they are.
+  /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
+  /// `sharedTo` are only hashed, because `share` has already added their blocks.
   package mutating func take(
     from file: borrowing File, by reader: PlainReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
@@ -79,17 +80,18 @@ package struct StagedValue: ~Copyable {
     }
   }
 
-  /// Reserves disk space for the whole value, so that a full disk is found out before the bytes come.
+  /// Preallocates disk space for the whole value, so that a full disk is detected before the bytes arrive.
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
-    // In memory, reserving takes as long as writing. That is worth it only if space is scarce.
+    // On tmpfs, preallocating takes as long as writing, so it is only worthwhile if space is scarce.
     if shared.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil { return }
     isPreallocated = try writer.freeSpace.freeingSpace { () throws(SystemError) in
       try shared.file.preallocate(byteCount: byteCount)
     }
   }
 
-  /// Adds bytes at the end, which the file may have already.
+  /// Appends bytes to the value. `isWritten` means that the file already contains them, so they are only hashed and
+  /// counted.
   package mutating func append(_ bytes: RawSpan, isWritten: Bool = false) throws(StoreError) {
     checksum.update(bytes)
     if !isWritten { try write(bytes) }
@@ -108,7 +110,7 @@ package struct StagedValue: ~Copyable {
     try writer.freeSpace.freeingSpace { () throws(SystemError) in try shared.file.write(bytes, at: byteCount) }
   }
 
-  /// Records beside the bytes what is known of them.
+  /// Assigns a new ballot, writes the value's attribute and fields to the file, and returns the attribute.
   mutating func describe(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute = try summary(fields)
     do throws(SystemError) { try shared.file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
@@ -117,7 +119,7 @@ package struct StagedValue: ~Copyable {
     return attribute
   }
 
-  /// What is known of the bytes; beside them only the fields are recorded.
+  /// Builds the value's attribute with a new ballot. Writes only the fields to the file, not the attribute.
   private mutating func summary(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute: ValueAttribute
     do throws(SystemError) {
@@ -134,8 +136,9 @@ package struct StagedValue: ~Copyable {
     return attribute
   }
 
-  /// Ends an upload whose key others vote about too: its bytes wait under its name until they are accepted. They are made
-  /// durable then at the latest, and here already where there may be many.
+  /// Finishes an upload on which several owners will vote. The file stays in `staging/` under the upload's name until
+  /// it is accepted. It is synced when it is accepted at the latest, and already here if `isDurable` is set, which
+  /// suits large values.
   package mutating func seal(
     _ fields: ValueFields, as upload: VersionID? = nil, isDurable: Bool = true
   ) async throws(StoreError) -> ValueVersion {
@@ -144,7 +147,8 @@ package struct StagedValue: ~Copyable {
     return try await seal(attribute, isDurable)
   }
 
-  /// The same for one that came from elsewhere, and must be what it was there.
+  /// Finishes an upload that was copied from elsewhere, as `seal(_:as:isDurable:)` does. Throws if its length or
+  /// checksum differs from `expected`.
   package mutating func seal(
     _ fields: ValueFields, expected: ValueVersion, isDurable: Bool = true
   ) async throws(StoreError) -> ValueVersion {
@@ -162,7 +166,7 @@ package struct StagedValue: ~Copyable {
     let name = StoreName.upload(attribute.upload, of: key)
     do throws(SystemError) {
       try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
-      // The same upload may come twice at once, and be accepted meanwhile.
+      // The same upload may arrive twice concurrently, and the other copy may be in the middle of being accepted.
       try files.locks.withLock(for: key) { () throws(SystemError) in
         try files.dataDirectory.staging.rename(self.name, to: name, in: files.dataDirectory.staging)
       }
@@ -174,7 +178,8 @@ package struct StagedValue: ~Copyable {
     return ValueVersion(attribute)
   }
 
-  /// Takes all of a small value, and what the disk is to say of it once it is accepted. Returns what listings will tell.
+  /// Writes and syncs a complete small value, with the attribute that it will have once it is accepted. Returns its
+  /// listing entry.
   mutating func take(
     _ content: SmallContent, as attribute: ValueAttribute
   ) async throws(StoreError) -> ListedValue {
@@ -189,10 +194,11 @@ package struct StagedValue: ~Copyable {
     return ListedValue(key, attribute, ValueFields(decoding: content.fields))
   }
 
-  /// The file has another name by now, perhaps that of an old file which is still open.
+  /// Records that the file has been renamed out of `staging/`, so that `deinit` does not remove it. `oldFile` is the
+  /// file that it replaced, which `deinit` frees.
   mutating func leave(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replaced) = (true, oldFile) }
 
-  /// Makes the bytes, and what was recorded beside them, durable.
+  /// Ensures that the bytes and attributes are durable no later than the file's final name.
   func syncContent() async throws(StoreError) {
     do throws(SystemError) { try await files.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
   }

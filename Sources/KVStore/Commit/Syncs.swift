@@ -2,29 +2,30 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Makes files and directories durable. A sync may take as long as the disk likes, and a request that only reads must not wait
-/// behind it: so only a few are done where they are asked for, which saves a change of threads, and all others on threads
-/// of their own; also those that would hold up the one thread that others need.
+/// Makes files and directories durable.
 ///
-/// After a sync has failed, what the kernel dropped is gone and a second one would report success (fsync(2)): so nothing
-/// is to be changed any more, and the reason is kept.
+/// A sync can take arbitrarily long, and read-only requests must not wait behind it. Only a few syncs at a time
+/// therefore run on the calling thread, which saves a thread switch. All others run on dedicated threads, as does any
+/// sync that would block an executor's only thread.
+///
+/// After a failed sync, the kernel has dropped the dirty pages and a second sync would report success (see fsync(2)).
+/// The store must then accept no more changes, so the error is kept.
 package final class Syncs: Sendable {
   private let durability: Durability
   /// Whether changes are made durable before they are acknowledged.
   private let isWantedNow: Atomic<Bool>
-  /// The threads; nil if the thread that calls may as well wait itself.
+  /// The dedicated sync threads; nil if every sync runs on the calling thread.
   private let threads: IOExecutor?
-  /// Whether a sync takes all earlier changes along, as `Directory.syncsInOrder` tells.
+  /// Whether a sync also makes all earlier changes of the file system durable, as `Directory.syncsInOrder` reports.
   private let isOrdered: Bool
   private let failure = Mutex<SystemError?>(nil)
   private let count = Atomic<Int>(0)
   private let usualNanoseconds = Atomic<Int64>(0)
   private let inPlaceCount = Atomic<Int>(0)
 
-  /// How many threads may be held up by syncs at once.
+  /// The maximum number of syncs that may run on their callers' threads at the same time.
   private static let inPlaceMax = 2
 
-  /// Syncs as durable as that, on those threads.
   package init(_ durability: Durability, isOrdered: Bool, threads: IOExecutor?) {
     self.durability = durability
     isWantedNow = Atomic(durability == .full)
@@ -32,36 +33,37 @@ package final class Syncs: Sendable {
     self.threads = threads
   }
 
-  /// Why nothing can be made durable any more, if that is so.
+  /// The error of the first failed sync, after which nothing can be made durable; nil if no sync has failed.
   package var failedReason: String? { failure.withLock { $0.map { "\($0)" } } }
 
-  /// Fails if nothing can be made durable any more.
+  /// Throws `readOnly` if a sync has failed.
   func checkWritable() throws(StoreError) {
     if let reason = failedReason { throw .readOnly(reason: reason) }
   }
 
-  /// How many syncs have come back: while it grows, the disk is at work.
+  /// The number of completed syncs. As long as it grows, the disk is making progress.
   package var finishedCount: Int { count.load(ordering: .relaxed) }
 
-  /// How long the last few syncs have taken, with their wait for a thread.
+  /// The moving average of the duration of recent syncs, including their wait for a thread.
   package var usualMicroseconds: Int { Int(usualNanoseconds.load(ordering: .relaxed) / 1000) }
 
   /// Whether changes are made durable before they are acknowledged.
   var isWanted: Bool { isWantedNow.load(ordering: .acquiring) }
 
-  /// Says whether other hosts rely on this disk's votes, which it must not forget in a power cut: then changes are made
-  /// durable whatever the setting is. True if earlier ones have yet to be.
+  /// Sets whether other hosts rely on this disk's votes. Votes must survive a power cut, so changes are then made
+  /// durable even with `Durability=relaxed`. Returns true if the caller must still sync the earlier changes.
   func set(isVoting: Bool) -> Bool {
     guard durability == .relaxed else { return false }
     return !isWantedNow.exchange(isVoting, ordering: .acquiringAndReleasing) && isVoting
   }
 
-  /// Makes a file's content and attributes durable, if that is wanted.
+  /// Makes a file's content and attributes durable, if `isWanted` is set.
   nonisolated(nonsending) func sync(_ file: borrowing File) async throws(SystemError) {
     try await wait { () throws(SystemError) in try now(file) }
   }
 
-  /// The same at the latest when the directory is durable in which the file gets its name next; never later than that name.
+  /// Ensures that a file's content and attributes are durable no later than the name that it gets next, if `isWanted`
+  /// is set. If syncs are ordered, it suffices to write the data out, because the directory's sync covers the rest.
   nonisolated(nonsending) func settle(_ file: borrowing File) async throws(SystemError) {
     guard isOrdered else { return try await sync(file) }
     try await wait { () throws(SystemError) in
@@ -69,7 +71,7 @@ package final class Syncs: Sendable {
     }
   }
 
-  /// Makes a directory's entries durable, if that is wanted.
+  /// Makes a directory's entries durable, if `isWanted` is set.
   nonisolated(nonsending) func sync(_ directory: borrowing Directory) async throws(SystemError) {
     try await wait { () throws(SystemError) in
       do throws(SystemError) { try directory.sync() } catch { throw failed(error) }
@@ -77,18 +79,18 @@ package final class Syncs: Sendable {
     }
   }
 
-  /// Makes a file durable on this thread, whatever is wanted.
+  /// Makes a file durable on the calling thread, regardless of `isWanted`.
   func now(_ file: borrowing File) throws(SystemError) {
     do throws(SystemError) { try file.sync() } catch { throw failed(error) }
     count.add(1, ordering: .relaxed)
   }
 
-  /// Makes all changes of a directory's file system durable on this thread, whatever is wanted.
+  /// Syncs the whole file system of a directory on the calling thread, regardless of `isWanted`.
   func all(of directory: borrowing Directory) throws(StoreError) {
     do throws(SystemError) { try directory.syncFileSystem() } catch { throw StoreError(writing: failed(error)) }
   }
 
-  /// Does what waits for the disk where that holds up nothing else.
+  /// Runs a blocking sync on a thread where it does not delay other requests. Does nothing unless `isWanted` is set.
   private func wait(for call: () throws(SystemError) -> Void) async throws(SystemError) {
     guard isWanted else { return }
     let began = Instant.now
@@ -100,13 +102,15 @@ package final class Syncs: Sendable {
     try await withTaskExecutorPreference(threads) { () async throws(SystemError) in try call() }
   }
 
-  /// Of two concurrent samples one may be lost, which a mean can afford.
+  /// Adds the duration of a sync to the moving average. One of two concurrent samples may be lost, which is acceptable
+  /// for an average.
   func noteDuration(since began: Instant) {
     let (usual, taken) = (usualNanoseconds.load(ordering: .relaxed), Instant.now.nanoseconds - began.nanoseconds)
     usualNanoseconds.store(usual == 0 ? taken : usual + (taken - usual) / 8, ordering: .relaxed)
   }
 
-  /// Nil if the sync may be done on this thread, or else where it is to be done.
+  /// Returns the executor on which a sync must run, or nil if it may run on the calling thread. After nil, the caller
+  /// must call `leavePlace`.
   private func takePlace() -> IOExecutor? {
     if let threads, IOExecutor.current.isSingle { return threads }
     let isFirst = inPlaceCount.add(1, ordering: .relaxed).newValue <= Self.inPlaceMax
@@ -117,7 +121,7 @@ package final class Syncs: Sendable {
 
   private func leavePlace() { inPlaceCount.subtract(1, ordering: .relaxed) }
 
-  /// Takes note of a sync that has failed.
+  /// Records a failed sync, which makes the store read-only, and returns the error.
   func failed(_ error: SystemError) -> SystemError {
     failure.withLock { $0 = $0 ?? error }
     return error

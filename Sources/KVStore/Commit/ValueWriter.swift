@@ -4,9 +4,9 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// The writer of values: it begins their files, and carries out the writes that this node decides alone.
+/// Creates staged values, and performs the writes and deletions that this node decides alone.
 package final class ValueWriter: Sendable {
-  /// How often a value is given a higher ballot because rounds of before have outbid it.
+  /// The maximum number of retries with a higher ballot after earlier rounds have outbid a write.
   static let outbidMax = 16
 
   let changes: KeyChanges
@@ -27,11 +27,12 @@ package final class ValueWriter: Sendable {
 
   var files: ValueFiles { changes.files }
 
-  /// Begins a value. Its length, where known, is reserved on the disk at once, unless it is written at once anyway. It can
-  /// be committed as long as this node decides about its group alone, as it has since the epoch.
+  /// Creates a staged value. If its length is known, the space is preallocated, unless the value is small enough for a
+  /// single write. The value can be committed only if this node has been the sole owner of its group ever since
+  /// `epoch`.
   package func stage(_ key: Key, byteCount: Int?, epoch: UInt64 = 0) throws(StoreError) -> StagedValue {
     try files.syncs.checkWritable()
-    // An old delete marker is an empty value.
+    // An old delete marker is stored as an empty value, and may use the reserve.
     if !key.mayUseReserve, !key.isOldVersion || byteCount != 0 { try freeSpace.awaitSpace(for: byteCount ?? 0) }
     let number = stagedCount.add(1, ordering: .relaxed).newValue
     var value = try StagedValue(key: key, name: String(number), epoch: epoch, writer: self)
@@ -39,7 +40,8 @@ package final class ValueWriter: Sendable {
     return value
   }
 
-  /// Fails if a key's value is not as the condition demands: told early, it saves sending a value in vain.
+  /// Throws if a key's value does not satisfy the condition. Checking early saves the client from sending a value that
+  /// would be refused.
   package func check(_ condition: WriteCondition, _ key: Key) async throws(StoreError) {
     guard !condition.isEmpty else { return }
     do throws(StoreError) {
@@ -53,7 +55,8 @@ package final class ValueWriter: Sendable {
     }
   }
 
-  /// Waits until the value is durable for which a write is refused. On a thread of an executor.
+  /// If a write was refused because of the key's present value, waits until that value is durable. Must be called on a
+  /// thread of an `IOExecutor`.
   func awaitReason(of refusal: StoreError, _ key: Key) async throws(StoreError) {
     switch refusal {
     case .preconditionFailed, .repeatedOtherwise: try await files.pendingSyncs.wait(for: key)
@@ -61,8 +64,8 @@ package final class ValueWriter: Sendable {
     }
   }
 
-  /// Removes a key's value, if the condition holds, durably; false if there was none. Only as long as this node decides
-  /// about the key's group alone, as it has since the epoch.
+  /// Durably removes a key's value, if the condition holds. Returns false if there was no value. Throws `shared` unless
+  /// this node has been the sole owner of the key's group ever since `epoch`.
   package func delete(
     _ key: Key, if condition: WriteCondition = .none, epoch: UInt64 = 0
   ) async throws(StoreError) -> Bool {
@@ -88,13 +91,15 @@ package final class ValueWriter: Sendable {
       throw error
     }
     guard let removal else { preconditionFailure("a removal is made whatever lies there") }
-    // Also where there was nothing: the process that took it away may not have synced that yet, or have died before.
+    // Sync even if there was no file, because whoever removed it may not have synced yet, or may have died before the
+    // sync.
     try await changes.makeDurable(removal, in: place)
     if removal.existed { try files.pruneDirectories(of: place.path) }
     return removal.existed
   }
 
-  /// What was recorded of a value that came with the same token, and is whole; nil if there is none.
+  /// Returns the attribute of the value in `place` if a request with the same token stored it and the file has its full
+  /// length. Returns nil otherwise.
   func repeated(_ request: RequestToken?, in place: borrowing ValueFiles.Place) throws(StoreError) -> ValueAttribute? {
     guard let request else { return nil }
     do throws(SystemError) {
@@ -109,13 +114,14 @@ package final class ValueWriter: Sendable {
     }
   }
 
-  /// Fails if what lies in the place is not as the condition demands.
+  /// Throws if the value in `place` does not satisfy the condition. A retry of the request that stored the value always
+  /// passes.
   func check(_ condition: WriteCondition, in place: borrowing ValueFiles.Place) throws(StoreError) {
     guard !condition.isEmpty, try repeated(condition.request, in: place) == nil else { return }
     do throws(StoreError) {
       try condition.check(try files.value(in: place)?.state)
     } catch {
-      // What is there is not what was stored, so that no tag names it; it can still be replaced or removed.
+      // A damaged value matches no entity tag, but it can still be replaced or removed.
       guard case .damaged = error else { throw error }
       try condition.check(ValueState(checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0)))
     }

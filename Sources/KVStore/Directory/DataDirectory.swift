@@ -2,13 +2,13 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The directories of an opened data directory.
+/// An open and locked data directory, with handles for its main subdirectories.
 package final class DataDirectory: Sendable {
-  /// What the file `format` says.
+  /// The content of the `format` file for a store with only plain values.
   package static let format = "kvnode 1\n"
-  /// What it says while files may be packed: releases that cannot read those refuse the directory.
+  /// The content of `format` while files may be compressed. Releases that cannot read such files refuse the directory.
   static let packedFormat = "kvnode 2\n"
-  /// What it says once keys may have versions, for good. Files may be packed then too.
+  /// The permanent content of `format` once keys may have versions. It also allows compressed files.
   static let versionsFormat = "kvnode 3\n"
   private static let formatBytesMax = 64
 
@@ -16,13 +16,14 @@ package final class DataDirectory: Sendable {
   package let values: Directory
   package let staging: Directory
   package let quarantine: Directory
-  /// What the store is called.
+  /// The store's permanent identifier.
   package let identifier: StoreIdentifier
-  /// What the host remembers of the store; nil without a state directory.
+  /// The host's record of this store in the state directory; nil without a state directory.
   let memory: StoreMemory?
-  /// Whether it was opened without any change, because its file system is read-only.
+  /// Whether the directory was opened without being modified, because its file system is read-only.
   let isReadOnly: Bool
-  /// Whether it is read-only, and not known to be as recent as this host left it. Other hosts cannot find that out.
+  /// Whether the directory is read-only and not known to be as recent as this host left it. It may then be a restored
+  /// backup, which other hosts cannot detect.
   package let mayBeUnmarkedBackup: Bool
 
   private init(
@@ -39,9 +40,10 @@ package final class DataDirectory: Sendable {
     (self.isReadOnly, self.mayBeUnmarkedBackup) = (isReadOnly, mayBeUnmarkedBackup)
   }
 
-  /// Opens the data directory for this process alone, makes what is missing in it and empties `staging/`.
+  /// Opens and locks the data directory, creates whatever is missing in it, and empties `staging/`.
   ///
-  /// Where there is a state directory, it remembers which store was opened, and no other is opened in its place.
+  /// If a state directory is given, it records which store was opened, and later calls refuse any other store at this
+  /// path.
   package static func open(path: String, stateDirectory: String? = nil, mayBeReadOnly: Bool = false)
     throws(StoreOpenError) -> DataDirectory
   {
@@ -55,7 +57,7 @@ package final class DataDirectory: Sendable {
       return try DataDirectory(root, path, found, nil, isReadOnly: true, mayBeUnmarkedBackup: isRecent != true)
     }
     try StoreOpenError.naming(path) { () throws(SystemError) in
-      // The snapshots of file systems and of 0.2.0 have no mark. The latter also lack `staging/`.
+      // File system snapshots and those of release 0.2.0 have no `RestoreMark`. The latter also lack `staging/`.
       if try root.status(of: StoreName.staging) == nil || isRecent == false { try RestoreMark.set(in: root) }
     }
     let identifier = if let found { found } else { try newIdentifier(in: root, path) }
@@ -70,10 +72,11 @@ package final class DataDirectory: Sendable {
     (try? root.status(of: StoreName.identifier)).map { Double($0.modifiedAtNanoseconds / 1_000_000_000) }
   }
 
-  /// Opens a directory below `values/`, or nil if it is not there.
+  /// Opens a directory below `values/`. Returns nil if it does not exist, and throws if the group's own directory is
+  /// missing.
   func directory(at names: ArraySlice<String>) throws(SystemError) -> Directory? {
     guard let first = names.first else { return nil }
-    // It was there at the start: without it nothing can be said of any of its keys.
+    // The group's directory existed at startup. If it is gone, its keys must not be reported as absent.
     guard var directory = try values.directory(first) else { throw .absent(call: "openat") }
     for name in names.dropFirst() {
       guard let next = try directory.directory(name) else { return nil }
@@ -93,7 +96,7 @@ package final class DataDirectory: Sendable {
       for shard in ValuePath.shards { _ = try values.makeDirectory(shard) }
       try values.sync()
       try root.sync()
-      // First what frees space, which setting fields may need.
+      // Remove the other files first, because completing the accepted changes of fields may need the space.
       for name in try staging.names() where !name.hasPrefix(FieldsUpload.acceptedPrefix) {
         _ = try staging.removeFile(name)
       }
@@ -153,7 +156,7 @@ package final class DataDirectory: Sendable {
     throw .unknownFormat(path: path, found: PrintableText.escape(found), expected: expected)
   }
 
-  /// Whether the format of a data directory allows packed files.
+  /// Returns whether the format of a data directory allows compressed files.
   package static func allowsPacked(_ root: borrowing Directory) throws(SystemError) -> Bool {
     let found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
     return found == Array(packedFormat.utf8) || found == Array(versionsFormat.utf8)
@@ -163,14 +166,14 @@ package final class DataDirectory: Sendable {
     try root.contents(of: StoreName.format, bytesMax: formatBytesMax) == Array(versionsFormat.utf8)
   }
 
-  /// Runs a change of the file `format`, which the node and a packer both make.
+  /// Runs a change of the `format` file under a lock, because both the node and `kvctl compress` write that file.
   static func changingFormat(in root: borrowing Directory, _ change: () throws(SystemError) -> Void) throws(SystemError)
   {
     guard let values = try root.directory(StoreName.values) else { throw .absent(call: "openat") }
     guard try values.withExclusiveLock(change) != nil else { throw .locked }
   }
 
-  /// Fails unless the directory holds a store of this format already; makes nothing in it.
+  /// Throws unless the directory already holds a store in a known format. Creates nothing.
   package static func checkFormat(of root: borrowing Directory, _ path: String) throws(StoreOpenError) {
     let found: [UInt8]?
     do throws(SystemError) {
@@ -182,7 +185,8 @@ package final class DataDirectory: Sendable {
     try check(format: found, path)
   }
 
-  /// Tries what the store needs of its file system. Without attributes it cannot work; other lacks are returned, with their effects.
+  /// Tests the file system features that the store needs. Throws if extended attributes are unsupported. Returns a
+  /// description of each other missing feature and its effect.
   func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
     let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
     func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
@@ -201,14 +205,15 @@ package final class DataDirectory: Sendable {
       return (lacksLinks ? ["has no hard links, so versions and backups fail"] : [])
         + (lacksExchange ? ["has no RENAME_EXCHANGE, so damaged values stay in service"] : [])
     } catch {
-      // A full disk must be opened for values to be deleted.
+      // A full disk must still be opened, so that values can be deleted from it.
       if error.isDiskFull { return [] }
       throw error.isUnsupported ? .withoutAttributes(path: path) : .unusable(path: path, error)
     }
   }
 }
 
-/// Why a data directory cannot be served. Each is one line for the operator who starts the node.
+/// The reason why a data directory cannot be opened. Each case is shown as one line to the operator who starts the
+/// node.
 package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case unusable(path: String, SystemError)
   case inUse(path: String)
@@ -219,11 +224,11 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case withoutAttributes(path: String)
   case unknownIdentifier(path: String, found: String)
   case unknownNode(path: String, found: String)
-  /// There is no store where one was.
+  /// The directory holds no store, although the host has served one from it.
   case vanished(path: String, StoreIdentifier, marker: String)
-  /// There is another store than before.
+  /// The directory holds a different store than the host last served.
   case replaced(path: String, found: StoreIdentifier?, StoreIdentifier, marker: String)
-  /// The store is from before what the host last served.
+  /// The store is in an older state than the host last served.
   case older(path: String, marker: String)
   /// The store was copied, usually to another file system.
   case copied(path: String, marker: String)
@@ -231,11 +236,11 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   case unknownProgress(String, found: String)
   case stateUnusable(path: String, SystemError)
 
-  /// Whether only an administrator can mend it, or tell what is right, so that trying again is of no use.
+  /// Whether only an administrator can repair the cause or decide what is correct, so that retrying is pointless.
   package var needsAdministrator: Bool {
     switch self {
     case .unusable(_, let error), .stateUnusable(_, let error): error.isForAdministrator
-    // These pass: the other process ends.
+    // These errors are temporary: they end when the other process does.
     case .inUse, .beingRepaired, .beingPacked: false
     case .noStore, .unknownFormat, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,
       .older, .copied, .unknownMarker, .unknownProgress:

@@ -2,10 +2,11 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The files by which a host knows the disks of `Disks=`: `disk` on each of them, and `disks` in the data directory.
-/// docs/internals/formats.md specifies them.
+/// The files by which a host identifies the disks of `Disks=`: the label `disk` on each disk, and the table `disks` in
+/// the data directory. docs/internals/formats.md specifies them.
 package enum DiskFiles {
-  /// The store lies in a directory of this name, so that the mount point need not belong to the node.
+  /// The name of the store's directory below a mount point. Using a subdirectory means that the node need not own the
+  /// mount point.
   package static let storeName = "kvnode"
 
   private static let labelHeading = "kvnode disk 1"
@@ -14,7 +15,7 @@ package enum DiskFiles {
 
   package static func storePath(on mountPoint: String) -> String { "\(mountPoint)/\(storeName)" }
 
-  /// Looks at a file system, and changes nothing.
+  /// Returns what the file system at a mount point contains, without changing anything.
   package static func content(of mountPoint: String) throws(SystemError) -> DiskContent {
     let root = try Directory(path: mountPoint)
     let hasOthers = try root.names().contains { $0 != storeName && $0 != "lost+found" }
@@ -30,7 +31,7 @@ package enum DiskFiles {
     return try store.status(of: StoreName.layout) == nil ? .labelled(label) : .store(label)
   }
 
-  /// Whether a directory is a store, a labelled disk's directory, or the rest of either.
+  /// Returns whether a directory is a store or a labelled disk's directory, or holds the remains of either.
   package static func holdsStore(_ path: String) throws(SystemError) -> Bool {
     for name in [StoreName.format, StoreName.newFormat, StoreName.label]
     where try File.status(ofPath: "\(path)/\(name)") != nil {
@@ -39,7 +40,7 @@ package enum DiskFiles {
     return false
   }
 
-  /// Makes a file system the disk of that name, durably.
+  /// Durably labels a file system as the disk with the given name, and returns the new label.
   package static func label(_ mountPoint: String, as name: String) throws(SystemError) -> DiskLabel {
     let label = DiskLabel(name: name, id: StoreIdentifier.random().description)
     try Directory(path: mountPoint).makeAndOpen(storeName)
@@ -48,7 +49,7 @@ package enum DiskFiles {
     return label
   }
 
-  /// An empty table if there is none.
+  /// Reads the table of the host's disks. Returns an empty table if the file does not exist.
   package static func table(in root: borrowing Directory) throws(SystemError) -> DiskTable {
     guard let bytes = try root.contents(of: StoreName.disks, bytesMax: tableBytesMax) else { return DiskTable() }
     guard var reader = LayoutFile.body(of: bytes, after: tableHeading), let table = try? DiskTable(reading: &reader),
@@ -59,7 +60,7 @@ package enum DiskFiles {
 }
 
 extension Store {
-  /// Writes the table of the host's disks, durably, also if this disk is full.
+  /// Durably writes the table of the host's disks. This works even if the data directory's disk is full.
   package func save(_ table: DiskTable) async throws(SystemError) {
     var writer = ByteWriter()
     table.write(to: &writer)

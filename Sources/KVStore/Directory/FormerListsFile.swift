@@ -2,7 +2,8 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The file `former`: the lists of hosts that a disk has followed up to a layout. docs/internals/formats.md specifies it.
+/// The file `former`, which records the member lists that a disk has followed up to a given layout version. It
+/// identifies leftover values that the disk once owned. docs/internals/formats.md specifies it.
 package struct FormerListsFile: Equatable, Sendable {
   package static let countMax = 16
   private static let heading = Array("kvnode former 1\n".utf8)
@@ -15,7 +16,8 @@ package struct FormerListsFile: Equatable, Sendable {
     (cluster, version, self.lists) = (layout.cluster, layout.version, lists)
   }
 
-  /// Nil if there is none that can be read. Values that it would account for then stay, and count as stranded.
+  /// Reads the file. Returns nil if it is missing or unreadable; values that it would account for then stay and count
+  /// as stranded.
   package init?(in root: borrowing Directory) {
     guard let bytes = try? root.contents(of: StoreName.former, bytesMax: Layout.writtenBytesMax),
       var reader = LayoutFile.body(of: bytes, after: Self.heading)
@@ -30,7 +32,7 @@ package struct FormerListsFile: Equatable, Sendable {
     }
   }
 
-  /// Writes it, durably.
+  /// Writes the file durably.
   package func write(in root: borrowing Directory) throws(SystemError) {
     var writer = ByteWriter()
     writer.write(cluster)

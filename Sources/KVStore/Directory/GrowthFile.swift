@@ -1,9 +1,9 @@
 import KVCore
 import KVLinux
 
-/// The file `growth`, which remembers how much of the disk was in use.
+/// Access to the file `growth`, which holds samples of the disk's usage over the last month.
 extension Store {
-  /// What the file says; nil if there is none that can be read.
+  /// Reads the recorded samples. Returns nil if the file is missing or unreadable.
   package func recordedGrowth() -> DiskGrowth? {
     guard let bytes = try? dataDirectory.root.contents(of: StoreName.growth, bytesMax: DiskGrowth.bytesMax) else {
       return nil
@@ -11,7 +11,7 @@ extension Store {
     return DiskGrowth(parsing: String(decoding: bytes, as: UTF8.self))
   }
 
-  /// Writes the file, if that is possible.
+  /// Writes the samples to the `growth` file, and ignores any error.
   package func record(_ growth: DiskGrowth) {
     try? dataDirectory.root.replaceFile(StoreName.growth, by: StoreName.newGrowth, Array(growth.text.utf8))
   }

@@ -1,17 +1,18 @@
 import KVCore
 import KVLinux
 
-/// The key of a file that was moved out of `values/`, where its name may be cut.
+/// Records the key of a file that was moved out of `values/`, because the file's new name may be truncated.
 ///
-/// It is an attribute of the file. ext4 has one block for all attributes of a file, a damaged file may take none, and a version
-/// may be one file under two keys: then the key is the content of a second file beside it.
+/// The key is normally an extended attribute of the file. If that cannot be set, the key is stored in a sidecar file
+/// instead. This happens because ext4 has one block for all attributes of a file, a damaged file may accept no
+/// attribute, and a version may be one file with two keys.
 package enum MovedKey {
   private static let suffix = ".key"
 
-  /// Whether a name is that of such a second file. Moved files end in a number.
+  /// Returns whether a name is that of a sidecar file. The names of moved files end in a number, so they never match.
   package static func isOwnFile(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
-  /// Notes the key of a file that is about to be moved to another directory, under another name there.
+  /// Records the key of a file that is about to be moved into `directory` as `newName`.
   static func write(
     _ key: Key, of name: String, in source: borrowing Directory, as newName: String, in directory: borrowing Directory
   ) throws(SystemError) {
@@ -34,7 +35,7 @@ package enum MovedKey {
     try file.sync()
   }
 
-  /// The key of a moved file; nil if it has none.
+  /// Returns the key of a moved file, or nil if none is recorded.
   package static func read(of name: String, in directory: borrowing Directory) throws(SystemError) -> Key? {
     var bytes = try directory.contents(of: "\(name)\(suffix)", bytesMax: Key.bytesMax + 1)
     if bytes == nil {
@@ -43,7 +44,7 @@ package enum MovedKey {
     return bytes.flatMap { try? Key($0) }
   }
 
-  /// Removes the second file of a moved file, if there is one: to be called before the moved file is removed.
+  /// Removes a moved file's sidecar file, if there is one. Call this before removing the moved file itself.
   static func remove(of name: String, in directory: borrowing Directory) throws(SystemError) {
     _ = try directory.removeFile("\(name)\(suffix)")
   }

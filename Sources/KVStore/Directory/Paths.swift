@@ -1,94 +1,98 @@
 import KVCore
 import KVHTTP
 
-/// The names in a data directory that are no key's; docs/internals/formats.md specifies what lies under each.
+/// The fixed names of the files, directories and extended attributes in a data directory. docs/internals/formats.md
+/// specifies their contents.
+///
+/// Each name that starts with `new` is the temporary file through which the corresponding file is replaced.
 package enum StoreName {
-  /// Directories.
+  /// The directories for stored values, values being written, and damaged values.
   package static let values = "values"
   package static let staging = "staging"
   package static let quarantine = "quarantine"
-  /// What was missed while other hosts owned its keys.
+  /// The directory for values that may be stale, because this disk missed changes while other hosts owned their keys.
   package static let aside = "aside"
-  /// What the host stored before it belonged to a cluster, on its way there; and what of it the cluster has not taken.
+  /// The directories for values stored before the host joined a cluster: those that wait to be stored in the cluster,
+  /// and those that the cluster has refused.
   package static let joining = "joining"
   package static let refused = "refused"
-  /// Copies of values that other hosts own.
+  /// The directory for cached copies of values that other hosts own.
   static let cache = "cache"
-  /// Where `kvctl compress` works.
+  /// The working directory of `kvctl compress`.
   static let packing = "packing"
-  /// The directory of the index, and the file in it that says that the index is whole.
+  /// The directory of the index, and the file in it that certifies that the index is complete.
   package static let index = "index"
   package static let cleanIndex = "clean"
-  /// The file that tells the version of this layout, and the same on its way.
+  /// The file that states the version of the on-disk format.
   static let format = "format"
   static let newFormat = "format.new"
-  /// The file that tells which store this is, and the same on its way.
+  /// The file that holds the store's identifier.
   package static let identifier = "id"
   static let newIdentifier = "id.new"
-  /// The file that tells what a disk must not forget, and the same on its way.
+  /// The file with the voting state that must survive a restart (`NodeRecord`).
   static let node = "node"
   static let newNode = "node.new"
-  /// The file with the cluster's layout, and the same on its way.
+  /// The file with the cluster's layout.
   package static let layout = "layout"
   package static let newLayout = "layout.new"
-  /// The label of one of the disks of `Disks=`, the data directory's table of them, and both on their way.
+  /// The label of a disk of `Disks=`, and the data directory's table of those disks.
   static let label = "disk"
   static let newLabel = "disk.new"
   static let disks = "disks"
   static let newDisks = "disks.new"
-  /// The file with earlier lists of hosts, and the same on its way.
+  /// The file with the earlier member lists that the disk has followed.
   static let former = "former"
   static let newFormer = "former.new"
-  /// The file that says that the node has stored values on its own, and the same on its way.
+  /// The file whose presence shows that the node has stored values without belonging to a cluster.
   static let alone = "alone"
   static let newAlone = "alone.new"
   /// The files with the time of the last backup, and with its target.
   static let lastBackup = "last-backup"
   static let lastBackupTarget = "last-backup-target"
-  /// The file with the use of the disk over a month, and the same on its way.
+  /// The file with samples of the disk's usage over the last month.
   static let growth = "growth"
   static let newGrowth = "growth.new"
-  /// The file with the keys whose only copies are gone, and the same on its way.
+  /// The file with the keys whose only copies are gone.
   static let vanished = "vanished"
   static let newVanished = "vanished.new"
-  /// This host's copy of the access keys and rules, and the same on its way.
+  /// The file with this host's copy of the access keys and rules.
   static let settings = "settings"
   static let newSettings = "settings.new"
-  /// The file that says that these come from a backup, and the same on its way.
+  /// The file whose presence shows that the access keys and rules come from a backup.
   static let restored = "restored"
   static let newRestored = "restored.new"
-  /// What is written to `staging/` to see whether the disk works.
+  /// The test file that is written to `staging/` to check that the disk works.
   static let probe = "probe"
-  /// The extended attribute that holds the key of a file in quarantine, for its name may be cut short.
+  /// The extended attribute that holds the key of a file in quarantine, because the file's name may be truncated.
   package static let quarantinedKeyAttribute = "user.kvnode.key"
-  /// The extended attribute of a value in `refused/`: why the cluster has not taken it.
+  /// The extended attribute that holds the reason why the cluster has refused a value in `refused/`.
   package static let refusalAttribute = "user.kvnode.refused"
-  /// The extended attribute of a value in `joining/` that is to replace another: that one's entity tag, with its quotes;
-  /// empty until the node has looked.
+  /// The extended attribute of a value in `joining/` that is to replace another value. It holds the other value's
+  /// entity tag, with quotes, and is empty until the node has looked that up.
   package static let replacedAttribute = "user.kvnode.replaced"
-  /// The extended attribute of a mark: the name in quarantine of the file that it stands for.
+  /// The extended attribute that identifies a mark. It holds the name of the damaged file in `quarantine/`.
   static let markAttribute = "user.kvnode.damaged"
-  /// Of a mark: what was recorded of the value.
+  /// The extended attribute in which a mark keeps a copy of its value's `ValueAttribute`.
   static let markedRecordAttribute = "user.kvnode.marked"
 }
 
-/// Where a key's value lies below `values/`, and which key a path there belongs to.
+/// The path of a key's file below `values/`.
 ///
-/// All knowledge of the layout of names is here; docs/internals/formats.md specifies it.
+/// This type contains the whole mapping between keys and paths, in both directions. docs/internals/formats.md specifies
+/// it.
 package struct ValuePath: Hashable, Sendable {
-  /// The most characters a name has before it continues in a subdirectory. File systems allow 255; the
-  /// difference leaves room for the `+` and for what people's tools append.
+  /// The maximum length of a name before the key continues in a subdirectory. File systems allow 255 characters; the
+  /// difference is for the `+` and for suffixes that other tools append.
   package static let nameCharactersMax = 240
 
   /// The directories below `values/`, outermost first: the slot's first byte in hex, then one directory for
   /// each full name of a long key, named with a trailing `+`.
   package let directories: [String]
-  /// The number of the first of the directories, 0 to 255.
+  /// The number of the outermost directory, 0 to 255. It equals the key's group.
   package let shardNumber: Int
   /// The file's name in the last of the directories.
   package let fileName: String
 
-  /// The path of a key's value.
   package init(key: Key, slot: Slot) {
     shardNumber = slot.group
     if Self.isName(key.bytes) {
@@ -114,9 +118,9 @@ package struct ValuePath: Hashable, Sendable {
   /// The 256 directories directly below `values/`.
   package static let shards: [String] = (0..<Slot.groupCount).map(shard)
 
-  /// The key whose value lies at these names below a shard, or nil if they are not a key's.
+  /// Returns the key whose file has this path below a shard's directory, or nil if the path does not belong to a key.
   package static func key(names: [String]) -> Key? {
-    // Most names are their keys as they stand, which saves writing them anew for comparison.
+    // Most names equal their keys, which saves encoding the key again for the comparison below.
     if names.count == 1, let bytes = unescapedName(names[0]) { return try? Key(bytes) }
     var bytes: [UInt8] = []
     for (index, name) in names.enumerated() {
@@ -126,7 +130,7 @@ package struct ValuePath: Hashable, Sendable {
       bytes += part
     }
     guard let key = try? Key(bytes) else { return nil }
-    // Only the one spelling that a PUT would write counts, or two files could claim the same key.
+    // Accept only the canonical spelling that a PUT would write, or two files could claim the same key.
     let canonical = ValuePath(key: key, slot: Slot(digestByte0: 0, digestByte1: 0))
     return canonical.directories.dropFirst() + [canonical.fileName] == names ? key : nil
   }
@@ -145,13 +149,13 @@ package struct ValuePath: Hashable, Sendable {
     }
   }
 
-  /// The bytes of a name that is written without escapes, or nil.
+  /// Returns the bytes of a name that needs no escapes, or nil for any other name.
   private static func unescapedName(_ name: String) -> [UInt8]? {
     let bytes = Array(name.utf8)
     return isName(bytes) ? bytes : nil
   }
 
-  /// Whether a key is the name of its file as it stands, as most are.
+  /// Returns whether a key can be used as its file name unchanged, as most keys can.
   private static func isName(_ bytes: [UInt8]) -> Bool {
     guard bytes.count <= nameCharactersMax else { return false }
     for index in bytes.indices where !standsForItself(bytes[index], first: index == 0) { return false }

@@ -2,7 +2,8 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The directories of a data directory that hold values under the same names as `values/`: `joining/` and `refused/`.
+/// Access to the *shelves* `joining/` and `refused/`: directories that hold values under the same paths as `values/`,
+/// but whose values are not served.
 package struct Shelves: Sendable {
   private static let asideNameMax = 200
   static let refusalBytesMax = 256
@@ -11,25 +12,25 @@ package struct Shelves: Sendable {
   let syncs: Syncs
   let threads: StoreThreads?
 
-  /// The groups of which something lies in `joining/` or `refused/`.
+  /// Returns the groups that have a directory in the shelf `name`.
   package func groups(in name: String) throws(SystemError) -> [Int] { try dataDirectory.root.groups(in: name) }
 
-  /// Goes through the values of such a group.
+  /// Returns a walk over a group's files in the shelf `name`, or nil if the group has no directory there.
   package func walk(_ group: Int, in name: String) throws(SystemError) -> Walk? {
     try dataDirectory.root.walk(group, in: name)
   }
 
-  /// How many values of a group wait to be taken.
+  /// Returns the number of a group's values that wait in `joining/`.
   package func joiningCount(of group: Int) throws(SystemError) -> Int {
     try dataDirectory.root.valueCount(of: group, in: StoreName.joining)
   }
 
-  /// Where a key's value lies in `joining/` or `refused/`, or nil if it is not there.
+  /// Returns the directory and file name of a key's value in a shelf, or nil if the value is not there.
   package func place(of key: Key, in shelf: String) async throws(SystemError) -> (place: Walk.Place, name: String)? {
     try await threads.perform { () throws(SystemError) in try dataDirectory.root.place(of: key, in: shelf) }
   }
 
-  /// Opens a value that waits; nil if it is there no more, or only says that its key was deleted.
+  /// Opens a value in a shelf. Returns nil if the file is gone or is a tombstone.
   package func open(_ name: String, in place: Walk.Place) throws(StoreError) -> StoredValue? {
     let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(name)
     }
@@ -38,19 +39,20 @@ package struct Shelves: Sendable {
     return try StoredValue.read(file, status)
   }
 
-  /// Removes a value that the cluster has, durably: else it might be taken for one that is still to be stored.
+  /// Removes a value that the cluster has stored. The removal is synced, or a power cut could make the value look as if
+  /// it still had to be stored.
   package func removeTaken(_ name: String, in place: Walk.Place) async throws(SystemError) {
     _ = try place.directory.removeFile(name)
     try await syncs.sync(place.directory)
   }
 
-  /// Moves a value that the cluster does not take to `refused/`, with the reason beside it.
+  /// Moves a value that the cluster has refused to `refused/`, and records the reason in an attribute.
   package func refuse(
     _ key: Key, _ name: String, in place: Walk.Place, because reason: String
   ) throws(SystemError) {
     guard let file = try place.directory.openFile(name) else { return }
-    // The note of which value it replaces stays: without it, a value that fails to move would bring a deleted key back.
-    // Where there is no room for an attribute, the value counts.
+    // Keep `replacedAttribute`: without it, a value that fails to move could bring back a deleted key. If the reason
+    // cannot be recorded, the value is moved anyway.
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
     try file.sync()
     let refused = try dataDirectory.root.makeDurably(StoreName.refused)
@@ -60,7 +62,8 @@ package struct Shelves: Sendable {
     try place.directory.sync()
   }
 
-  /// When something last came into `refused/`, or went, in nanoseconds since 1970; nil if there is no such directory.
+  /// Returns when a file was last added to or removed from the shelf `name`, in nanoseconds since 1970. Returns nil if
+  /// the shelf does not exist.
   package func lastChange(in name: String) throws(SystemError) -> Int64? {
     guard let directory = try dataDirectory.root.directory(name),
       var latest = try dataDirectory.root.status(of: name)?.modifiedAtNanoseconds
@@ -71,7 +74,7 @@ package struct Shelves: Sendable {
     return latest
   }
 
-  /// How many values lie in `refused/`, by the reason.
+  /// Returns the number of values in `refused/` for each reason.
   package func refusals() throws(SystemError) -> [String: Int] {
     var counts: [String: Int] = [:]
     for group in try groups(in: StoreName.refused) {
@@ -87,7 +90,7 @@ package struct Shelves: Sendable {
     return counts
   }
 
-  /// Removes the directories in `joining/` that are empty by now, and then itself.
+  /// Removes the empty directories in `joining/`, and `joining/` itself if it is then empty.
   package func pruneJoining() throws(SystemError) {
     try Self.prune(StoreName.joining, in: dataDirectory.root)
   }
@@ -100,8 +103,8 @@ package struct Shelves: Sendable {
     _ = try parent.removeDirectory(name)
   }
 
-  /// Moves a value to where its key belongs below another directory, and returns that place. The group's directory in `target` must be
-  /// durable. If the name is taken, the value goes to `aside/`.
+  /// Moves a value to its key's path below `target`, and returns the directory of that path. The group's directory in
+  /// `target` must already be durable. If the name is taken, the value is moved to `aside/` instead.
   func move(
     _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
   ) throws(SystemError) -> Directory {
@@ -116,7 +119,7 @@ package struct Shelves: Sendable {
     return directory
   }
 
-  /// Moves a file to `aside/`: one that is no value, or for whose name there is no place.
+  /// Durably moves a file to `aside/`, because it is not a value or because its name is taken at its destination.
   package func putAside(_ name: String, of key: Key? = nil, in place: Walk.Place) throws(SystemError) {
     guard let status = try place.directory.status(of: name) else { return }
     let aside = try dataDirectory.root.makeDurably(StoreName.aside)
@@ -127,7 +130,8 @@ package struct Shelves: Sendable {
     try place.directory.sync()
   }
 
-  /// Only for `apply`, under the key's lock. A file that cannot be read may be a value.
+  /// Moves a file to `refused/`, or removes it if it is a tombstone or a delete marker. An unreadable file is moved,
+  /// because it may be a value. Only `KeyChanges.apply` may call this, under the key's lock.
   func moveToRefused(_ key: Key, _ name: String, from place: Walk.Place) throws(SystemError) {
     if let file = try? place.directory.openFile(name) {
       if let attribute = try? ValueAttribute.read(file, of: key),
@@ -142,30 +146,30 @@ package struct Shelves: Sendable {
 }
 
 extension StoredValue {
-  /// Whether an administrator has sent it back from `refused/`.
+  /// Whether an administrator has moved this value back from `refused/`, to be stored again.
   package var isAdopted: Bool {
     [StoreName.refusalAttribute, StoreName.replacedAttribute].contains {
       (try? file.attribute($0, bytesMax: Shelves.refusalBytesMax)) != nil
     }
   }
 
-  /// Notes durably which of the cluster's values this one, which waits in `joining/`, is to replace.
+  /// Durably records the entity tag of the cluster's value that this value in `joining/` is to replace.
   package func noteReplaced(entityTag: String) throws(SystemError) {
     try file.setAttribute(StoreName.replacedAttribute, Array(entityTag.utf8))
     try file.sync()
   }
 }
 
-/// For tools that do not open the store.
+/// Operations on the shelves of a data directory, which also work for tools that do not open the store.
 extension Directory {
-  /// The groups that have a directory there.
+  /// Returns the groups that have a directory in the subdirectory `name`.
   func groups(in name: String) throws(SystemError) -> [Int] {
     guard let directory = try directory(name) else { return [] }
     let names = Set(try directory.names())
     return ValuePath.shards.indices.filter { names.contains(ValuePath.shards[$0]) }
   }
 
-  /// Goes through a group's values there, or nil if it has no directory.
+  /// Returns a walk over a group's files in the subdirectory `name`, or nil if the group has no directory there.
   func walk(_ group: Int, in name: String) throws(SystemError) -> Walk? {
     guard let directory = try directory(name), try directory.status(of: ValuePath.shards[group]) != nil else {
       return nil
@@ -173,7 +177,7 @@ extension Directory {
     return try Walk(values: directory, shard: ValuePath.shards[group], in: name)
   }
 
-  /// How many values of a group lie there.
+  /// Returns the number of a group's values in the subdirectory `name`.
   func valueCount(of group: Int, in name: String) throws(SystemError) -> Int {
     var walk = try walk(group, in: name)
     var count = 0
@@ -181,7 +185,7 @@ extension Directory {
     return count
   }
 
-  /// Where a key's value lies there, or nil if none does.
+  /// Returns the directory and file name of a key's value in the subdirectory `name`, or nil if the value is not there.
   func place(of key: Key, in name: String) throws(SystemError) -> (place: Walk.Place, name: String)? {
     let path = ValuePath(key: key, slot: key.slot)
     guard var directory = try directory(name) else { return nil }
@@ -193,7 +197,8 @@ extension Directory {
     return (Walk.Place(directory, [name] + path.directories), path.fileName)
   }
 
-  /// The same for a value that is to come there: makes what is missing on the way, durably.
+  /// Returns the directory and file name for a key's value in the subdirectory `name`, and durably creates any missing
+  /// directories.
   func makePlace(
     of key: Key, in name: String, forOwner: Bool = false
   ) throws(SystemError) -> (place: Walk.Place, name: String) {
@@ -203,12 +208,12 @@ extension Directory {
     return (Walk.Place(directory, [name] + path.directories), path.fileName)
   }
 
-  /// Opens a directory that files are to move into, which a power cut must not take away with them. What root makes `forOwner`
-  /// belongs to the owner of this directory.
+  /// Creates a subdirectory if necessary, makes it durable and opens it, so that a power cut cannot lose it along with
+  /// the files moved into it. With `forOwner`, a process that runs as root gives it to the owner of this directory.
   func makeDurably(_ name: String, forOwner: Bool = false) throws(SystemError) -> Directory {
     let directory = try makeAndOpen(name)
     if forOwner { try directory.give(toOwnerOf: self) }
-    // Also if it was there: an earlier call may have failed to sync.
+    // Sync even if the directory already existed, because an earlier call may have failed to sync.
     try sync()
     return directory
   }

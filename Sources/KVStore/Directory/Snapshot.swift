@@ -2,26 +2,29 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A copy of a data directory that does not change, made of hard links while the node runs.
+/// An unchanging copy of a data directory, made of hard links while the node runs.
 ///
-/// A program that copies the live directory reads a file's attributes and its bytes at different moments, and may pair those of
-/// two versions. It also copies a list and its parts at different moments, on different hosts. So a snapshot takes two steps:
-/// `begin` links all values, and `finish`, once every host has begun, adds the parts that have come since. Each list was in force
-/// at its host's first step, so its parts were stored before any second step, and stay for `PartRetention=`.
+/// A program that copies the live directory reads a file's attributes and its bytes at different moments, and may
+/// combine those of two versions. It also copies a part list and its parts at different moments, on different hosts. A
+/// snapshot therefore takes two steps: `begin` links all values, and `finish`, which runs once every host has begun,
+/// adds the parts that have arrived since. Each part list was current during its host's first step, so its parts were
+/// stored before any second step and are kept for `PartRetention=`.
 package struct Snapshot: ~Copyable, Sendable {
   /// Why a snapshot cannot be made, in one line.
   package struct Failure: Error, CustomStringConvertible {
     package let description: String
   }
 
-  /// The directory of a finished one, in the data directory.
+  /// The name of a finished snapshot's directory in the data directory.
   package static let name = "snapshot"
-  /// How the names of those of `kvctl backup` begin. Each run has its own, so no run copies or finishes another's.
+  /// The name prefix of the snapshots that `kvctl backup` makes. Each run has its own snapshot, so no run copies or
+  /// finishes another run's.
   private static let backupPrefix = "snapshot-"
-  /// How often a file is opened again because it was replaced before it got its link.
+  /// The maximum number of attempts to link a file that keeps being replaced between opening and linking.
   private static let attemptsMax = 100
   private static let copiedBytesMax = 16 << 20
-  /// Values may be on their way from the first of these to the others. Quarantine is for the marks among the values.
+  /// The directories to link, in an order in which values move, so that a moving value is not missed. `quarantine/` is
+  /// included because marks in `values/` refer to it.
   private static let linkedNames = [
     StoreName.joining, StoreName.refused, StoreName.aside, StoreName.values, StoreName.quarantine,
   ]
@@ -40,39 +43,40 @@ package struct Snapshot: ~Copyable, Sendable {
     finishedName = backup.map { "\(Self.backupPrefix)\($0)" } ?? Self.name
   }
 
-  /// Where it is once it is finished.
+  /// The path of the snapshot once it is finished.
   package var finishedPath: String { "\(path)/\(finishedName)" }
 
-  /// Whether a name in a data directory is that of a snapshot, finished or not.
+  /// Returns whether a name in a data directory is that of a snapshot, finished or not.
   static func isSnapshot(_ name: String) -> Bool {
     name == Self.name || name == "\(Self.name).new" || isOfBackup(name)
   }
 
-  /// An administrator's own `snapshot-monday` is none.
+  /// Returns whether a name is that of a snapshot of `kvctl backup`. An administrator's own `snapshot-monday` does not
+  /// match.
   private static func isOfBackup(_ name: String) -> Bool {
     let rest = name.dropFirst(backupPrefix.count).dropLast(name.hasSuffix(".new") ? ".new".count : 0)
     return name.hasPrefix(backupPrefix) && BackupName(String(rest)) != nil
   }
 
-  /// Removes it, finished or not.
+  /// Removes this snapshot, whether it is finished or not.
   package borrowing func discard() throws(Failure) {
     try naming { () throws(SystemError) in for name in [finishedName, begunName] { try discard(name) } }
   }
 
-  /// Removes those of all runs of `kvctl backup`.
+  /// Removes the snapshots of all runs of `kvctl backup`.
   package borrowing func discardBackups() throws(Failure) {
     try naming { () throws(SystemError) in
       for name in try root.names() where Self.isOfBackup(name) { try discard(name) }
     }
   }
 
-  /// Links all values, in place of any earlier snapshot. Returns how many files they are.
+  /// Discards any earlier snapshot of this name, links all values, and returns the number of linked files.
   package borrowing func begin() throws(Failure) -> Int {
     guard try layout(in: root)?.next == nil else { throw Self.moved }
     try discard()
     return try naming { () throws(SystemError) in
       let target = try make(begunName, in: root)
-      // These come first: the disk must not seem to have come further than its values.
+      // Copy these files first, so that the snapshot's recorded progress is never ahead of its values.
       for name in [
         StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth, StoreName.label,
         StoreName.disks, StoreName.settings,
@@ -87,13 +91,15 @@ package struct Snapshot: ~Copyable, Sendable {
       }
       count += try linkVersionsKeptMeanwhile(to: target)
       try root.syncFileSystem()
-      // It comes last, as it may have changed to allow packed files, and shows that this step is complete.
+      // Copy `format` last: it may have changed to allow compressed files, and its presence shows that this step is
+      // complete.
       try copy(StoreName.format, to: target)
       return count
     }
   }
 
-  /// Adds the parts that have come since `begin`, and gives the snapshot its name. Returns how many they are.
+  /// Links the parts that have arrived since `begin`, and renames the snapshot to its final name. Returns the number of
+  /// added parts.
   package borrowing func finish(partRetention: Duration) throws(Failure) -> Int {
     guard let target = try naming({ () throws(SystemError) in try root.directory(begunName) }),
       (try? target.status(of: StoreName.format)) != nil, let first = try? target.status(of: StoreName.identifier)
@@ -120,7 +126,8 @@ package struct Snapshot: ~Copyable, Sendable {
     return count
   }
 
-  /// A key that is replaced after its directory was read gets a link to the new version, so the earlier ones are looked for again.
+  /// Links the old versions that were created during the first pass, and returns their number. If a key is replaced
+  /// after its directory was read, the first pass links the new version and misses the earlier ones.
   private borrowing func linkVersionsKeptMeanwhile(to target: borrowing Directory) throws(SystemError) -> Int {
     let format = Array(DataDirectory.versionsFormat.utf8)
     guard try root.contents(of: StoreName.format, bytesMax: Self.copiedBytesMax) == format else { return 0 }
@@ -133,7 +140,7 @@ package struct Snapshot: ~Copyable, Sendable {
     }
   }
 
-  /// The key of a file below `values/`.
+  /// Returns the key of a file below `values/`.
   private static func key(at path: [String]) -> Key? { ValuePath.key(names: Array(path.dropFirst(2))) }
 
   private static func attribute(at path: ArraySlice<String>, in parent: borrowing Directory) throws(SystemError)
@@ -148,7 +155,8 @@ package struct Snapshot: ~Copyable, Sendable {
     return try ValueAttribute.read(file)
   }
 
-  /// A value could leave one host before its snapshot, and reach the other after that one's.
+  /// The failure during a layout change, when a value could leave one host before its snapshot and reach another host
+  /// after that host's snapshot.
   private static let moved = Failure(
     description: "the list of hosts is changing, so a snapshot may lack values: begin again after kvctl status --wait")
 
@@ -171,7 +179,8 @@ package struct Snapshot: ~Copyable, Sendable {
     return directory
   }
 
-  /// The node writes these files in place, so a link would not keep them as they are.
+  /// Copies a file of the data directory into the snapshot. The node rewrites these files in place, so a hard link
+  /// would not preserve their contents.
   private borrowing func copy(_ name: String, to target: borrowing Directory) throws(SystemError) {
     guard let bytes = try root.contents(of: name, bytesMax: Self.copiedBytesMax) else { return }
     try target.replaceFile(name, by: "\(name).new", bytes)
@@ -182,14 +191,15 @@ package struct Snapshot: ~Copyable, Sendable {
     try target.openFile(name)?.setAttribute(attribute, value)
   }
 
-  /// Links the files below a directory that are wanted and have no link yet. Returns how many they are.
+  /// Recursively links the files that `isWanted` selects and that have no link yet. Returns the number of new links.
   private borrowing func link(
     _ name: String, in parent: borrowing Directory, to targetParent: borrowing Directory, _ path: [String],
     where isWanted: ([String]) throws(SystemError) -> Bool
   ) throws(SystemError) -> Int {
     guard let source = try parent.directory(name) else { return 0 }
     let target = try make(name, in: targetParent)
-    // On btrfs a name that is replaced while the directory is read may be skipped. Twice in a row it hardly is.
+    // On btrfs, a name that is replaced while the directory is read may be skipped. It is very unlikely to be skipped
+    // twice.
     let names = Set(try source.names()).union(try source.names())
     var count = 0
     for name in names {
@@ -204,7 +214,7 @@ package struct Snapshot: ~Copyable, Sendable {
     return count
   }
 
-  /// False if the key has been deleted, or the name is not that of a regular file.
+  /// Links one file. Returns false if the file has been deleted or is not a regular file.
   private static func link(
     _ name: String, in source: borrowing Directory, to target: borrowing Directory
   ) throws(SystemError) -> Bool {
@@ -222,7 +232,7 @@ package struct Snapshot: ~Copyable, Sendable {
 
   private borrowing func discard(_ name: String) throws(SystemError) {
     if try root.status(of: name)?.isDirectory == true, let directory = try root.directory(name) {
-      // First, so that what is left after a crash is not taken for a store.
+      // Remove `format` first, so that the remains after a crash are not mistaken for a store.
       _ = try directory.removeFile(StoreName.format)
       try directory.sync()
     }

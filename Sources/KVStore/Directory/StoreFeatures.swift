@@ -1,7 +1,7 @@
 import KVLinux
 import Synchronization
 
-/// Which of copies, versions and packed files a store has to reckon with.
+/// Flags that say whether a store may have replicated values, versions and compressed files.
 package final class StoreFeatures: Sendable {
   private let dataDirectory: DataDirectory
   private let allowsVersions: Atomic<Bool>
@@ -19,13 +19,15 @@ package final class StoreFeatures: Sendable {
     set { copiesFlag.store(newValue, ordering: .relaxed) }
   }
 
-  /// Whether the format allowed packed files when values were last counted. Only counts rely on it.
+  /// Whether the format allowed compressed files when the values were last counted. Only the usage counts rely on this
+  /// flag.
   var mayHavePacked: Bool {
     get { packedFlag.load(ordering: .relaxed) }
     set { packedFlag.store(newValue, ordering: .relaxed) }
   }
 
-  /// Makes earlier releases refuse the store, durably. They would serve markers as values, and lose what they replace.
+  /// Durably raises the store's format to allow versions. Earlier releases then refuse the store; they would serve
+  /// delete markers as values and lose the versions that they overwrite.
   package func allowVersions() throws(SystemError) {
     if mayHaveVersions { return }
     try DataDirectory.changingFormat(in: dataDirectory.root) { () throws(SystemError) in
@@ -36,6 +38,6 @@ package final class StoreFeatures: Sendable {
     }
   }
 
-  /// Whether keys may have versions, or ever had.
+  /// Whether the store's format allows versions. Once true, it stays true.
   package var mayHaveVersions: Bool { allowsVersions.load(ordering: .acquiring) }
 }

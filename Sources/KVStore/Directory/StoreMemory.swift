@@ -3,21 +3,20 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// What a data directory's store is called, for ever: 32 hexadecimal digits, chosen when the store is made.
+/// The permanent identifier of a store: 32 random hexadecimal digits, chosen when the store is created.
 package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
   private static let digitCount = 32
 
-  /// The digits.
   package let description: String
 
-  /// A new one, that no other store has.
+  /// Returns a new random identifier.
   static func random() -> StoreIdentifier {
     StoreIdentifier(description: Hexadecimal.digits(.random(count: digitCount / 2)))
   }
 
   private init(description: String) { self.description = description }
 
-  /// Reads the digits; nil for anything else.
+  /// Parses 32 lower-case hexadecimal digits. Returns nil for any other text.
   init?(_ text: some Collection<UInt8>) {
     let digits = String(decoding: text, as: UTF8.self)
     guard digits.utf8.count == Self.digitCount,
@@ -28,7 +27,7 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
 
   private static let bytesMax = digitCount + 1
 
-  /// The identifier of the store in a data directory, or nil if it has none.
+  /// Reads the identifier of the store in a data directory. Returns nil if the store has none.
   static func read(in root: borrowing Directory, _ path: String) throws(StoreOpenError) -> StoreIdentifier? {
     let found: [UInt8]?
     do throws(SystemError) {
@@ -44,10 +43,12 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// Remembers, in a directory that does not lie on the data disk, which store a data directory had and how far it had come. A
-/// disk that is not mounted leaves an empty directory or an old copy in its place, which must not be served.
+/// The host's record of which store a data directory held and how far that store had progressed. It is kept in the
+/// state directory, which is not on the data disk. An unmounted disk leaves an empty directory or an old copy in its
+/// place, and the node must not serve that.
 ///
-/// The administrator confirms any change by removing one file, the marker. The progress counts only beside it.
+/// The administrator confirms an intended change by removing one file, the marker. The recorded progress is enforced
+/// only while the marker exists.
 final class StoreMemory: Sendable {
   static let markerName = "store"
   private static let progressName = "progress"
@@ -65,8 +66,8 @@ final class StoreMemory: Sendable {
 
   private var markerPath: String { "\(statePath)/\(Self.markerName)" }
 
-  /// Fails unless the directory holds the store that the host served last, as the host left it. If `DataDirectory=` was
-  /// changed, any other store or copy is accepted, but no older state of the same store.
+  /// Throws unless the directory holds the store that the host served last, in the state in which the host left it. If
+  /// `DataDirectory=` was changed, any other store or copy is accepted, but not an older state of the same store.
   func check(_ root: borrowing Directory, hasFormat: Bool, _ found: StoreIdentifier?) throws(StoreOpenError) {
     guard let (known, isSamePath) = try marker() else { return }
     guard known == found else {
@@ -74,7 +75,7 @@ final class StoreMemory: Sendable {
       guard hasFormat || found != nil else { throw .vanished(path: dataPath, known, marker: markerPath) }
       throw .replaced(path: dataPath, found: found, known, marker: markerPath)
     }
-    // Earlier releases wrote none.
+    // Earlier releases did not record their progress.
     guard let progress = try progress() else { return }
     if progress.isAhead(of: try NodeRecord.read(in: root, dataPath)) {
       throw .older(path: dataPath, marker: markerPath)
@@ -84,12 +85,13 @@ final class StoreMemory: Sendable {
     }
   }
 
-  /// Whether the directory is known to be as recent as this host left it, whatever the administrator has confirmed.
+  /// Returns whether the directory is known to be as recent as this host left it, even if the administrator has removed
+  /// the marker.
   func vouches(for root: borrowing Directory) -> Bool {
     (try? progress()?.isAhead(of: NodeRecord.read(in: root, dataPath))) == false
   }
 
-  /// Remembers the store, durably.
+  /// Durably records the store's identifier and path. If either has changed, the recorded progress is discarded.
   func remember(_ identifier: StoreIdentifier) throws(StoreOpenError) {
     if case (identifier, true)? = try marker() { return }
     do throws(SystemError) {
@@ -102,8 +104,8 @@ final class StoreMemory: Sendable {
     }
   }
 
-  /// Remembers how far the store has come, if that has changed. The data directory must have it durably already: otherwise
-  /// a power cut would look like a restore.
+  /// Records the store's progress, if it has changed. The progress must already be durable in the data directory, or a
+  /// power cut would look like a restore.
   func remember(_ progress: StoreProgress) throws(SystemError) {
     try written.withLock { written throws(SystemError) in
       guard written != progress, written?.isClosed != true else { return }
@@ -113,7 +115,8 @@ final class StoreMemory: Sendable {
     }
   }
 
-  /// The store that the host served last, and whether that was in this data directory; nil if none is remembered.
+  /// Returns the store that the host served last, and whether it was in this data directory. Returns nil if none is
+  /// recorded.
   private func marker() throws(StoreOpenError) -> (StoreIdentifier, isSamePath: Bool)? {
     guard let text = try contents(of: Self.markerName, bytesMax: Self.markerBytesMax) else { return nil }
     let parts = text.split(separator: UInt8(ascii: " "), maxSplits: 1)

@@ -1,33 +1,35 @@
-/// How far a store had come when its host last served it, and which copy of the store that was. The state directory keeps it
-/// in the file `progress`, which docs/internals/formats.md specifies.
+/// How far a store had progressed when its host last served it, and which copy of the store that was. It reveals a
+/// store that was restored or copied. It is kept in the state directory's file `progress`, which
+/// docs/internals/formats.md specifies.
 struct StoreProgress: Equatable, Sendable {
   static let bytesMax = 256
   private static let heading = "kvnode progress 1"
   private static let closedLine = "closed"
 
-  /// As in the file `node`.
+  /// The store's `NodeRecord.bootCount`.
   let bootCount: UInt64
-  /// The highest counter of a ballot that was used.
+  /// The highest ballot counter that was used.
   let used: UInt64
   /// When the file `id` was created; 0 if the file system does not record that. A copy has another time. Unlike a device
   /// number, which is all that XFS reports as its file system's id, it stays the same across reboots.
   let createdAtNanoseconds: UInt64
-  /// Whether the node stopped in good order, which lowers the horizon to `used`.
+  /// Whether the node stopped cleanly, which lowers the horizon to `used`.
   let isClosed: Bool
 
-  /// Whether a store with this file `node`, or without one, is from before this progress was made.
+  /// Returns whether a store with the given `node` file is older than this progress. A store without that file always
+  /// is.
   func isAhead(of record: NodeRecord?) -> Bool {
     guard let record else { return true }
     guard record.bootCount == bootCount else { return record.bootCount < bootCount }
     return isClosed ? record.horizon != used : record.horizon < used
   }
 
-  /// Whether a store whose file `id` was created at that time is known to be another copy.
+  /// Returns whether a store whose `id` file was created at the given time is known to be a different copy.
   func isOfOtherCopy(than createdAtNanoseconds: UInt64) -> Bool {
     createdAtNanoseconds != self.createdAtNanoseconds && min(createdAtNanoseconds, self.createdAtNanoseconds) > 0
   }
 
-  /// The file's text.
+  /// The content of the `progress` file.
   var text: String {
     "\(Self.heading)\nboots \(bootCount)\nused \(used)\ncreated \(createdAtNanoseconds)\n"
       + (isClosed ? "\(Self.closedLine)\n" : "")
@@ -35,7 +37,7 @@ struct StoreProgress: Equatable, Sendable {
 }
 
 extension StoreProgress {
-  /// Reads the file's text; nil for anything that `text` does not write.
+  /// Parses the content of the `progress` file. Returns nil for anything that `text` would not produce.
   init?(_ text: [UInt8]) {
     let lines = String(decoding: text, as: UTF8.self).split(separator: "\n")
     let numbers = lines.dropFirst().compactMap { $0.split(separator: " ").last.flatMap { UInt64($0) } }

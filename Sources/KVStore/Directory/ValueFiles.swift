@@ -2,12 +2,13 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The files below `values/`: where a key's file lies, and what this process knows of it.
+/// Access to the files below `values/`. It locates and opens a key's file, and holds this process's per-key state:
+/// locks, pending syncs, cached metadata and read failures.
 package final class ValueFiles: Sendable {
-  /// How often a commit makes its directories again because a DEL took them away meanwhile.
+  /// The maximum number of attempts to create a key's directories, which a concurrent DELETE may remove.
   static let placeAttemptsMax = 16
 
-  /// The directory that a key's value lies in, open.
+  /// The open directory that holds, or would hold, a key's file.
   struct Place: ~Copyable {
     let key: Key
     let path: ValuePath
@@ -16,11 +17,11 @@ package final class ValueFiles: Sendable {
 
   let dataDirectory: DataDirectory
   let syncs: Syncs
-  /// What readers have found out about files.
+  /// The cache of the metadata that readers have read from files.
   let knownValues: KnownValues
   let threads: StoreThreads?
   package let readFailures = ReadFailures()
-  /// What readers can see and the disk may not have yet.
+  /// The changes that are visible to readers but may not be durable yet.
   let pendingSyncs = PendingSyncs()
   let locks = CommitLocks()
   let damages = Atomic(0)
@@ -30,12 +31,12 @@ package final class ValueFiles: Sendable {
     self.threads = threads
   }
 
-  /// Runs work that may block on the disk.
+  /// Runs work that may block on the disk, on the store's threads.
   func perform<Outcome, Failure>(_ work: () async throws(Failure) -> Outcome) async throws(Failure) -> Outcome {
     try await threads.perform(work)
   }
 
-  /// Opens the directory that a key's value would lie in, or nil if it is not there.
+  /// Opens the directory that would hold a key's file. Returns nil if the directory does not exist.
   func openPlace(of key: Key) throws(StoreError) -> Place? {
     assert(threads?.isCurrent ?? true, "a call that may block is made outside the store's threads")
     let path = ValuePath(key: key, slot: key.slot)
@@ -46,7 +47,7 @@ package final class ValueFiles: Sendable {
     return Place(key: key, path: path, directory: directory)
   }
 
-  /// Opens the directory that a key's value is to lie in, after making it durably where it is missing.
+  /// Opens the directory for a key's file, and durably creates it if it is missing.
   nonisolated(nonsending) func makePlace(of key: Key) async throws(StoreError) -> Place {
     let path = ValuePath(key: key, slot: key.slot)
     var attempts = 0
@@ -55,7 +56,7 @@ package final class ValueFiles: Sendable {
       do throws(SystemError) {
         return Place(key: key, path: path, directory: try await makeDirectories(path.directories))
       } catch {
-        // A DEL of another key took an emptied directory away in between.
+        // A DELETE of another key removed an empty directory in the meantime.
         guard error.isAbsent, attempts < Self.placeAttemptsMax else { throw StoreError(writing: error) }
       }
     }
@@ -65,14 +66,14 @@ package final class ValueFiles: Sendable {
     var directory = try dataDirectory.values.makeAndOpen(names[0])
     for name in names.dropFirst() {
       let next = try directory.makeAndOpen(name)
-      // Also where it was there already: the task that made it may not have synced it yet.
+      // Sync even if the directory already existed, because the task that created it may not have synced it yet.
       try await syncs.sync(directory)
       directory = next
     }
     return directory
   }
 
-  /// Takes away directories of a long key that are empty now, innermost first.
+  /// Removes the directories of a long key that are now empty, innermost first.
   func pruneDirectories(of path: ValuePath) throws(StoreError) {
     do throws(SystemError) {
       for depth in stride(from: path.directories.count - 1, to: 0, by: -1) {
@@ -93,7 +94,7 @@ package final class ValueFiles: Sendable {
         let slot = key.slot
         if slot.group == group, isWanted(slot) { keys.append(key) }
       case .stray: continue
-      // Without it a group would be silently short.
+      // Skipping the entry would silently omit keys of the group.
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }

@@ -1,13 +1,13 @@
 import KVCore
 import KVLinux
 
-/// Goes through the files of one of the 256 directories below `values/`, one at a time, without keeping them.
+/// An iterator over the files of one of the 256 directories below `values/`, including the subdirectories of long keys.
+/// It holds only the names of the directories that it is currently in.
 package struct Walk {
-  /// A directory on the way, open.
+  /// An open directory that the walk has entered.
   package final class Place: Sendable {
-    /// The directory.
     package let directory: Directory
-    /// The names that lead to it from the data directory.
+    /// The components of the directory's path, relative to the data directory.
     package let path: [String]
 
     init(_ directory: consuming Directory, _ path: [String]) {
@@ -16,16 +16,18 @@ package struct Walk {
     }
   }
 
-  /// What lies there under a name.
+  /// One directory entry that the walk has found.
   package enum Entry: Sendable {
-    /// The value of a key, if the key belongs into this shard; or what says that the key was deleted.
+    /// A file whose name belongs to a key: a value, a tombstone or a mark. The caller must check whether the key
+    /// belongs in this shard.
     case value(Key, Place, name: String)
-    /// What no PUT would have named so.
+    /// A file whose name does not belong to any key.
     case stray(Place, name: String)
-    /// A directory or an entry, at that path below the data directory, that cannot be looked at.
+    /// A directory or entry that cannot be read. The path is relative to the data directory.
     case unreadable(path: [String], SystemError)
   }
 
+  /// A directory in progress, with the names that have yet to be visited.
   private struct Level {
     let place: Place
     var names: ArraySlice<String>
@@ -33,14 +35,15 @@ package struct Walk {
 
   private var levels: [Level] = []
 
-  /// A walk that has not begun; fails if the shard cannot be read, for without it nothing would be whole.
+  /// Starts a walk. Throws if the shard's directory cannot be read, because any result would then be incomplete.
   package init(values: borrowing Directory, shard: String, in name: String = "values") throws(SystemError) {
     guard let directory = try values.directory(shard) else { throw .absent(call: "openat") }
     let names = try directory.namesByInode()
     levels = [Level(place: Place(directory, [name, shard]), names: names[...])]
   }
 
-  /// The next entry, or nil after the last. The order is that of the inodes, which spares a rotating disk most seeks.
+  /// Returns the next entry, or nil after the last. Entries come in inode order, which saves most seeks on a rotating
+  /// disk.
   package mutating func next() -> Entry? {
     while let last = levels.indices.last {
       guard let name = levels[last].names.popFirst() else {
@@ -63,7 +66,7 @@ package struct Walk {
     return nil
   }
 
-  /// Names that end in `+` are directories of long keys.
+  /// Opens the entry if it is a directory of long keys, whose name ends in `+`. Returns nil for any other entry.
   private func directory(_ name: String, in place: Place) throws(SystemError) -> Level? {
     guard name.hasSuffix("+"), place.path.count < Key.bytesMax,
       try place.directory.status(of: name)?.isDirectory == true, let directory = try place.directory.directory(name)
@@ -74,8 +77,8 @@ package struct Walk {
 }
 
 extension Walk {
-  /// Calls `visit` with each key in a shard that has a value, in no order. A file that an operator moved to another directory
-  /// is none.
+  /// Calls `visit` with each key in a shard that has a value, in no particular order. Skips files whose keys belong in
+  /// another shard, such as those that an operator has moved.
   static func forEachKey(
     shard number: Int, of values: borrowing Directory, _ visit: (Key, Slot) -> Void
   ) throws(SystemError) {
@@ -87,7 +90,7 @@ extension Walk {
         guard slot.group == number, let status = try place.directory.status(of: name) else { continue }
         if try !place.directory.isDeletion(name, status) { visit(key, slot) }
       case .stray: continue
-      // Without it a count would be silently short.
+      // Skipping the entry would silently make a count too low.
       case .unreadable(let path, let error): throw error.naming(path)
       }
     }

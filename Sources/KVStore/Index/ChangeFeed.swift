@@ -2,23 +2,25 @@ import KVCore
 import KVHTTP
 import Synchronization
 
-/// The keys of a store that have changed, for one reader that would otherwise have to list them all.
+/// A queue of a store's changed keys, for a single reader that would otherwise have to list all keys.
 package final class ChangeFeed: Sendable {
+  /// One change of one key.
   package struct Change: Sendable {
     package let key: Key
     package let kind: Kind
   }
 
+  /// The effect of a change on the key's value. `unknown` means that the reader must look the key up.
   package enum Kind: Sendable {
     case stored(at: HTTPDate)
     case removed
     case unknown
   }
 
-  /// The reader is to come every few seconds.
+  /// The maximum number of queued changes. The reader is expected to collect them every few seconds.
   private static let countMax = 16_384
 
-  /// Nil while there is no reader, or once it has fallen behind.
+  /// The queued changes; nil while there is no reader, or once the reader has fallen behind.
   private let changes = Mutex<[Change]?>(nil)
 
   func note(_ key: Key, _ listing: IndexChanges.Listing) {
@@ -33,9 +35,10 @@ package final class ChangeFeed: Sendable {
     }
   }
 
-  /// The changes since the last call. Nil if they are not all known, as at the first call.
+  /// Returns and clears the changes since the last call. Returns nil if some are unknown, as at the first call or after
+  /// an overflow.
   package func take() -> [Change]? { changes.withLock { exchange(&$0, with: []) } }
 
-  /// Keeps no changes until the next `take`.
+  /// Stops collecting changes until the next call of `take`.
   package func close() { changes.withLock { $0 = nil } }
 }

@@ -2,19 +2,21 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The file `index/changing`: the keys whose files may be ahead of the index, for the start after a kill.
+/// The file `index/changing`, which lists the keys whose files may be newer than the index. It lets a node reuse the
+/// index after its process was killed.
 ///
-/// Neither it nor the index is synced. So it counts only in the same boot and mount, in which the kernel has kept all writes.
+/// Neither this file nor the index is synced. The file is therefore valid only within the same boot and mount, in which
+/// the kernel has kept all writes.
 final class ChangingKeys: Sendable {
-  /// What a killed process has left.
+  /// The state that a killed process has left in the file.
   struct Remains {
     let keys: [Key]
-    /// The groups whose directories have changed after its last write to the file.
+    /// The groups whose directories changed after that process last wrote to the file.
     let changedGroups: [Int]
   }
 
   private struct State {
-    /// The entries that may be written over. The first entry of the file is its header.
+    /// The numbers of the entries that may be reused. Entry 0 is the file's header.
     var free: [Int] = []
     var entryCount = 1
     var isAbandoned = false
@@ -23,7 +25,7 @@ final class ChangingKeys: Sendable {
 
   static let name = "changing"
   private static let entryBytes = 4 + Key.bytesMax
-  /// Many times a batch.
+  /// The maximum number of entries in the file, which is many times the size of a batch of index changes.
   private static let entriesMax = 4096
 
   private let place: IndexPlace
@@ -31,17 +33,19 @@ final class ChangingKeys: Sendable {
   private let file: File
   private let state = Mutex(State())
 
-  /// Makes the file, which vouches for nothing yet. Nil if the mount cannot be recognized again, or there is no room.
+  /// Creates the file, without a valid header yet. Returns nil if the mount has no recognizable identity, or if the
+  /// file cannot be created.
   init?(in place: IndexPlace) {
     guard let mount = place.mountIdentity else { return nil }
     do { file = try place.directory.createFile(Self.name) } catch { return nil }
     (self.place, self.mount) = (place, mount)
   }
 
-  /// Reads and removes the file of the last process. Nil if it does not vouch for the index.
+  /// Reads and removes the file that the previous process left. Returns nil if there is none, or if it does not certify
+  /// the present index.
   static func takeRemains(in place: IndexPlace) throws(SystemError) -> Remains? {
     guard let file = try place.directory.openFile(name) else { return nil }
-    // If a damaged index ends this process too, the next one begins a new one.
+    // Remove the file first: if a damaged index crashes this process too, the next process starts a new index.
     _ = try place.directory.removeFile(name)
     let (status, bytes) = (try file.status(), try file.contents(bytesMax: entriesMax * entryBytes))
     guard let mount = place.mountIdentity, !place.isRestored(since: status),
@@ -59,14 +63,16 @@ final class ChangingKeys: Sendable {
     return Remains(keys: keys, changedGroups: changedGroups)
   }
 
-  /// An earlier release replaces the map's file after a kill, and leaves this one alone.
+  /// Returns the header, which identifies the mount and the map's file. The latter is needed because an earlier release
+  /// replaces the map's file after a kill but leaves `changing` in place.
   private static func header(_ mount: String, _ place: IndexPlace) throws(SystemError) -> [UInt8] {
     let inode = try place.directory.status(of: OrderedMap.fileName)?.inode ?? 0
     let createdAt = place.directory.createdAtNanoseconds(of: OrderedMap.fileName)
     return Array("kvnode changing 2 \(mount) \(inode) \(createdAt)\n".utf8)
   }
 
-  /// Writes a key down before its file changes, and returns its entry. Fails only if a file that would lack the key stays.
+  /// Records a key before its file changes, and returns the number of its entry. If the key cannot be recorded, removes
+  /// `changing` and returns nil. Throws only if that removal fails, which would leave a file that lacks the key.
   func announce(_ key: Key) throws(SystemError) -> Int? {
     let entry = state.withLock { state -> Int? in
       guard !state.isAbandoned else { return nil }
@@ -85,19 +91,19 @@ final class ChangingKeys: Sendable {
   /// Frees entries whose changes are in the index.
   func release(_ entries: [Int]) { state.withLock { $0.free += entries } }
 
-  /// Says that the index lacks no change but those of the keys in the file, up to now.
+  /// Writes a valid header, which certifies that the index has all changes except those of the keys in this file.
   func vouch() { setHeader(try? Self.header(mount, place)) }
 
-  /// Takes that back.
+  /// Invalidates the header, so that the next start does not trust the index.
   func withdraw() { setHeader([0]) }
 
   private func setHeader(_ header: [UInt8]?) {
     if let header, !state.withLock({ $0.isAbandoned }), (try? write(header, as: 0)) != nil { return }
-    // The next change tries again.
+    // If the removal fails, the next change retries it.
     try? abandon()
   }
 
-  /// Removes the file for the rest of this process's life.
+  /// Removes the file, and stops using it for the rest of this process's life.
   func abandon() throws(SystemError) {
     try state.withLock { state throws(SystemError) in
       state.isAbandoned = true

@@ -2,15 +2,17 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The file `index/clean`, which says that the index is synced and lacks no change. Only with it does the index outlive a power cut.
+/// The file `index/clean`, which certifies that the index is synced and has all changes. The index is reused after a
+/// power cut only if this file exists.
 ///
-/// It is written at a stop and while the store is at rest. The next change of a value or of the map first removes it, durably.
+/// The file is written at a clean stop and while the store is idle. It is durably removed before the next change of a
+/// value or of the map.
 final class CleanMark: Sendable {
-  /// What the last process has left.
+  /// The information in the mark that the previous process has left.
   struct Remains {
-    /// The groups whose directories have changed since.
+    /// The groups whose directories have changed since the mark was written.
     let changedGroups: [Int]
-    /// False if the process was at rest, and then crashed or lost power.
+    /// Whether the mark was written at a clean stop. False if the process was idle, and then crashed or lost power.
     let isOfStop: Bool
   }
 
@@ -30,7 +32,8 @@ final class CleanMark: Sendable {
 
   init(in place: IndexPlace) { self.place = place }
 
-  /// Reads and removes the mark of the last process. Nil if there is none, or the map has changed since.
+  /// Reads and removes the mark of the previous process. Returns nil if there is none, or if the map has changed or a
+  /// backup was restored since.
   func takeRemains() throws(SystemError) -> Remains? {
     guard let file = try place.directory.openFile(StoreName.cleanIndex) else { return nil }
     let (text, isRestored) = (try file.contents(bytesMax: Self.bytesMax), place.isRestored(since: try file.status()))
@@ -42,7 +45,8 @@ final class CleanMark: Sendable {
       isOfStop: found.count == expected.count)
   }
 
-  /// To be called before a value or the map changes. If it succeeds, `endChange` must follow.
+  /// Durably removes the mark, if it may exist. Call this before a value or the map changes, and call `endChange`
+  /// afterwards unless this throws.
   func beginChange() throws(SystemError) {
     try state.withLock { state throws(SystemError) in
       if state.mayExist { try remove() }
@@ -53,12 +57,13 @@ final class CleanMark: Sendable {
 
   func endChange() { state.withLock { $0.endedCount += 1 } }
 
-  /// How many changes there have been; nil while one is in progress, or if the mark was written after the last one.
+  /// The number of changes so far; nil while a change is in progress, or if the mark was written after the last change.
   var unmarkedChangeCount: Int? {
     state.withLock { $0.mayExist || $0.begunCount > $0.endedCount ? nil : $0.begunCount }
   }
 
-  /// Writes the mark for a map that was synced after so many changes, unless another one has begun.
+  /// Durably writes the mark for a map that was synced after `changeCount` changes. Does nothing if another change has
+  /// begun since.
   func write(changeCount: Int, isStop: Bool) throws(SystemError) {
     let text = Array(try (lines() + (isStop ? [] : [Self.runningLine])).map { "\($0)\n" }.joined().utf8)
     try state.withLock { state throws(SystemError) in
@@ -76,8 +81,8 @@ final class CleanMark: Sendable {
     try place.directory.sync()
   }
 
-  /// The inode and the time of change of the index's file, and of each directory below `values/`. An operator who restores a
-  /// backup over them, or puts a file in, cannot but change one.
+  /// Returns the lines of the mark: the inode and change time of the map's file, and of each directory below `values/`.
+  /// An operator who restores a backup over them or adds a file necessarily changes a line.
   private func lines() throws(SystemError) -> [String] {
     var lines = ["\(Self.header) \(try Self.fact(of: OrderedMap.fileName, in: place.directory))"]
     for shard in ValuePath.shards { lines.append(try Self.fact(of: shard, in: place.values)) }

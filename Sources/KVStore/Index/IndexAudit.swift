@@ -3,14 +3,16 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The audit of the index against the names of the files, and against itself. It finds what no time of change shows: files that fsck has
-/// removed, and entries that a flipped bit hides. Unlike an `IndexComparison` it opens no file that the index knows.
+/// Checks the index against the names of the files, and its tables against each other. The audit finds problems that
+/// change no timestamp: files that fsck has removed, and entries that a flipped bit hides. Unlike an `IndexComparison`,
+/// it opens no file that is already in the index.
 package struct IndexAudit: Sendable {
   let indexer: Indexer
 
   private var index: ValueIndex { indexer.index }
 
-  /// Whether the file system was mounted again since the last audit, or a check has asked for one.
+  /// Whether an audit is needed, because the file system was mounted again since the last audit or `kvctl check` has
+  /// requested one.
   package var isDue: Bool { index.place?.isAudited == false && !index.needsBuilding }
 
   package func begin() throws(SystemError) { try index.place?.beginAudit() }
@@ -18,7 +20,8 @@ package struct IndexAudit: Sendable {
   /// Records that all groups were audited, unless another audit was requested meanwhile.
   package func end() throws(SystemError) { try index.place?.noteAudited() }
 
-  /// Corrects a group, or fails the map if that contradicts itself. Returns the keys whose files have vanished.
+  /// Audits and corrects one group, and returns the keys whose files have vanished. Marks the map as broken if its
+  /// tables contradict each other.
   package func run(of group: Int) throws(SystemError) -> [Key] {
     guard
       let indexed = indexer.query(group, { map, _ throws(SystemError) in try auditedKeys(of: group, in: map) })
@@ -29,7 +32,7 @@ package struct IndexAudit: Sendable {
     let differing = indexed.symmetricDifference(found)
     let vanished = differing.filter { indexed.contains($0) && indexer.hasVanished($0) }
     for key in vanished { indexer.vanishedValues.add(key) }
-    // Before the index forgets them.
+    // Record the vanished keys before the index forgets them.
     indexer.vanishedValues.record()
     indexer.keyLogWriter.compareKeyLog(of: group, with: found, areLost: false)
     for key in differing { indexer.noteChange(of: key) }
@@ -40,7 +43,7 @@ package struct IndexAudit: Sendable {
   /// Corrects the index if it lists a key for which a reader has found no value.
   func noteAbsence(of key: Key) {
     guard indexer.isIndexed(key), !indexer.awaitsIndexing(key) else { return }
-    // At other times, the administrator has removed the file.
+    // A missing file counts as lost only while an audit is due. At other times, the administrator has removed it.
     if isDue, indexer.hasVanished(key) { indexer.vanishedValues.add(key) }
     indexer.noteChange(of: key)
     indexer.usage.noteGuess(shard: key.slot.group)

@@ -2,10 +2,10 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// One comparison of a group in the index with its files, in the order of their inodes. It corrects what differs, so it also
-/// fills an empty index. Values may change meanwhile.
+/// One comparison of a group's index entries with its files, in inode order. It corrects every difference, so it also
+/// fills an empty index. Values may change while it runs.
 struct IndexComparison {
-  /// How many files are read while changes cannot be written.
+  /// The maximum number of files that are read while holding `ValueIndex.writing`, which blocks other index updates.
   private static let batchFilesMax = 64
   private static let restMax = Duration.seconds(10)
 
@@ -26,7 +26,7 @@ struct IndexComparison {
 
   private var index: ValueIndex { indexer.index }
 
-  /// Returns why the group's directory cannot be read.
+  /// Runs the comparison. Returns the error if the group's directory cannot be read, and nil otherwise.
   mutating func run() async -> SystemError? {
     indexer.lookAtDirectories(of: [group])
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
@@ -80,7 +80,7 @@ struct IndexComparison {
         try batch.map { found throws(SystemError) in try map.indexed(found.key, look) }
       }
     }
-    // Most files agree with the index, and are read without holding up its writers.
+    // Most files match the index, so read them first without blocking the index's writers.
     let differing = zip(batch, indexed ?? []).filter { found, indexed in
       guard indexed.record != nil else { return true }
       return indexer.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed
@@ -94,8 +94,8 @@ struct IndexComparison {
     }
   }
 
-  /// Takes out the keys whose files were not found. Each is looked for again: it may have been stored since.
-  /// `areLost` says that the audit would have reported them.
+  /// Removes the keys whose files were not found from the index. Each file is looked up again, because it may have been
+  /// stored since. If `areLost` is set, the keys are also reported as vanished, as the audit would have done.
   private mutating func dropVanished(areLost: Bool) async {
     var vanished: [Key] = []
     _ = index.use { map throws(SystemError) in
@@ -117,7 +117,7 @@ struct IndexComparison {
     return index.writing.withLock { _ in indexer.write(keys.map { ($0, .unchanged) }, saved: saved) }
   }
 
-  /// Lets the index answer for the group, unless it was doubted or the map replaced meanwhile.
+  /// Marks the group as usable for queries, unless it became suspect or the map was replaced during the comparison.
   private func finish(_ record: GroupRecord, in map: IndexMap, doubtCount: Int) {
     index.writing.withLock { _ in
       let isCurrent = index.state.withLock { state in
@@ -126,13 +126,14 @@ struct IndexComparison {
         state.groups[group].unreadable = unreadable
         return true
       }
-      // The next start tries again what could not be read.
+      // Do not persist the record if a file was unreadable, so that the next start compares the group again.
       let kept = unreadable.count == 0 ? record : nil
       if isCurrent { index.change { map throws(SystemError) in try map.set(kept, ofGroups: [group]) } }
     }
   }
 
-  /// Leaves the disk to others. There is no rest while a task waits for the group, or listings for another.
+  /// Pauses in proportion to the preceding work, to leave the disk to other tasks. Only yields the thread while a task
+  /// waits for this group or listings wait for the index.
   private mutating func rest() async {
     if restFactor == 0 || index.comparisons.isAwaited(group) || index.needsBuilding {
       if IOExecutor.turnIsOver { await IOExecutor.pause() }

@@ -2,25 +2,27 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// How a value stands in the index: under which name, and as which bytes.
+/// The encoding of a value's listing entry in the index: its name (the LMDB key) and its bytes.
 ///
-/// A name has at most 511 bytes and a key up to 1024. A longer key's name is its beginning and a digest: names with the
-/// same beginning are then in no order, so a listing that goes through them takes all of those before the next one.
+/// A name has at most 511 bytes, but a key has up to 1024. The name of a long key is therefore a prefix of the key, the
+/// *stem*, followed by a digest. Names with the same stem are not in key order, so a listing reads all of them before
+/// it ends a page.
 enum IndexEntry {
-  /// How many bytes of a longer key its name begins with.
+  /// The length of a stem. Keys up to this length are their own names.
   static let stemBytes = OrderedMap.keyBytesMax - 17
   private static let digestBytes = 16
   private static let version: UInt8 = 1
 
-  /// The name of a key.
+  /// Returns the name under which a key is stored.
   static func name(_ key: [UInt8]) -> [UInt8] {
     key.count <= stemBytes ? key : stem(key) + SHA256.digest(key).prefix(digestBytes)
   }
 
-  /// What names of keys at or behind a key begin with, or are.
+  /// Returns the first `stemBytes` bytes of a key. The names of this key and of all later keys sort at or after the
+  /// stem.
   static func stem(_ key: [UInt8]) -> [UInt8] { key.count <= stemBytes ? key : Array(key[..<stemBytes]) }
 
-  /// Whether the name is that of a longer key.
+  /// Returns whether a name is that of a long key, and so ends in a digest.
   static func isLong(_ name: [UInt8]) -> Bool { name.count > stemBytes }
 
   private static let checksumFlag: UInt8 = 1 << 0
@@ -29,7 +31,7 @@ enum IndexEntry {
   private static let millisecondFlag: UInt8 = 1 << 3
   private static let allFlags = checksumFlag | tagFlag | recordFlag | millisecondFlag
 
-  /// What is kept of a value.
+  /// Encodes a value's listing entry. The entry of a long key also contains the whole key.
   static func encode(_ value: ListedValue) -> [UInt8] {
     let type = Array((value.contentType ?? "").utf8)
     let flags =
@@ -45,7 +47,7 @@ enum IndexEntry {
     return value.key.count <= stemBytes ? bytes : bytes + value.key
   }
 
-  /// Reads it, or gives nil if this version did not write it.
+  /// Decodes a listing entry. Returns nil if it is malformed or has another format version.
   static func decode(_ name: [UInt8], _ bytes: [UInt8]) -> ListedValue? {
     guard bytes.count >= 20, bytes[0] == version, bytes[1] & ~allFlags == 0 else { return nil }
     var rest = bytes[20...]
@@ -84,7 +86,7 @@ enum IndexEntry {
 }
 
 extension ListedValue {
-  /// What listings tell of a value, by what is recorded beside its bytes.
+  /// Creates the listing entry of a value from its attribute and fields.
   init(_ key: Key, _ attribute: ValueAttribute, _ fields: ValueFields) {
     self.init(
       key: key.bytes, byteCount: attribute.valueBytes, checksum: attribute.checksum,

@@ -2,37 +2,40 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What the index has of a key.
+/// The index's entries for one key.
 struct IndexedKey: Equatable {
-  /// Nil if the key has no file.
+  /// The state of the key's file; nil if the key has no file.
   var record: KeyRecord?
-  /// Nil if it has no value.
+  /// The key's listing entry; nil if the key has no value.
   var listed: ListedValue?
-  /// Its current delete marker, which is listed before its old versions.
+  /// The entry of the key's current delete marker, if any, which is listed before the key's old versions.
   var marker: ListedValue?
 }
 
-/// An opened map of an index, and the tables in it. docs/internals/formats.md describes them.
+/// The open LMDB database (the *map*) of an index, and its tables. docs/internals/formats.md describes them.
 final class IndexMap: Sendable {
-  /// Address space for the map. Some arm64 kernels give a process only 512 GiB for all its disks.
+  /// The address space that is initially reserved for the map. It is modest because some arm64 kernels give a process
+  /// only 512 GiB for all its disks.
   private static let initialBytes = 1 << 30
 
   let map: OrderedMap
-  /// An `IndexEntry` for each value, in the order of the keys.
+  /// An `IndexEntry` for each value, in key order.
   let listing: OrderedMap.Table
-  /// The same once more for lists of parts, which are searched whenever a host has started.
+  /// A second copy of the `listing` entries of part lists, which are scanned whenever a host has started.
   let partLists: OrderedMap.Table
-  /// A `KeyRecord` for each file, and once more for each tombstone, in the order of the slots.
+  /// A `KeyRecord` for each file, in slot order. `deletions` has a second copy of the records of tombstones.
   let keys: OrderedMap.Table
   let deletions: OrderedMap.Table
   let slots: OrderedMap.Table
   let groups: OrderedMap.Table
-  /// A `Charge` for each file of an upload whose name does not show the client's key. It is kept up only while there are `sums`.
+  /// A `Charge` for each file of an upload whose name does not show the client's key. The table is maintained only
+  /// while there are `sums`.
   let charges: OrderedMap.Table
-  /// By prefix. They are not stored, so no restore and no other release can leave wrong ones.
+  /// The usage of each prefix with a quota. The sums are kept only in memory, so neither a restore nor another release
+  /// can leave wrong ones.
   let sums = Mutex<[[UInt8]: PrefixSum]>([:])
 
-  /// Opens the map in its place; a new one begins with files of its own.
+  /// Opens the map. If `isNew` is set, first removes any existing map.
   init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
     map = try OrderedMap(directory: place.path, initialBytes: Self.initialBytes, tablesMax: 7)
@@ -71,7 +74,7 @@ final class IndexMap: Sendable {
     var (lastName, isDamaged) = ([UInt8](), false)
     try map.look { look throws(SystemError) in
       try look.forEach(in: table, from: prefix) { name, bytes in
-        // If bits have flipped in the file, the names may be in no order and have no end.
+        // After bit flips in the file, the names may be out of order and the iteration may never end.
         guard lastName.lexicographicallyPrecedes(name), let record: Record = try? Self.decode(bytes, name) else {
           isDamaged = true
           return .stop
@@ -91,7 +94,7 @@ final class IndexMap: Sendable {
 
   // MARK: Writing
 
-  /// Sets what is known of a key, and keeps up the sums of its slot.
+  /// Sets all entries of a key, and updates the sums of its slot.
   func set(_ indexed: IndexedKey, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
     try list(indexed.listed, of: key, change)
     let (slot, record) = (key.slot, indexed.record)
@@ -112,13 +115,14 @@ final class IndexMap: Sendable {
     let name = IndexEntry.name(key.bytes)
     _ = try change.remove(name, from: partLists)
     guard let entry = try setEntry(value, of: key.bytes, change), let value else { return }
-    // A damaged or unreadable file has no checksum here, and may be a list.
+    // A damaged or unreadable file has no checksum here, and may be a part list.
     if value.checksum == nil || PartListLabel(parsing: value.contentType) != nil {
       try change.put(name, entry, in: partLists)
     }
   }
 
-  /// The one way in which the listing changes. Returns the new entry.
+  /// Sets or removes a `listing` entry, and returns the new entry. All changes of `listing` go through this function,
+  /// which keeps `sums` up to date.
   @discardableResult
   private func setEntry(_ value: ListedValue?, of key: [UInt8], _ change: borrowing OrderedMap.Change)
     throws(SystemError) -> [UInt8]?

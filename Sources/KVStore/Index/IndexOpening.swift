@@ -2,15 +2,16 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What a process takes over from the last one, and leaves to the next.
+/// Opening the index that the previous process has left, and closing it for the next process.
 extension ValueIndex {
-  /// A damaged map can end the process. So after a kill, the index is only trusted again once it has worked for so long.
+  /// How long a reused index must work after a crash before it is trusted across another one. The reason is that a
+  /// damaged map can itself crash the process.
   private static let probation = Geometry.period(seconds: 3600)
 
   var isOnProbation: Bool { state.withLock { $0.probationEnd.map { Instant.now < $0 } ?? false } }
 
-  /// Goes on with the index of a process that was stopped, killed or at rest. After a power cut amid changes there is no telling what
-  /// is in its map.
+  /// Reuses the index if the previous process stopped cleanly, was killed, or was idle. Otherwise starts an empty
+  /// index, because the map's content is unknown after a power cut during changes.
   func open(in place: IndexPlace) throws(SystemError) {
     let remains = try ChangingKeys.takeRemains(in: place)
     let clean = try cleanMark?.takeRemains()
@@ -23,7 +24,8 @@ extension ValueIndex {
     }
   }
 
-  /// Goes on with the map of the last process, except for some groups. False if it has no other group.
+  /// Reuses the previous process's map, except for the `changed` groups. Returns false if the map has no other complete
+  /// group.
   private func resume(in place: IndexPlace, without changed: [Int]) throws(SystemError) -> Bool {
     let map = try IndexMap(in: place, isNew: false)
     try map.set(nil, ofGroups: changed)
@@ -45,7 +47,7 @@ extension ValueIndex {
     return true
   }
 
-  /// Begins with an empty map.
+  /// Creates an empty map.
   private func begin(in place: IndexPlace) throws(SystemError) {
     let map = try IndexMap(in: place, isNew: true)
     try? place.beginAudit()
@@ -53,7 +55,8 @@ extension ValueIndex {
     state.withLock { ($0.condition, $0.probationEnd) = (.open(map), .now) }
   }
 
-  /// Replaces a map that has failed. A reader that still has that one goes on with it: its file has no name any more.
+  /// Replaces a failed map with an empty one. A reader that still holds the old map can continue, because its file is
+  /// only unlinked.
   func mend() throws(SystemError) {
     try writing.withLock { _ throws(SystemError) in
       guard let place, failure != nil else { return }
@@ -64,7 +67,8 @@ extension ValueIndex {
     }
   }
 
-  /// Lets the next start use the index. No change may be noted and unwritten.
+  /// Closes the index and marks it clean, so that the next start can reuse it. All noted changes must already have been
+  /// written.
   func close() {
     let map = state.withLock { state in
       defer { state.condition = .closed }
@@ -73,7 +77,8 @@ extension ValueIndex {
     guard let map, let cleanMark else { return }
     do throws(SystemError) {
       try changing?.abandon()
-      // A mark from a time of rest would pass for a crash.
+      // Remove any mark that was written while the store was idle, which the next start would read as a sign of a
+      // crash.
       try cleanMark.beginChange()
       cleanMark.endChange()
     } catch {
@@ -82,9 +87,10 @@ extension ValueIndex {
     if let changeCount = cleanMark.unmarkedChangeCount { markClean(map, changeCount: changeCount, isStop: true) }
   }
 
-  /// Syncs a map that has so many changes. If the mark cannot be written, the next start may have to rebuild the index.
+  /// Syncs the map and writes the `CleanMark` for `changeCount` changes. If the mark cannot be written, the next start
+  /// may have to rebuild the index.
   func markClean(_ map: IndexMap, changeCount: Int, isStop: Bool) {
-    // After a failure the kernel has dropped the pages, and a second sync would report success.
+    // Give up the map after a failed sync: the kernel has dropped the pages, and a second sync would report success.
     do throws(SystemError) { try map.map.sync() } catch { return fail(.broken(reason: "\(error)"), map) }
     try? cleanMark?.write(changeCount: changeCount, isStop: isStop)
   }

@@ -2,12 +2,12 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Reading pages of the index.
+/// Reading pages of a listing from the index.
 extension ValueIndex {
-  /// How many entries are passed over for one page.
+  /// The maximum number of entries that are scanned for one page.
   private static let passedMax = 20_000
 
-  /// A page of the values of the keys that `isOwn` lets through.
+  /// Returns a page of the listing, restricted to the keys that `isOwn` accepts.
   func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
     let opened = try usable()
     let table = request.isOfPartLists ? opened.partLists : opened.listing
@@ -31,7 +31,7 @@ extension ValueIndex {
       damage = "\(error)"
     }
     guard let damage else { return gathering.page() }
-    // It is made anew, and listings wait for that as they do at the start.
+    // The index will be rebuilt, and listings wait for that as they do at startup.
     fail(.broken(reason: damage), opened)
     throw .building(shardCount: 0)
   }
@@ -45,13 +45,14 @@ extension ValueIndex {
     }
   }
 
-  /// One way through the entries of a page.
+  /// The state of one scan over the entries for a page.
   private struct Scan {
     private let request: ListRequest
     private let prefixStem: [UInt8]
     private var lastName: [UInt8] = []
     private var passedCount = 0
-    /// What the names of longer keys begin with that must all be seen, whatever the page has.
+    /// The stem of the long keys that are being scanned. All entries with this stem must be read even if the page is
+    /// full.
     private var openStem: [UInt8]?
 
     private static let stepBehindReserved =
@@ -62,8 +63,8 @@ extension ValueIndex {
       prefixStem = stem
     }
 
-    /// Whether a name comes behind the one before it. Where bits have flipped in the file it may not, and what is gone
-    /// through might have no end.
+    /// Returns whether a name sorts after the previous one. After bit flips in the file it may not, and the scan might
+    /// never end.
     mutating func isBehindLast(_ name: [UInt8]) -> Bool {
       defer { lastName = name }
       return lastName.lexicographicallyPrecedes(name)

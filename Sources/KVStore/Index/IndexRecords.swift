@@ -2,33 +2,34 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A record of the index.
+/// A value that can be encoded as an entry of an index table.
 protocol IndexRecord {
   func write(to writer: inout ByteWriter)
   init(named name: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed)
 }
 
-/// What a key's file holds, be it a value, a tombstone or a mark: all that comparisons and counts need.
+/// The index's summary of a key's file, whether that is a value, a tombstone or a mark. It has everything that the
+/// comparison of copies and the usage counts need.
 struct KeyRecord: IndexRecord, Equatable {
   private static let nameKeyBytesMax = 400
   private static let (bytesFlag, deletionFlag, packedFlag, markerFlag): (UInt8, UInt8, UInt8, UInt8) = (1, 2, 4, 8)
 
   let state: KeyState
   let isDeletion: Bool
-  /// The value's length, and how much shorter its file is because it is packed.
+  /// The value's length, and the bytes that compression of its file saves.
   var valueBytes = 0
   var savedBytes = 0
-  /// Whether the deletion is a delete marker, and so no tombstone.
+  /// Whether the deletion is a delete marker rather than a tombstone.
   var isMarker = false
 
   var isTombstone: Bool { isDeletion && !isMarker }
 
-  /// What the file adds to the counts.
+  /// The file's contribution to the usage counts.
   var count: StoreUsage.Count {
     isDeletion ? StoreUsage.Count() : StoreUsage.Count(of: state.key, bytes: valueBytes, savedBytes: savedBytes)
   }
 
-  /// Its name in the index: the slot, and the key or a digest of it.
+  /// Returns the name of a key's record: the slot, followed by the key or, for a long key, its digest.
   static func name(_ key: Key, _ slot: Slot) -> [UInt8] {
     slot.indexName + (key.bytes.count <= nameKeyBytesMax ? [0] + key.bytes : [1] + SHA256.digest(key.bytes))
   }
@@ -45,13 +46,13 @@ struct KeyRecord: IndexRecord, Equatable {
 }
 
 extension KeyRecord {
-  /// Of a file that could not be read.
+  /// Creates the record of a file that could not be read.
   init(unreadable key: Key) {
     self.init(state: KeyState(key: key, ballot: .none, hasBytes: false), isDeletion: false)
   }
 
   init(named name: [UInt8], reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    // Unlike a message, a file may have any counter.
+    // Skip the range check that ballots in messages get, because a file may have any counter.
     let ballot = Ballot(counter: try reader.integer64(), member: Member(try reader.integer16()))
     let flags = try reader.byte()
     valueBytes = Int(try reader.signed64())
@@ -63,13 +64,13 @@ extension KeyRecord {
   }
 }
 
-/// The sums over the keys of a slot.
+/// The digest and the usage counts of all keys in a slot.
 struct SlotRecord: IndexRecord, Equatable {
-  /// The slot's number in a `GroupDigest`.
+  /// The slot's element of a `GroupDigest`.
   var digest: UInt64 = 0
   var count = StoreUsage.Count()
 
-  /// Adds a key, or with a sign of -1 takes it out.
+  /// Adds a key's record, or subtracts it if `sign` is -1.
   mutating func add(_ record: KeyRecord, sign: Int) {
     digest ^= GroupDigest.hash(record.state)
     count.add(record.count, sign: sign)
@@ -87,13 +88,15 @@ extension SlotRecord {
   }
 }
 
-/// A group's last comparison with its files. The index has one only for the groups that it has whole.
+/// The result of a group's last comparison with its files. The index has this record only for groups that it contains
+/// completely.
 struct GroupRecord: IndexRecord, Equatable {
-  /// In nanoseconds since 1970.
+  /// When the comparison began, in nanoseconds since 1970.
   let comparedAtNanoseconds: Int64
-  /// When a packer had last exchanged a file then; 0 if none had.
+  /// When `kvctl compress` had last exchanged a file at the time of the comparison; 0 if it never had.
   let packedAtNanoseconds: Int64
-  /// Files in the group's directory whose keys belong to another one. No request finds them, but the disk is not empty.
+  /// The files in the group's directory whose keys belong to another group. No request finds them, but they keep the
+  /// disk from counting as empty.
   let misplaced: StoreUsage.Count
 
   func write(to writer: inout ByteWriter) {
@@ -121,7 +124,7 @@ extension StoreUsage.Count {
 
   fileprivate func write(to writer: inout ByteWriter) {
     for number in [values, bytes, savedBytes] { writer.write(Int64(number)) }
-    // Last, and only if there are any, so that an upgrade needs no new index.
+    // These counts come last and are omitted if zero, so that an upgrade does not need a new index.
     if oldVersions != 0 { for number in [oldVersions, oldVersionBytes] { writer.write(Int64(number)) } }
   }
 
@@ -135,6 +138,6 @@ extension StoreUsage.Count {
 }
 
 extension Slot {
-  /// What the names of its records begin with.
+  /// The prefix of the names of this slot's records in the index.
   var indexName: [UInt8] { [UInt8(group), UInt8(place)] }
 }

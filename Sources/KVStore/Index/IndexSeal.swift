@@ -1,23 +1,24 @@
 import KVLinux
 
-/// The checksum that ends each entry of the index. LMDB has none, and a wrong bit would be listed and compared for good.
+/// The checksum at the end of each index entry. LMDB has no checksums, so a flipped bit would otherwise corrupt
+/// listings and comparisons permanently.
 enum IndexSeal {
   private static let byteCount = 4
 
-  /// What reading an entry with a wrong checksum throws.
+  /// The error for an entry with a wrong checksum.
   static let damage = SystemError.damaged(call: "an entry that is malformed")
 
-  /// The bytes that are stored under a name.
+  /// Returns `bytes` followed by the checksum of the name and the bytes.
   static func sealed(_ bytes: [UInt8], name: [UInt8]) -> [UInt8] { bytes + checksum(name, bytes[...]) }
 
-  /// What was sealed.
+  /// Verifies and removes the checksum that `sealed` has appended.
   static func opened(_ bytes: [UInt8], name: [UInt8]) throws(SystemError) -> [UInt8] {
     let content = bytes.dropLast(byteCount)
     guard Array(bytes.suffix(byteCount)) == checksum(name, content) else { throw damage }
     return Array(content)
   }
 
-  /// FNV-1a (Fowler, Noll, Vo) of 32 bits.
+  /// Computes the 32-bit FNV-1a (Fowler, Noll, Vo) hash of the name and the content.
   private static func checksum(_ name: [UInt8], _ content: ArraySlice<UInt8>) -> [UInt8] {
     var hash: UInt32 = 0x811c_9dc5
     for byte in name { hash = (hash ^ UInt32(byte)) &* 0x0100_0193 }

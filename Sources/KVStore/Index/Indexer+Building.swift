@@ -2,17 +2,18 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Which groups of the index are compared with their files, and when.
+/// Deciding which groups of the index are compared with their files, and when.
 extension Indexer {
-  /// How long a group goes without a comparison: files may be put in, changed or taken out by hand.
+  /// The longest time between two comparisons of a group. Regular comparisons find files that were added, changed or
+  /// removed by hand.
   private static let comparedAgeNanosecondsMax: Int64 = 7 * 24 * 3600 * 1_000_000_000
 
-  /// Compares the groups that the index lacks or suspects, at full speed. A file that cannot be read does not keep the others
-  /// from being listed.
+  /// Compares all groups that are missing from the index or suspect, at full speed. An unreadable file does not prevent
+  /// the others from being listed.
   package func build() async throws(SystemError) {
     let hadFailed = index.failure != nil
     try index.mend()
-    // A new map that breaks while it is filled is a lasting failure.
+    // If a replacement map breaks while it is being filled, treat the failure as permanent.
     defer {
       index.state.withLock {
         if hadFailed, case .broken(let reason) = $0.condition { $0.condition = .failed(reason: reason) }
@@ -23,14 +24,15 @@ extension Indexer {
       await IOExecutor.pause()
       guard let error = await compareIfNeeded(group) else { continue }
       hiddenCount += 1
-      // If the directory is missing, or none can be read, the disk itself is missing.
+      // If a group's directory is missing, or no directory can be read, the disk itself is missing.
       guard error.isAbsent || hiddenCount == ValuePath.shards.count else { continue }
       if let map = index.state.withLock({ $0.map }) { index.fail(.failed(reason: "\(error)"), map) }
       throw error
     }
   }
 
-  /// A group that is to be compared at leisure: it is suspect, a packer has run, or its last comparison is a week old.
+  /// Returns the group that is most in need of a background comparison, if any. A group is due if it is suspect, if
+  /// `kvctl compress` has run, or if its last comparison is a week old.
   package func groupDueForComparison(atNanoseconds now: Int64 = Instant.wallNanoseconds) -> Int? {
     let packedAt = packedAtNanoseconds
     let groups = index.state.withLock { $0.groups }
@@ -43,7 +45,7 @@ extension Indexer {
     return due.min { $0 < $1 }?.number
   }
 
-  /// Compares a group with its files, and rests so many times as long as it works.
+  /// Compares a group with its files, and pauses for `restFactor` times as long as it works.
   package func compareIndex(of group: Int, restFactor: Int = 0) async {
     _ = await index.comparisons.withTurn(of: group) {
       var comparison = IndexComparison(self, group: group, restFactor: restFactor)
@@ -51,18 +53,19 @@ extension Indexer {
     }
   }
 
-  /// Makes the index fit to answer for a group, if it can be. Otherwise the caller reads the files.
+  /// Brings the index up to date for a group, if possible. If the index still cannot answer queries, the caller reads
+  /// the files.
   package func prepare(of group: Int) async {
     await files.perform {
       update()
       lookAtDirectories(of: [group])
-      // `build` judges a directory that cannot be read.
+      // An unreadable directory is left for `build` to handle.
       guard (try? dataDirectory.values.status(of: ValuePath.shards[group])) != nil else { return }
       _ = await compareIfNeeded(group)
     }
   }
 
-  /// Returns why the group's directory cannot be read.
+  /// Compares a group if it is missing from the index or suspect. Returns the error if its directory cannot be read.
   private func compareIfNeeded(_ group: Int) async -> SystemError? {
     let isNeeded = { self.index.state.withLock { $0.map != nil && $0.groups[group].needsComparison } }
     guard isNeeded() else { return nil }
@@ -73,12 +76,12 @@ extension Indexer {
     } ?? nil
   }
 
-  /// Suspects the groups with a file or directory that could not be read, and can be by now or is gone.
+  /// Marks a group as suspect if one of its unreadable files or directories has become readable or is gone.
   package func retryUnreadable() {
     let groups = index.state.withLock { $0.groups }
     index.suspect(groups.indices.filter { hasReadable(groups[$0].unreadable) })
   }
 
-  /// When a packer last exchanged a file; 0 if none has.
+  /// When `kvctl compress` last exchanged a file, in nanoseconds since 1970; 0 if it never has.
   var packedAtNanoseconds: Int64 { (try? dataDirectory.root.status(of: StoreName.packing))?.modifiedAtNanoseconds ?? 0 }
 }

@@ -1,12 +1,12 @@
 import KVCore
 import KVLinux
 
-/// How many values there are, and of how many bytes.
+/// Counting the values of a store and their bytes.
 extension Indexer {
   private static let countAttemptsMax = 100
 
-  /// The length of the value under a name, and how much shorter its file is; nil if there is none. To tell a packed file takes a
-  /// look into it, which stores without any are spared.
+  /// Returns the length of the value in a file and the bytes that compression saves, or nil if there is no value.
+  /// Recognizing a compressed file requires opening it, which is skipped if the store cannot have any.
   func size(of name: String, in directory: borrowing Directory, shard: Int) throws(SystemError) -> (
     valueBytes: Int, savedBytes: Int
   )? {
@@ -17,20 +17,20 @@ extension Indexer {
         if let label = try PackedLabel.read(file, file.status(), attribute) {
           return (label.valueBytes, label.valueBytes - label.fileBytes)
         }
-        // Its label may have rotted since it was counted.
+        // The file may be a compressed one whose label was damaged after it was counted.
         if let attribute, attribute.valueBytes != status.byteCount { usage.noteGuess(shard: shard) }
       }
     } catch {
-      // A file that cannot be read is still counted, and can be replaced.
+      // An unreadable file is still counted, and can still be replaced.
       if error.isDiskFault { usage.noteGuess(shard: shard) }
     }
     return (status.byteCount, 0)
   }
 
-  /// Counts the values of a shard again: by the index, or else by the files.
+  /// Recounts the values of a shard from the index, or from the files if the index cannot answer.
   package func count(shard number: Int) throws(SystemError) {
     features.mayHavePacked = try DataDirectory.allowsPacked(dataDirectory.root)
-    // One that changes all the time is counted again and again, but not for ever.
+    // A shard that changes during the count is counted again, up to a limit.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
       let count = if let count = indexedCount(of: number) { count } else { try countFiles(shard: number) }
@@ -48,7 +48,7 @@ extension Indexer {
           guard let size = try size(of: name, in: place.directory, shard: number) else { continue }
           count.add(StoreUsage.Count(of: key, bytes: size.valueBytes, savedBytes: size.savedBytes))
         } catch {
-          // A bad inode is reported as such, and must not keep its disk from being emptied.
+          // A bad inode is reported through `readFailures`, and must not prevent its disk from being emptied.
           files.readFailures.note(.failed(error), of: key)
           guard files.readFailures.isBad(key) else { throw error }
         }

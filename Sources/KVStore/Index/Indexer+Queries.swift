@@ -3,8 +3,8 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What the index says of a group without a look at its files. Each answer is nil if the index cannot vouch for the group: the
-/// caller then reads the files.
+/// Queries about a group that the index answers without reading the group's files. Each returns nil if the index is not
+/// reliable for the group, and the caller then reads the files.
 extension Indexer {
   func query<Answer>(_ group: Int, _ call: (IndexMap, GroupRecord) throws(SystemError) -> Answer) -> Answer? {
     update()
@@ -16,7 +16,7 @@ extension Indexer {
     }
   }
 
-  /// The sums of the slots that have keys.
+  /// Returns the digest and counts of each slot of a group that has keys.
   func indexedSlots(of group: Int) -> [(slot: Slot, sums: SlotRecord)]? {
     query(group) { map, _ throws(SystemError) in try map.slotRecords(of: group) }
   }
@@ -41,14 +41,14 @@ extension Indexer {
     }
   }
 
-  /// The tombstones of a group.
+  /// Returns the keys of a group that have tombstones.
   func indexedDeletions(of group: Int) -> [Key]? {
     query(group) { map, _ throws(SystemError) in
       try map.states(in: map.deletions, prefix: [UInt8(group)]).map(\.key)
     }
   }
 
-  /// The keys of some slots, in the order of their bytes.
+  /// Returns the states of the keys in the selected slots, sorted by key.
   func indexedStates(of group: Int, where isWanted: (Slot) -> Bool) -> [KeyState]? {
     query(group) { map, _ throws(SystemError) in
       var states: [KeyState] = []
@@ -59,7 +59,7 @@ extension Indexer {
     }
   }
 
-  /// Those of another disk's keys of a group that the index does not have in the same state.
+  /// Returns those of another disk's key states that are missing from this index or differ from it.
   func unindexed(_ others: [KeyState], of group: Int) -> [KeyState]? {
     query(group) { map, _ throws(SystemError) in
       try map.map.look { look throws(SystemError) in
@@ -71,9 +71,9 @@ extension Indexer {
   }
 }
 
-/// What the index says of single keys.
+/// Queries about single keys.
 extension Indexer {
-  /// Whether the index lists a key without a file, and no change by the node itself explains that.
+  /// Returns whether the index lists a key that has no file, and no change by this node explains the difference.
   func hasVanished(_ key: Key) -> Bool {
     guard records.isAbsent(key) else { return false }
     update()

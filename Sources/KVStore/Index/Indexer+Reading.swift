@@ -3,12 +3,13 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What a key's file says, for the index.
+/// The result of reading a key's file for the index.
 struct FileReading {
   var indexed = IndexedKey()
-  /// Why the file cannot be read. It is then listed by its name and size.
+  /// The error if the file cannot be read. The file is then listed with only its name and size.
   var failure: SystemError?
-  /// Whether something else is in the file's place, such as a symbolic link. That is no value, although it cannot be opened.
+  /// Whether the name refers to something other than a regular file, such as a symbolic link. Although opening it
+  /// fails, it does not count as an unreadable value.
   var isNoFile = false
 }
 
@@ -39,7 +40,7 @@ extension Indexer {
       if let listed = saved.listed(record.state), listed.byteCount == record.valueBytes {
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
       }
-      // A packed value is listed as a plain one is, without a look at its bytes.
+      // A compressed value is listed like a plain one, without reading its bytes.
       if record.savedBytes != 0, let held, held.hasBytes {
         let listed = ListedValue(key, ValueAttribute(held), try ValueFields.read(file) ?? ValueFields())
         return FileReading(indexed: IndexedKey(record: record, listed: listed))
@@ -55,7 +56,8 @@ extension Indexer {
     }
   }
 
-  /// Nil if it is no regular file.
+  /// Returns the index record of a file, and its accepted version if it has one. Returns nil if it is not a regular
+  /// file.
   private func record(of key: Key, _ file: borrowing File, _ status: File.Status) throws(SystemError) -> (
     KeyRecord, AcceptedVersion?
   )? {
@@ -71,7 +73,7 @@ extension Indexer {
       accepted = held
       if held.hasBytes { valueBytes = held.descriptor.valueBytes }
     case .nothing:
-      // The ballot that the file gets when it is first voted on.
+      // Use the ballot that the file will get when it is first voted on.
       let (_, ballot) = records.versions(ofUnrecorded: status)
       state = KeyState(key: key, ballot: ballot, hasBytes: true)
       label = try PackedLabel.read(file, status, nil)
@@ -83,7 +85,8 @@ extension Indexer {
     return (record, accepted)
   }
 
-  /// A damaged value is listed too, by what little can be said of it.
+  /// Returns the listing entry of a value. A damaged value is listed too, with only its file's size and time and its
+  /// version record.
   private func listed(_ key: Key, _ file: consuming File, _ status: File.Status, _ version: VersionRecord?)
     throws(SystemError) -> ListedValue?
   {

@@ -4,10 +4,10 @@ import Synchronization
 
 /// The keys whose files have changed since the index was last written.
 struct IndexChanges {
-  /// After so many changes the writer of the last one writes the batch.
+  /// The batch size. The task that makes the change that fills a batch writes the batch to the index.
   static let countMax = 256
 
-  /// What an edit says of a key's listing. It counts only if the file cannot be read.
+  /// The effect of an edit on a key's listing entry. The index uses it only if the file cannot be read.
   enum Listing {
     case unchanged
     case set(ListedValue?)
@@ -15,7 +15,7 @@ struct IndexChanges {
 
   private(set) var keys: [Key: Listing] = [:]
   private(set) var count = 0
-  /// Their entries in `ChangingKeys`.
+  /// The numbers of these changes' entries in `ChangingKeys`.
   private(set) var entries: [Int] = []
 
   mutating func add(_ key: Key, _ listing: Listing, entry: Int?) {
@@ -27,13 +27,14 @@ struct IndexChanges {
 }
 
 extension ValueIndex {
-  /// Takes note that a key's file may have changed. To be called after the change.
+  /// Records that a key's file may have changed. Call this after the change.
   func note(_ key: Key, _ listing: IndexChanges.Listing = .unchanged, entry: Int? = nil) {
     state.withLock { $0.changes.add(key, listing, entry: entry) }
     feed.note(key, listing)
   }
 
-  /// Lets the start after a kill use the map, unless that is on probation. The caller holds `writing`, and has written a batch.
+  /// Updates `ChangingKeys` after a batch was written, so that a start after a kill can reuse the map unless the map is
+  /// on probation. The caller must hold `writing`.
   fileprivate func vouch(after changes: IndexChanges) {
     guard let changing else { return }
     let isDue = state.withLock { state in
@@ -42,16 +43,17 @@ extension ValueIndex {
       return true
     }
     if isDue { changing.vouch() }
-    // The map may have failed just now, and then lacks this batch or the next.
+    // The map may have failed just now, in which case it lacks this batch or the next.
     if changes.count > 0 || isDue, failure != nil { changing.withdraw() }
     changing.release(changes.entries)
   }
 
-  /// Whether a whole batch of changes waits.
+  /// Whether a full batch of changes is waiting to be written.
   var isBehind: Bool { state.withLock { $0.changes.count >= IndexChanges.countMax } }
 }
 
-/// The link between a store's files and its index: it reads changed files in, and says when the index can answer for them.
+/// Keeps a store's index consistent with its files. It reads changed files into the index, and decides when the index
+/// can answer queries in their place.
 package final class Indexer: Sendable {
   let index: ValueIndex
   let records: KeyRecords
@@ -73,16 +75,17 @@ package final class Indexer: Sendable {
   var files: ValueFiles { records.files }
   var dataDirectory: DataDirectory { files.dataDirectory }
 
-  /// Takes note that another process has changed a key's file.
+  /// Records that another process has changed a key's file.
   package func noteChange(of key: Key) {
     usage.noteChange(shard: key.slot.group)
     index.note(key)
     if index.isBehind { update() }
   }
 
-  /// Reads the files of the changed keys into the index. When this returns, it has all changes that were noted before.
+  /// Reads the files of the changed keys into the index. When this returns, the index has all changes that were noted
+  /// before the call.
   package func update() {
-    // After a failed sync the disk may not have what the files seem to say.
+    // After a failed sync, the files as the kernel shows them may differ from what is on the disk.
     if files.syncs.failedReason != nil { try? index.changing?.abandon() }
     let changed = index.writing.withLock { _ in
       let changes = index.state.withLock { state in
@@ -97,7 +100,7 @@ package final class Indexer: Sendable {
     lookAtDirectories(of: changed.sorted())
   }
 
-  /// Reads files and writes what they say in one transaction. The caller holds `index.writing`.
+  /// Reads the files of the keys and updates their entries in one transaction. The caller must hold `index.writing`.
   func write(_ keys: [(Key, IndexChanges.Listing)], saved: SavedListing = SavedListing()) -> [(
     key: Key, reading: FileReading
   )] {
@@ -112,7 +115,8 @@ package final class Indexer: Sendable {
             try map.set(reading.indexed, of: key, change)
             continue
           }
-          // What was known of the key stays. Without any record, no comparison would notice if the file goes.
+          // Keep the existing entries of an unreadable file. Add a record if there is none, or no comparison would
+          // notice if the file disappeared.
           if try !map.contains(key, change) {
             try map.set(IndexedKey(record: KeyRecord(unreadable: key), listed: reading.indexed.listed), of: key, change)
           }
@@ -126,7 +130,8 @@ package final class Indexer: Sendable {
     return readings
   }
 
-  /// Suspects the groups whose directories have changed since the last look, although this node has changed nothing in them.
+  /// Marks as suspect each group whose directory has changed since the last call although this node changed nothing in
+  /// it.
   package func lookAtDirectories(of groups: [Int] = Array(ValuePath.shards.indices)) {
     index.suspect(
       groups.filter { group in
@@ -141,9 +146,10 @@ package final class Indexer: Sendable {
       })
   }
 
-  /// Lets the index outlive a power cut, if nothing has changed since the last call. Under writes that would cost each of them a sync.
+  /// Syncs the index and marks it clean, so that it survives a power cut, if nothing has changed since the last call.
+  /// Doing this during writes would cost each write a sync.
   package func syncAtRest() {
-    // Before the update, which then has all of these changes.
+    // Read the count before `update`, so that the update covers all counted changes.
     let changeCount = index.cleanMark?.unmarkedChangeCount
     let map = index.state.withLock { state in
       let isAtRest = exchange(&state.restingChangeCount, with: changeCount) == changeCount
@@ -158,7 +164,7 @@ package final class Indexer: Sendable {
     index.markClean(map, changeCount: changeCount, isStop: false)
   }
 
-  /// Leaves the index to the next start. Nothing is stored after this.
+  /// Writes all pending changes and closes the index for reuse at the next start. Nothing may be stored after this.
   func closeIndex() {
     keyLogWriter.logNewKeys()
     update()

@@ -2,23 +2,25 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The files `index/keys/<xx>`: which keys have their only copies on this disk. Unlike the map they outlive any power cut, and so show
-/// what `fsck` has removed afterwards.
+/// The files `index/keys/<xx>`, one log for each group, which list the keys whose only copies are on this disk. Unlike
+/// the map, the logs survive any power cut, so they reveal which files `fsck` has removed afterwards.
 ///
-/// A key is added after its value is durable, and removed durably before its value. So a log may lack keys, but has none too many.
+/// A key is added after its value is durable, and is durably removed before its value is. A log may therefore lack
+/// keys, but it never lists a key that the node has deleted.
 final class KeyLog: Sendable {
   private static let directoryName = "keys"
   private static let bytesMax = 256 << 20
-  /// By how much a log may outgrow twice its compacted size.
+  /// The number of bytes by which a log may exceed twice its compacted size before it is compacted again.
   private static let slackBytes = 16 << 10
   private static let postponedCountMax = 1 << 16
 
+  /// The first byte of a log entry: `+` or `-`.
   private enum Entry: UInt8 {
     case added = 0x2b
     case removed = 0x2d
   }
 
-  /// Its lock is held while the group's file is read or changed.
+  /// The size of a group's log after its last compaction. The lock is also held while the log is read or changed.
   private final class Group: Sendable { let compactedBytes = Mutex(0) }
 
   private let directory: Directory
@@ -35,24 +37,24 @@ final class KeyLog: Sendable {
     }
   }
 
-  /// Empty if the log cannot be read.
+  /// Returns the keys in a group's log, or an empty set if the log cannot be read.
   func keys(of group: Int) -> Set<Key> { groups[group].compactedBytes.withLock { _ in (try? replay(group)) ?? [] } }
 
-  /// Notes a key that is to be added.
+  /// Queues a key to be added later. If the queue is full, marks the key's whole group as incomplete instead.
   func postpone(_ key: Key) {
     postponed.withLock {
       if $0.keys.count < Self.postponedCountMax { $0.keys.insert(key) } else { $0.groups.insert(key.slot.group) }
     }
   }
 
-  /// Notes groups whose logs may lack any of their keys.
+  /// Marks groups whose logs may lack any of their keys.
   func postpone(groups: [Int]) { postponed.withLock { $0.groups.formUnion(groups) } }
 
   func takePostponedKeys() -> Set<Key> { postponed.withLock { exchange(&$0.keys, with: []) } }
 
   func takePostponedGroups() -> Set<Int> { postponed.withLock { exchange(&$0.groups, with: []) } }
 
-  /// The caller holds the key's lock.
+  /// Adds a key to its group's log, without a sync. The caller must hold the key's lock.
   func add(_ key: Key) {
     let group = key.slot.group
     groups[group].compactedBytes.withLock { _ in
@@ -60,7 +62,8 @@ final class KeyLog: Sendable {
     }
   }
 
-  /// The caller holds the key's lock.
+  /// Removes a key from its group's log, so that the entry is durable no later than the removal of the value. The
+  /// caller must hold the key's lock.
   func remove(_ key: Key) {
     change(key.slot.group) { _, _ throws(SystemError) in
       let file = try append(.removed, key)
@@ -68,10 +71,10 @@ final class KeyLog: Sendable {
     }
   }
 
-  /// Forgets a group, durably.
+  /// Durably removes a group's log, and marks the group as incomplete.
   func discard(_ group: Int) { change(group) { _, _ throws(SystemError) in try removeFile(of: group) } }
 
-  /// Rewrites a log that has doubled.
+  /// Compacts a group's log if it has doubled in size since its last compaction.
   func compactIfDue(_ group: Int) {
     change(group) { byteCount, compactedBytes throws(SystemError) in
       guard byteCount > 2 * compactedBytes + Self.slackBytes else { return }
@@ -81,7 +84,8 @@ final class KeyLog: Sendable {
     }
   }
 
-  /// Changes a group's log if it has one. A log that fails is dropped, since a full or failing disk must still delete values.
+  /// Changes a group's log, if it exists. If the change fails, the log is removed, because a full or failing disk must
+  /// still be able to delete values.
   private func change(_ group: Int, _ edit: (_ byteCount: Int, _ compactedBytes: inout Int) throws(SystemError) -> Void)
   {
     groups[group].compactedBytes.withLock { compactedBytes in
@@ -108,7 +112,8 @@ final class KeyLog: Sendable {
     return file
   }
 
-  /// It has a newline at both ends, so that a torn neighbour does not spoil it.
+  /// Encodes a log entry. The line has a newline at both ends, so that a torn write of a neighbouring line does not
+  /// corrupt it.
   private static func line(_ entry: Entry, _ key: Key) -> [UInt8] {
     [PercentLines.newline] + PercentLines.encode([IndexSeal.sealed([entry.rawValue] + key.bytes, name: [])])
   }

@@ -2,9 +2,9 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The writer of a store's `KeyLog`. It also reports the losses that the log shows.
+/// Maintains a store's `KeyLog`, and reports the lost values that the log reveals.
 package final class KeyLogWriter: Sendable {
-  /// Nil if there is no place for it.
+  /// Nil if the store is read-only or the log's directory cannot be created.
   let keyLog: KeyLog?
   private let records: KeyRecords
   private let features: StoreFeatures
@@ -22,42 +22,46 @@ package final class KeyLogWriter: Sendable {
 
   private var files: ValueFiles { records.files }
 
-  /// Other copies show a loss without it. With `Durability=relaxed`, a power cut may take values anyway.
+  /// Whether keys are logged. With several copies, the other copies reveal a loss. With `Durability=relaxed`, a power
+  /// cut may lose values anyway.
   private var logsKeys: Bool { !features.hasCopies && files.syncs.isWanted }
 
-  /// Notes a key that has got a value. Its writer does not wait for the log.
+  /// Queues a key that has just received a value, so that the write does not wait for the log.
   func logLater(_ key: Key) {
     if logsKeys { keyLog?.postpone(key) }
   }
 
-  /// To be called under a key's lock, before it loses its value.
+  /// Removes a key from the log. Call this under the key's lock, before the value is removed.
   func logRemoval(of key: Key) {
     if logsKeys { keyLog?.remove(key) } else { keyLog?.discard(key.slot.group) }
   }
 
-  /// Writes the noted keys to the log.
+  /// Writes the queued keys to the log, and compacts the logs that are due.
   package func logNewKeys() {
     let keys = keyLog?.takePostponedKeys() ?? []
     log(keys)
     for group in Set(keys.map(\.slot.group)) { keyLog?.compactIfDue(group) }
   }
 
-  /// The groups whose logs have failed, or were not kept while values had copies. Each is returned once, when it can be filled.
+  /// Returns the groups whose logs have failed or were not maintained while values had copies. Each group is returned
+  /// once, as soon as its log can be filled.
   package func takeGroupsWithIncompleteKeyLogs() -> [Int] {
     if !logsKeys { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
-    // The rebuild of the index comes first, and reports what is lost.
+    // Wait for a rebuild of the index, which uses the logs to report lost values.
     guard let keyLog, logsKeys, canExtendKeyLog, !index.needsBuilding else { return [] }
     return keyLog.takePostponedGroups().sorted()
   }
 
-  /// A group that cannot be read is compared once it can.
+  /// Fills a group's log from the names of its files. An unreadable group is skipped; it is compared once it becomes
+  /// readable.
   package func completeKeyLog(of group: Int) {
     if let found = try? files.walkKeys(of: group, where: { _ in true }) {
       compareKeyLog(of: group, with: Set(found), areLost: false)
     }
   }
 
-  /// Corrects a group's log by the keys whose files were found. If the others `areLost`, they are reported.
+  /// Makes a group's log match the keys whose files were found. If `areLost` is set, logged keys without a file are
+  /// reported as vanished.
   func compareKeyLog(of group: Int, with found: Set<Key>, areLost: Bool) {
     guard let keyLog else { return }
     guard logsKeys else { return keyLog.discard(group) }
@@ -65,17 +69,17 @@ package final class KeyLogWriter: Sendable {
     log(found.subtracting(logged))
     let absent = logged.subtracting(found).filter(records.isAbsent)
     guard !absent.isEmpty else { return }
-    // What the node itself has removed meanwhile is no longer in the log.
+    // Read the log again, to exclude keys that the node itself has removed in the meantime.
     if areLost {
       keyLog.keys(of: group).intersection(absent).filter(records.isAbsent).forEach(vanishedValues.add)
     }
     guard vanishedValues.record() else { return keyLog.postpone(groups: [group]) }
-    // That takes one sync, however many are absent.
+    // Rewriting the log takes one sync, however many keys are absent.
     keyLog.discard(group)
     log(found)
   }
 
-  /// The reserve is for deletions and votes.
+  /// Whether the log may grow. It must not use the reserve, which is for deletions and votes.
   private var canExtendKeyLog: Bool { files.syncs.failedReason == nil && (try? reserve.checkSpace(for: 0)) != nil }
 
   private func log(_ keys: Set<Key>) {

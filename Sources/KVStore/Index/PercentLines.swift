@@ -9,7 +9,7 @@ enum PercentLines {
     entries.flatMap { PercentCoding.encode($0) + [newline] }
   }
 
-  /// Skips empty and malformed lines.
+  /// Decodes the entries of a file, skipping empty and malformed lines.
   static func decode(_ bytes: [UInt8]) -> [[UInt8]] {
     bytes.split(separator: newline).map(Array.init).compactMap { try? PercentCoding.decode($0.span) }
   }

@@ -3,10 +3,11 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What listings said of a group's values at some time, for an index that is rebuilt after a power cut.
+/// A saved copy of a group's listing entries, which speeds up the rebuild of the index after a power cut.
 ///
-/// On ext4 a value's fields lie in a block of their own, which costs a seek; its ballot lies in the inode. A file that still has the
-/// saved ballot has the saved fields. So a copy of any age is safe to use, and it needs no sync: what is torn is not used.
+/// On ext4, a value's fields are stored in a separate block, which costs a seek, while its ballot is stored in the
+/// inode. A file that still has the saved ballot also has the saved fields. A copy of any age is therefore safe to use.
+/// It needs no sync, because torn entries are ignored.
 struct SavedListing {
   static let directoryName = "saved"
   fileprivate static let header = Array("kvnode saved 1\n".utf8)
@@ -16,10 +17,10 @@ struct SavedListing {
 
   private var entries: [Key: (ballot: Ballot, bytes: [UInt8])] = [:]
 
-  /// Nothing.
+  /// Creates an empty listing.
   init() {}
 
-  /// As much of a group's file as is intact.
+  /// Reads a group's saved listing, up to the first damaged entry.
   init(group: Int, in place: IndexPlace) {
     guard let directory = try? place.directory.directory(Self.directoryName),
       let bytes = try? directory.contents(of: ValuePath.shards[group], bytesMax: Self.bytesMax),
@@ -35,7 +36,7 @@ struct SavedListing {
     }
   }
 
-  /// What listings say of a file in that state; nil if that was not saved.
+  /// Returns the saved listing entry of a key, or nil if none was saved for this state of its file.
   func listed(_ state: KeyState) -> ListedValue? {
     guard let entry = entries[state.key], entry.ballot == state.ballot, state.hasBytes else { return nil }
     return IndexEntry.decode(IndexEntry.name(state.key.bytes), entry.bytes)
@@ -51,12 +52,12 @@ struct SavedListing {
 }
 
 extension Indexer {
-  /// A group is saved again when so many of its keys have changed, and at least an eighth of them.
+  /// A group is saved again once at least this many of its keys, and at least an eighth of them, have changed.
   private static let unsavedCountMin = 64
-  /// The fields of a younger version may still be changing, or not be durable.
+  /// The minimum age of a saved version. The fields of a younger version may still be changing, or may not be durable.
   private static let savedAgeMicrosecondsMin: UInt64 = 60_000_000
 
-  /// Whether so much of a group has changed that its listing is worth saving.
+  /// Returns whether enough keys of a group have changed that its listing is worth saving.
   package func isDueForSaving(_ group: Int) -> Bool {
     let unsavedCount = index.state.withLock { $0.groups[group].unsavedCount }
     guard unsavedCount >= Self.unsavedCountMin, let count = indexedCount(of: group) else { return false }
@@ -64,7 +65,8 @@ extension Indexer {
     return count.values >= Self.unsavedCountMin && unsavedCount >= count.values / 8
   }
 
-  /// Saves a group's listing from the index, if there is room. If that fails, a rebuild reads more.
+  /// Saves a group's listing from the index, if there is free space. Errors are ignored, because they only make a
+  /// rebuild slower.
   package func saveListing(of group: Int, atMicroseconds now: UInt64 = Instant.wallMicroseconds) async {
     guard let place = index.place, (try? reserve.checkSpace(for: 0)) != nil else { return }
     index.state.withLock { $0.groups[group].unsavedCount = 0 }
@@ -91,7 +93,7 @@ extension Indexer {
       try map.map.look { look throws(SystemError) in
         for key in keys {
           let indexed = try map.indexed(key, look)
-          // A file without a checksum was put in by hand, and its ballot does not tell its versions apart.
+          // A file without a checksum was added by hand, and its ballot does not distinguish its versions.
           guard let state = indexed.record?.state, let listed = indexed.listed, listed.checksum != nil else { continue }
           if state.ballot.counter < now - min(now, Self.savedAgeMicrosecondsMin) {
             SavedListing.write(listed, at: state.ballot, to: &writer)

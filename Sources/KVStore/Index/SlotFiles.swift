@@ -3,10 +3,12 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// One disk's answers to a `SlotsRequest`.
+/// Answers a follower's `SlotsRequest` for one disk, with the digests of groups and slots and the keys of selected
+/// slots.
 package final class SlotFiles: Sendable {
   private let store: Store
-  /// A follower asks every second, so the index is read only for groups that have changed.
+  /// A cache of each group's digest. A follower polls every second, so the index is read only for groups that have
+  /// changed.
   private let groupDigests = Mutex<[Int: (digest: UInt64, stamp: StoreUsage.ChangeStamp)]>([:])
 
   package init(_ store: Store) { self.store = store }
@@ -42,7 +44,8 @@ package final class SlotFiles: Sendable {
     return digest
   }
 
-  /// The digest is that of the very files that are listed; nil if one has changed meanwhile.
+  /// Returns the keys below `prefix` among one slot's files, and the digest of exactly the file states that were
+  /// listed. The digest is nil if a file has changed in the meantime.
   private func listing(of states: [KeyState], below prefix: [UInt8]) async -> (UInt64?, [SlotKey]) {
     var digest: UInt64? = states.reduce(0) { $0 ^ GroupDigest.hash($1) }
     var keys: [SlotKey] = []
@@ -56,12 +59,13 @@ package final class SlotFiles: Sendable {
     return (digest, keys.sorted { $0.key.lexicographicallyPrecedes($1.key) })
   }
 
-  /// Nil if a file is no longer in that state, or cannot be read.
+  /// Returns the versions of a key that are in the given files. Returns nil if a file is no longer in the given state,
+  /// or cannot be read.
   private func versions(of key: Key, in files: [KeyState]) -> [SlotKey.Version]? {
     var versions: [SlotKey.Version] = []
     for state in files {
       let head = try? store.files.open(state.key)?.head
-      // After the fields: if the file still has its state, they are of that state too.
+      // Read the state after the fields: if it is unchanged, the fields belong to that state too.
       let reading = store.groupFiles.indexer.reading(of: state.key, saved: SavedListing())
       guard reading.indexed.record?.state == state else { return nil }
       guard var value = (reading.indexed.marker ?? reading.indexed.listed)?.whole else { continue }
@@ -70,7 +74,7 @@ package final class SlotFiles: Sendable {
       let details = head.map { ($0.whole ?? $0).fields.detailsHash }
       versions.append(SlotKey.Version(ListedVersion(value, isCurrent: state.key == key), detailsHash: details ?? 0))
     }
-    // An old-version key with the current version's number counts for nothing.
+    // Ignore an old-version key that has the current version's number.
     let current = versions.first(where: \.listed.isCurrent)?.listed.name
     return versions.filter { $0.listed.isCurrent || $0.listed.name != current }.sorted {
       $0.listed.place < $1.listed.place

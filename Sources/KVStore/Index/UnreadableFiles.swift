@@ -2,11 +2,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The files and directories below `values/` that could not be read for the index: a few by name, and their number.
+/// The files and directories below `values/` that could not be read for the index: their number, and the paths of the
+/// first few.
 package struct UnreadableFiles: Equatable, Sendable {
-  /// One of them.
+  /// One unreadable file or directory.
   package struct Entry: Equatable, Sendable {
-    /// The names that lead to it from the data directory.
+    /// The components of the path, relative to the data directory.
     package let path: [String]
     package let error: SystemError
 
@@ -16,13 +17,13 @@ package struct UnreadableFiles: Equatable, Sendable {
 
   private static let namedMax = 5
 
-  /// The first of them.
+  /// The first `namedMax` unreadable entries.
   package private(set) var named: [Entry] = []
   package private(set) var count = 0
-  /// Whether a directory is among them, so that nothing is known of the keys in it. A file's key is known by its name.
+  /// Whether a directory is unreadable, so that the keys in it are unknown. The key of an unreadable file is still
+  /// known from its name.
   package private(set) var hidesKeys = false
 
-  /// None.
   package init() {}
 
   mutating func add(_ path: [String], _ error: SystemError, hidesKeys: Bool) {
@@ -37,7 +38,7 @@ package struct UnreadableFiles: Equatable, Sendable {
     named += others.named.prefix(Self.namedMax - named.count)
   }
 
-  /// What an administrator is told; nil if there is none.
+  /// The message for the administrator; nil if everything was readable.
   package var text: String? {
     guard count > 0 else { return nil }
     let names = named.map(\.description).joined(separator: ", ")
@@ -49,7 +50,7 @@ package struct UnreadableFiles: Equatable, Sendable {
 }
 
 extension Indexer {
-  /// Whether one of the files and directories that could not be read can be read by now, or is gone.
+  /// Returns whether one of the named files and directories has become readable or is gone.
   func hasReadable(_ files: UnreadableFiles) -> Bool {
     files.named.contains { entry in
       do throws(SystemError) {

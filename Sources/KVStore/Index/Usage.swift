@@ -1,18 +1,18 @@
 import KVCore
 import Synchronization
 
-/// How many values the store holds and how many bytes they have, kept up to date without walking the disk.
+/// The number of values in the store and their total size, kept up to date without walking the disk.
 ///
-/// Each shard is counted once after the start, while values come and go; a shard that changed meanwhile is counted
-/// again. From then on every change adds its difference.
+/// Each shard is counted once after startup, while values are being written, and is counted again if it changed during
+/// the count. From then on, every change adjusts the count.
 package final class StoreUsage: Sendable {
-  /// Values and their bytes.
+  /// A number of values and their total size.
   package struct Count: Equatable, Sendable {
     package var values = 0
     package var bytes = 0
-    /// How much shorter their files are because they are packed.
+    /// The bytes that compression saves.
     package var savedBytes = 0
-    /// How many of the values are old versions, and their bytes.
+    /// How many of the values are old versions, and their total size.
     package var oldVersions = 0
     package var oldVersionBytes = 0
   }
@@ -25,24 +25,26 @@ package final class StoreUsage: Sendable {
 
   private struct State {
     var shards: [Int: Shard] = [:]
-    /// The last `total`, until a count changes. Every greeting has that of each disk.
+    /// The cached result of `total`; nil after a count has changed. It is cached because every heartbeat includes the
+    /// total of each disk.
     var total: (count: Count, shardCount: Int)?
 
     mutating func set(_ count: Count, shard: Int) { (shards[shard, default: Shard()].count, total) = (count, nil) }
   }
 
-  /// A look at a shard that is about to be counted.
+  /// A snapshot of a shard's change counters, for detecting later whether the shard has changed.
   package struct ChangeStamp: Equatable, Sendable {
     fileprivate let changesBegun: Int
     fileprivate let changesEnded: Int
   }
 
-  /// The bytes of the parts that old versions have, as last surveyed. A part does not say whose it is.
+  /// The total size of the parts that belong to old versions, as of the last survey. It cannot be counted here, because
+  /// a part does not record which version it belongs to.
   package let oldPartBytes = Atomic(0)
   private let state = Mutex(State())
   private let guessed = Mutex<Set<Int>>([])
 
-  /// The sum over the shards counted so far, and how many those are.
+  /// The sum over the shards counted so far, and the number of these shards.
   package var total: (count: Count, shardCount: Int) {
     state.withLock { state in
       if let known = state.total { return known }
@@ -60,17 +62,20 @@ package final class StoreUsage: Sendable {
   /// Whether the totals are known.
   package var isCounted: Bool { uncountedCount == 0 }
 
-  /// A value of the shard is about to be added, removed or replaced, or what is recorded beside it changed.
+  /// Records that a value in the shard is about to be added, removed or replaced, or that its metadata is about to
+  /// change.
   package func beginChange(shard: Int) { state.withLock { $0.shards[shard, default: Shard()].changesBegun += 1 } }
 
-  /// It has been, or the attempt has failed; nil stands for no value.
+  /// Ends a change that `beginChange` has announced, even a failed one, and adjusts the count. A nil size means that
+  /// there is no value.
   package func endChange(
     shard: Int, from oldBytes: Int?, saving savedBytes: Int = 0, to newBytes: Int?, isOldVersion: Bool = false
   ) {
     state.withLock { state in
       state.shards[shard, default: Shard()].changesEnded += 1
       guard var count = state.shards[shard]?.count else { return }
-      // A file that was put into place by hand is not in the count until a walk has seen it, and may be removed before.
+      // Clamp at zero: a file that was added by hand is not counted until a walk has seen it, and may be removed before
+      // that.
       let (values, bytes) = ((newBytes == nil ? 0 : 1) - (oldBytes == nil ? 0 : 1), (newBytes ?? 0) - (oldBytes ?? 0))
       (count.values, count.bytes) = (max(count.values + values, 0), max(count.bytes + bytes, 0))
       if isOldVersion {
@@ -82,7 +87,7 @@ package final class StoreUsage: Sendable {
     }
   }
 
-  /// To be taken before a shard is counted.
+  /// Returns the shard's current change stamp. Call this before counting the shard.
   package func changeStamp(shard: Int) -> ChangeStamp {
     state.withLock { state in
       let shard = state.shards[shard] ?? Shard()
@@ -90,27 +95,27 @@ package final class StoreUsage: Sendable {
     }
   }
 
-  /// Whether the shard was not changing at a glimpse, and has not changed since.
+  /// Returns whether no change of the shard was in progress when the stamp was taken, and none has begun since.
   package func isUnchanged(shard: Int, since changeStamp: ChangeStamp) -> Bool {
     changeStamp.changesBegun == changeStamp.changesEnded && self.changeStamp(shard: shard) == changeStamp
   }
 
-  /// Takes note that another process has changed something in the shard.
+  /// Records that another process has changed something in the shard.
   func noteChange(shard: Int) {
     beginChange(shard: shard)
     endChange(shard: shard, from: nil, to: nil)
   }
 
-  /// Takes note that the shard's count includes a size that the disk has failed to give.
+  /// Records that the shard's count may be wrong, for example because a value's size could not be read.
   package func noteGuess(shard: Int) { guessed.withLock { _ = $0.insert(shard) } }
 
-  /// One of those shards, for the caller to count again.
+  /// Removes and returns one of the shards passed to `noteGuess`, which the caller must count again.
   package func takeGuessedShard() -> Int? {
     guessed.withLock { shards in shards.randomElement().flatMap { shards.remove($0) } }
   }
 
-  /// Takes in a count, unless the shard was changing when it began or has changed since: then false, and it must be
-  /// counted again.
+  /// Stores a shard's count. Returns false if the shard was changing when the stamp was taken or has changed since; the
+  /// caller must then count again.
   package func record(shard: Int, _ count: Count, since changeStamp: ChangeStamp) -> Bool {
     state.withLock { state in
       let now = state.shards[shard] ?? Shard()
@@ -124,7 +129,7 @@ package final class StoreUsage: Sendable {
 }
 
 extension StoreUsage.Count {
-  /// What one value adds.
+  /// Creates the count of a single value.
   init(of key: Key, bytes: Int, savedBytes: Int) {
     self.init(values: 1, bytes: bytes, savedBytes: savedBytes)
     if key.isOldVersion { (oldVersions, oldVersionBytes) = (1, bytes) }

@@ -3,42 +3,46 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// An index of what the files say, for listings, comparisons and counts. It is never the truth: no vote and no move relies on it.
+/// An index of the value files, for listings, the comparison of copies, and counts. It is never authoritative: no vote
+/// and no move relies on it.
 ///
-/// A change only notes its key. The files of the noted keys are read into the index in batches, and before each use of it. A group
-/// is used once it has been compared with its files.
+/// A change only notes its key. The files of the noted keys are read into the index in batches, and before each use of
+/// the index. A group's entries are used only after they have been compared with its files.
 package final class ValueIndex: Sendable {
-  /// Why it cannot be listed.
+  /// The reason why the index cannot serve a listing.
   package enum Unusable: Error, Equatable, Sendable {
-    /// It is being made; so many of the 256 directories are in it.
+    /// The index is being built, and contains `shardCount` of the 256 directories so far.
     case building(shardCount: Int)
     case failed(reason: String)
   }
 
+  /// The state of the index's map.
   enum Condition: Sendable {
     case open(IndexMap)
-    /// The map took a change or gave an entry no more. LMDB may never do so again, so that another has to be opened.
+    /// A read or write of the map has failed. LMDB may never recover from that, so a new map must be created.
     case broken(reason: String)
-    /// It could not be made.
+    /// The map could not be created or built.
     case failed(reason: String)
     case closed
   }
 
-  /// What is known of a group.
+  /// The index's in-memory state of one group.
   struct Group {
-    /// Nil until it has been compared with its files.
+    /// The result of the group's last comparison with its files; nil until there has been one.
     var record: GroupRecord?
-    /// Whether its files may have changed without the index. It is still listed.
+    /// Whether the group's files may have changed without the index being updated. A suspect group is still listed.
     var isSuspect = false
-    /// Whether it is known that files were moved or removed, so that a missing one has not vanished.
+    /// Whether files are known to have been moved or removed on purpose, so that a missing file is not reported as
+    /// vanished.
     var isRearranged = false
-    /// How often it has become missing or suspect, which outdates a comparison in progress.
+    /// How often the group has been forgotten or become suspect. An increase invalidates a comparison in progress.
     var doubtCount = 0
-    /// How many of its keys have changed since its `SavedListing` was written.
+    /// The number of changes of the group's keys since its `SavedListing` was written.
     var unsavedCount = 0
-    /// What the last comparison could not read.
+    /// The files and directories that the last comparison could not read.
     var unreadable = UnreadableFiles()
-    /// When its directory had last changed, and the node's own changes until then.
+    /// The change time of the group's directory when it was last inspected, and the stamp of the node's own changes at
+    /// that moment.
     var directory: (changedAtNanoseconds: Int64, stamp: StoreUsage.ChangeStamp)?
 
     var needsComparison: Bool { record == nil || isSuspect }
@@ -47,41 +51,42 @@ package final class ValueIndex: Sendable {
   struct State {
     var condition = Condition.closed
     var groups = [Group](repeating: Group(), count: Slot.groupCount)
-    /// When it was last whole, or opened.
+    /// When the index was last complete, or when it was opened.
     var incompleteSince = Instant.now
     var changes = IndexChanges()
-    /// Nil if the start after a kill cannot use the index.
+    /// The file `index/changing`; nil if a start after a kill cannot reuse the index.
     var changing: ChangingKeys?
-    /// From when on `changing` is to vouch for the map; nil once it does.
+    /// The time from which `changing` may certify the map; nil once it does.
     var probationEnd: Instant? = .now
-    /// How many changes there had been when `Indexer.syncAtRest` was last called.
+    /// The number of changes at the last call of `Indexer.syncAtRest`.
     var restingChangeCount: Int?
 
     var map: IndexMap? { if case .open(let map) = condition { map } else { nil } }
     var listedGroupCount: Int { groups.count { $0.record != nil } }
 
-    /// Forgets what is known of groups.
+    /// Resets the state of groups, so that they count as missing from the index.
     mutating func forget(_ numbers: some Sequence<Int>) {
       if listedGroupCount == groups.count { incompleteSince = .now }
       for number in numbers { groups[number] = Group(isRearranged: true, doubtCount: groups[number].doubtCount + 1) }
     }
   }
 
-  /// More keys than a group has.
+  /// An `unsavedCount` that exceeds the size of any group, so that the group is due for saving.
   static let allUnsaved = 1 << 30
   private static let waitMax = Duration.seconds(30)
 
-  /// Nil if there is no place for one.
+  /// Nil if the index's directory could not be created.
   let place: IndexPlace?
   let cleanMark: CleanMark?
   package let feed = ChangeFeed()
   let state = Mutex(State())
-  /// Held from reading files until the map says what they said, so that an older reading never replaces a newer one.
+  /// Held from reading a file until its entries are in the map, so that an older reading never replaces a newer one.
   let writing = Mutex(())
-  /// One task at a time compares a group with its files.
+  /// A lock for each group, so that only one task at a time compares the group with its files.
   let comparisons = Turns<Int>()
 
-  /// Opens the index of a data directory. It lies `elsewhere` if that cannot be written.
+  /// Opens the index of a data directory. If the data directory is read-only, `elsewhere` names the directory for the
+  /// index.
   init(in root: borrowing Directory, path: String, elsewhere: String? = nil) {
     do throws(SystemError) { place = try IndexPlace(in: root, path: path, elsewhere: elsewhere) } catch {
       place = nil
@@ -98,7 +103,7 @@ package final class ValueIndex: Sendable {
 
   var changing: ChangingKeys? { state.withLock { $0.changing } }
 
-  /// Takes note of a failure, unless another map has come into the place of the one that failed.
+  /// Records a failure of `map` and forgets all groups. Does nothing if `map` has already been replaced.
   func fail(_ condition: Condition, _ map: IndexMap) {
     let isPresent = state.withLock { state in
       guard state.map === map else { return false }
@@ -112,13 +117,13 @@ package final class ValueIndex: Sendable {
   /// Whether listings have to wait for `Indexer.build`.
   package var needsBuilding: Bool { place != nil && state.withLock { $0.listedGroupCount < $0.groups.count } }
 
-  /// Whether a listing should wait for that. If the index has been incomplete for long, it may stay so for hours: a listing then
-  /// fails at once, and one of the cluster goes on without this host.
+  /// Returns whether a listing should wait for the index to be built. An index that has been incomplete for long may
+  /// stay so for hours. A listing then fails immediately, and a cluster-wide listing continues without this host.
   package func isWorthWaitingFor(at now: Instant) -> Bool {
     now.since(state.withLock { $0.incompleteSince }) < Self.waitMax
   }
 
-  /// Why it cannot be used as it is; nil while it is only to be made.
+  /// The reason why the map is broken or could not be created; nil if it works, even while it is being built.
   package var failure: String? {
     state.withLock { state in
       switch state.condition {
@@ -128,22 +133,23 @@ package final class ValueIndex: Sendable {
     }
   }
 
-  /// Why it cannot be made, unlike one that is only to be made again.
+  /// The reason why the index cannot be built. Unlike `failure`, this is nil for a broken map that only awaits its
+  /// rebuild.
   package var lastingFailure: String? {
     state.withLock { if case .failed(let reason) = $0.condition { reason } else { nil } }
   }
 
-  /// What could not be read when the groups were last compared with their files.
+  /// The files and directories that could not be read when the groups were last compared with their files.
   package var unreadable: UnreadableFiles {
     state.withLock { state in state.groups.reduce(into: UnreadableFiles()) { $0.add($1.unreadable) } }
   }
 
-  /// Says that files of these groups may have changed without a note. They are compared soon.
+  /// Marks groups whose files may have changed without being noted. They are compared with their files soon.
   package func suspect(_ groups: [Int]) {
     if !groups.isEmpty { writing.withLock { _ in suspectWhileWriting(groups) } }
   }
 
-  /// The same for the holder of `writing`.
+  /// Does the work of `suspect` for a caller that already holds `writing`.
   func suspectWhileWriting(_ groups: [Int]) {
     doubt(groups) { state in
       for group in groups {
@@ -153,17 +159,19 @@ package final class ValueIndex: Sendable {
     }
   }
 
-  /// Says that many files of these groups have come or gone. Listings wait until the groups are compared.
+  /// Forgets groups in which many files were added or removed at once. Listings wait until the groups have been
+  /// compared again.
   func forget(_ groups: [Int]) { writing.withLock { _ in doubt(groups) { $0.forget(groups) } } }
 
-  /// The next process must have the same doubt.
+  /// Applies `note` to the state, and removes the groups' records from the map so that the next process compares them
+  /// too.
   private func doubt(_ groups: [Int], _ note: (inout State) -> Void) {
     guard !groups.isEmpty else { return }
     state.withLock { note(&$0) }
     change { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
   }
 
-  /// Runs a call that writes to the map. The caller holds `writing`.
+  /// Runs a call that writes to the map. The caller must hold `writing`.
   func change(_ call: (IndexMap) throws(SystemError) -> Void) {
     _ = use { map throws(SystemError) in
       try cleanMark?.beginChange()
@@ -172,7 +180,7 @@ package final class ValueIndex: Sendable {
     }
   }
 
-  /// Runs a call on the map. Nil if there is no map or the call fails, which breaks the map.
+  /// Runs a call on the map. Returns nil if there is no map or if the call fails, which marks the map as broken.
   func use<Result>(_ call: (IndexMap) throws(SystemError) -> Result) -> Result? {
     guard let map = state.withLock({ $0.map }) else { return nil }
     do throws(SystemError) { return try call(map) } catch {
@@ -183,7 +191,7 @@ package final class ValueIndex: Sendable {
 }
 
 extension ListedValue {
-  /// What a listing tells of a value with that head.
+  /// Creates the listing entry of a value from its head.
   package init(key: [UInt8], _ head: ValueHead) {
     self.init(
       key: key, byteCount: head.byteCount, checksum: head.checksum, modifiedAt: head.modifiedAt,

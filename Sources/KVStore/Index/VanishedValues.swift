@@ -3,15 +3,16 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// The file `vanished`: the keys whose only copies are gone from this disk. The index forgets them, so nothing else recalls the loss after
-/// a restart. It is a problem until the administrator deletes the file.
+/// The file `vanished`, which lists the keys whose only copies have disappeared from this disk. The index forgets these
+/// keys, so the file is the only record of the loss after a restart. The node reports a problem until the administrator
+/// deletes the file.
 package final class VanishedValues: Sendable {
   private static let countMax = 1000
   private static let fileBytesMax = countMax * (3 * Key.bytesMax + 1)
 
   private struct State {
     var unrecorded: [Key] = []
-    /// Nil until the file has been read.
+    /// The number of keys in the file; nil until the file has been read.
     var recordedCount: Int?
   }
 
@@ -32,24 +33,26 @@ package final class VanishedValues: Sendable {
     let count = min(unrecorded.count + recordedCount, Self.countMax)
     guard count > 0 else { return nil }
     let values = Counted(count, "value has lost its file", "values have lost their files")
-    // A full or failing disk may never get the file.
+    // Name an unrecorded key directly, because the file may never be written on a full or failing disk.
     let keys =
       unrecorded.first.map { ", such as '\($0)'" } ?? ": upload again what \(shownPath) lists, then delete that list"
     return Problem(
       .valuesVanished, "\(count == Self.countMax ? "at least " : "")\(values)\(keys)", figures: ["count": count])
   }
 
-  /// Among copies a missing file is repaired, and no loss.
+  /// Queues a vanished key for `record`. Does nothing if values have several copies, because repair then restores the
+  /// file.
   func add(_ key: Key) {
     if features.hasCopies { return }
     state.withLock { if $0.unrecorded.count < Self.countMax { $0.unrecorded.append(key) } }
   }
 
-  /// Brings the file and the status in line. False if that fails.
+  /// Writes the queued keys to the file, and updates `problem` from the file. Returns false if that fails.
   @discardableResult
   package func record() -> Bool { recording.withLock { _ in (try? record(in: dataDirectory.root)) != nil } }
 
-  /// Adds the new keys to the file, or notices that it was deleted. After an error they stay for the next call.
+  /// Adds the queued keys to the file, or detects that the file was deleted. After an error, the keys stay queued for
+  /// the next call.
   private func record(in root: borrowing Directory) throws(SystemError) {
     let (added, recordedCount) = state.withLock { ($0.unrecorded, $0.recordedCount) }
     if added.isEmpty, let recordedCount {

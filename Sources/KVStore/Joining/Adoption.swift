@@ -2,27 +2,28 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What a person decides about values that the cluster has not taken, and about files that it is to take. It may be used
-/// beside the node that serves the data directory, which does the storing: it finds what is put into `joining/`, and moves
-/// to `refused/` what it cannot store.
+/// The administrator's operations on values that the cluster has refused, and on files that the cluster is to import.
+///
+/// This type may be used while a node serves the data directory. It only moves files into `joining/`. The node finds
+/// and stores them, and moves those that it cannot store to `refused/`.
 package struct Adoption: ~Copyable, Sendable {
   /// A value in `refused/`.
   package struct Refused: Sendable {
     package let key: Key
     package let byteCount: Int
-    /// When it was stored, in nanoseconds since 1970.
+    /// When the value was stored, in nanoseconds since 1970.
     package let storedAtNanoseconds: Int64
     package let reason: String
   }
 
-  /// What has become of a value that was put into `joining/`.
+  /// The state of a value that was put into `joining/`. `taken` means that the cluster has stored it.
   package enum Fate: Equatable, Sendable {
     case waiting
     case refused(reason: String)
     case taken
   }
 
-  /// How often a value is put into a directory that the node takes away meanwhile, as it was empty.
+  /// The maximum number of attempts to move a value into a directory, which the node may remove while it is empty.
   private static let attemptsMax = 16
 
   private let root: Directory
@@ -40,7 +41,7 @@ package struct Adoption: ~Copyable, Sendable {
     self.root = root
   }
 
-  /// How many values wait in `joining/`.
+  /// Returns the number of values that wait in `joining/`.
   package borrowing func waitingCount() throws(SystemError) -> Int {
     var count = 0
     for group in try root.groups(in: StoreName.joining) {
@@ -49,7 +50,7 @@ package struct Adoption: ~Copyable, Sendable {
     return count
   }
 
-  /// The groups of which something lies in `refused/`.
+  /// Returns the groups that have a directory in `refused/`.
   package borrowing func refusedGroups() throws(SystemError) -> [Int] { try root.groups(in: StoreName.refused) }
 
   package borrowing func hasRefused() throws(SystemError) -> Bool {
@@ -57,7 +58,7 @@ package struct Adoption: ~Copyable, Sendable {
     return false
   }
 
-  /// What lies there of a group.
+  /// Returns a group's values in `refused/`.
   package borrowing func refused(of group: Int) throws(SystemError) -> [Refused] {
     var found: [Refused] = []
     var walk = try root.walk(group, in: StoreName.refused)
@@ -81,7 +82,7 @@ package struct Adoption: ~Copyable, Sendable {
     return reason.map { PrintableText.escape($0) } ?? "unknown reason"
   }
 
-  /// Removes a value from `refused/`; false if there is none.
+  /// Durably removes a value from `refused/`. Returns false if the key has no value there.
   package borrowing func remove(_ key: Key) throws(SystemError) -> Bool {
     guard let (place, name) = try root.place(of: key, in: StoreName.refused) else { return false }
     let isRemoved = try place.directory.removeFile(name)
@@ -89,8 +90,9 @@ package struct Adoption: ~Copyable, Sendable {
     return isRemoved
   }
 
-  /// Has the node store a value of `refused/` under that key or another; false if there is none. Where it is to replace the
-  /// value that the key has, that is the one of the moment at which the node looks first.
+  /// Moves a value from `refused/` to `joining/`, so that the node stores it under `newKey`. Returns false if `key` has
+  /// no value in `refused/`. With `replacing`, the value replaces the one that `newKey` has when the node first looks
+  /// it up.
   package borrowing func retry(_ key: Key, as newKey: Key, replacing: Bool) throws(SystemError) -> Bool {
     guard let (place, name) = try root.place(of: key, in: StoreName.refused),
       let file = try place.directory.openFile(name)
@@ -100,7 +102,8 @@ package struct Adoption: ~Copyable, Sendable {
       try file.setAttribute(StoreName.replacedAttribute, [])
     } else {
       try file.removeAttribute(StoreName.replacedAttribute)
-      // A power cut may have taken the reason, by which the node tells an adopted value from an outdated one.
+      // A power cut may have lost the reason attribute, by which the node distinguishes an adopted value from a stale
+      // one.
       if try file.attribute(StoreName.refusalAttribute, bytesMax: Shelves.refusalBytesMax) == nil {
         try? file.setAttribute(StoreName.refusalAttribute, Array("unknown reason".utf8))
       }
@@ -110,12 +113,12 @@ package struct Adoption: ~Copyable, Sendable {
     return true
   }
 
-  /// Has the node store a file's bytes, with its time. It shares the file's blocks if the file system can, and otherwise
-  /// leaves so much space free.
+  /// Copies a file into `joining/`, so that the node stores it under `key` with the file's modification time. Shares
+  /// the file's blocks if the file system can. Throws if the copy would leave less free space than `reserve`.
   package borrowing func take(
     _ source: borrowing File, as key: Key, leaving reserve: DiskAmount
   ) throws(StoreError) {
-    // A node empties `staging/` when it starts.
+    // If this process dies, the node removes the staged file at its next start.
     let name = "\(Self.stagedPrefix)\(UInt64.random(in: .min ... .max))"
     defer { _ = try? staging.removeFile(name) }
     let space = try StoreError.reading { () throws(SystemError) in try root.space() }
@@ -141,7 +144,8 @@ package struct Adoption: ~Copyable, Sendable {
 
   private static let stagedPrefix = "adopted-"
 
-  /// Fails if a value of the key waits already, or for a decision: one of them would be lost sight of.
+  /// Throws if the key already has a value in `joining/` or `refused/`, because one of the two values would be
+  /// overlooked.
   private borrowing func checkFree(_ key: Key) throws(SystemError) {
     for name in [StoreName.joining, StoreName.refused] where try root.place(of: key, in: name) != nil {
       throw .nameTaken(call: name)
@@ -163,8 +167,8 @@ package struct Adoption: ~Copyable, Sendable {
     }
   }
 
-  /// Records a file's length and checksum. Without them its content would decide what it is, and a file that looks like a packed
-  /// value or a list of parts would be taken for one.
+  /// Records a file's length and checksum in its attribute. Without the attribute, a file whose content resembles a
+  /// compressed value or a part list would be treated as one.
   private static func describe(_ file: borrowing File, storedAtNanoseconds: Int64) throws(SystemError) {
     let checksum = Checksum()
     var byteCount = 0
@@ -201,7 +205,7 @@ package struct Adoption: ~Copyable, Sendable {
     throw .absent(call: "rename")
   }
 
-  /// What has become of a value that was put into `joining/`.
+  /// Returns the present state of a value that was put into `joining/`.
   package borrowing func fate(of key: Key) throws(SystemError) -> Fate {
     if try root.place(of: key, in: StoreName.joining) != nil { return .waiting }
     guard let (place, name) = try root.place(of: key, in: StoreName.refused),

@@ -2,8 +2,8 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The move of values that this disk stored before its host belonged to a cluster, and that the host does not simply keep. They lie
-/// in `joining/` until the cluster has them.
+/// Sets apart the values that this disk stored before its host joined a cluster and that the host cannot simply keep.
+/// They are held in `joining/` until the cluster has stored them.
 package struct Joining: Sendable {
   let shelves: Shelves
   let indexer: Indexer
@@ -11,8 +11,8 @@ package struct Joining: Sendable {
 
   var dataDirectory: DataDirectory { shelves.dataDirectory }
 
-  /// Moves the values whose slots are not kept to `joining/`, durably. Returns whether there were any. No value may be
-  /// committed alone any more in their groups.
+  /// Durably moves the values of all slots that are not kept to `joining/`, and returns whether any may have moved. The
+  /// caller must already have stopped this node from committing values alone in their groups.
   package func leaveForCluster(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
     var hasMoved = false
     for group in ValuePath.shards.indices {
@@ -22,7 +22,7 @@ package struct Joining: Sendable {
       if !hasMoved { _ = try dataDirectory.root.makeDurably(StoreName.joining) }
       let joining = try dataDirectory.root.existing(StoreName.joining)
       keyLog?.discard(group)
-      // One rename moves them all, however many there are.
+      // If no slot of the group is kept, one exchange of directories moves all its values.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
         try moveValues(of: group, from: dataDirectory.values, to: joining) { !isKept($0) }
       }
@@ -32,7 +32,7 @@ package struct Joining: Sendable {
     return hasMoved
   }
 
-  /// Undoes that, as long as the host has not come to belong to a cluster.
+  /// Moves all values from `joining/` back to `values/`. This is only valid while the host has not joined a cluster.
   package func returnFromJoining() throws(SystemError) {
     guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
     for group in ValuePath.shards.indices where try joining.hasFiles(of: group) {
@@ -44,7 +44,8 @@ package struct Joining: Sendable {
     try shelves.pruneJoining()
   }
 
-  /// Has a group's directory change places with an empty one. False if the file system cannot, or it is not empty.
+  /// Exchanges a group's directories in `values/` and `joining/`. Returns false if neither is empty, or if the file
+  /// system cannot exchange them.
   private func exchange(_ group: Int, with joining: borrowing Directory) throws(SystemError) -> Bool {
     let name = ValuePath.shards[group]
     _ = try joining.makeDirectory(name)
@@ -63,7 +64,8 @@ package struct Joining: Sendable {
     }
   }
 
-  /// Makes durable what was moved, also by an earlier call that has failed, and forgets what was known of the groups.
+  /// Makes all moves durable, including those of an earlier call that failed, and resets the key logs, caches, index
+  /// and counts of the affected groups.
   private func settle() throws(SystemError) {
     let groups = try shelves.groups(in: StoreName.joining)
     guard !groups.isEmpty else { return }
@@ -80,7 +82,7 @@ package struct Joining: Sendable {
 }
 
 extension Directory {
-  /// Whether a group's directory in this one holds anything.
+  /// Returns whether a group's subdirectory exists and is not empty.
   func hasFiles(of group: Int) throws(SystemError) -> Bool {
     guard let directory = try directory(ValuePath.shards[group]) else { return false }
     return try !directory.isEmpty()

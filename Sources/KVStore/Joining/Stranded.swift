@@ -1,40 +1,40 @@
 import KVCore
 import KVLinux
 
-/// How many of the values in a data directory belong to other nodes, by their names: a list that was changed has left them
-/// behind, and no request finds them.
+/// Counts of the *stranded* values in a data directory: values whose keys belong to other nodes. A change of the peer
+/// list has left them behind, and no request finds them.
 package struct Stranded: Equatable, Sendable {
-  /// The counts, for nodes that have any.
+  /// The number of stranded values by the name of the node that owns their keys. Nodes without any are omitted.
   package private(set) var countsByOwner: [String: Int] = [:]
-  /// What is in the directory altogether.
+  /// The number of all values in the directory, stranded or not.
   package private(set) var valueCount = 0
 
-  /// None.
   package init() {}
 
-  /// Those of several disks; nil if none was counted.
+  /// Sums the counts of several disks. Returns nil if `counts` is empty.
   package init?(sumOf counts: [Stranded]) {
     guard !counts.isEmpty else { return nil }
     valueCount = counts.reduce(0) { $0 + $1.valueCount }
     for count in counts { countsByOwner.merge(count.countsByOwner, uniquingKeysWith: +) }
   }
 
-  /// All of them.
+  /// The number of stranded values.
   package var total: Int { countsByOwner.values.reduce(0, +) }
 
-  /// `5 to node2, 7 to node3`.
+  /// The counts by owner, such as `5 to node2, 7 to node3`.
   package var description: String {
     countsByOwner.sorted { $0.key < $1.key }.map { "\($0.value) to \($0.key)" }.joined(separator: ", ")
   }
 
-  /// Counts those of a shard. `otherOwner` names the node that owns a slot, or is nil if this one does.
+  /// Adds the values of a shard by reading its directory. `otherOwner` returns the name of the node that owns a slot,
+  /// or nil if this node does.
   package mutating func add(
     shard number: Int, of values: borrowing Directory, otherOwner: (Slot) -> String?
   ) throws(SystemError) {
     try Walk.forEachKey(shard: number, of: values) { _, slot in add(1, owner: otherOwner(slot)) }
   }
 
-  /// The same for a store that this process serves: by its index, if that can answer.
+  /// Adds the values of a shard in a store that this process serves, using the index if it can answer.
   package mutating func add(
     shard number: Int, of indexer: Indexer, otherOwner: (Slot) -> String?
   ) async throws(SystemError) {
@@ -50,7 +50,8 @@ package struct Stranded: Equatable, Sendable {
     if let owner { countsByOwner[owner, default: 0] += count }
   }
 
-  /// Counts those of a whole data directory, whichever process serves it; nil if there is none.
+  /// Counts the values of a whole data directory, which another process may be serving. Returns nil if the directory
+  /// holds no store.
   package static func count(
     dataDirectory path: String, otherOwner: (Slot) -> String?
   ) throws(SystemError) -> Stranded? {

@@ -1,13 +1,15 @@
 import KVCore
 import KVLinux
 
-/// A run that packs or unpacks values in place, while a node may be serving them. It blocks on the disk.
+/// One run of `kvctl compress`, which packs (compresses) or unpacks values in place while a node may be serving them.
+/// It blocks on disk I/O.
 ///
-/// Each value is written to a new file, which is verified and then changes places with the old one (`PackingDirectory`).
+/// Each value is written to a new file, which is verified and then exchanged with the old one (see `PackingDirectory`).
 package struct Packer: ~Copyable {
-  /// How many of the values for which there is no room are tried again; the larger ones are left to the next run.
+  /// The maximum number of values that are retried after a lack of free space. Beyond that, the largest are left to the
+  /// next run.
   private static let deferredMax = 10_000
-  /// How much is written before the kernel is told to start on it, so that the sync at the end finds little to do.
+  /// The number of bytes after which write-back is started, so that the final sync has little left to write.
   private static let writeBackBytes = 8 << 20
 
   private let selection: PackingSelection
@@ -16,7 +18,7 @@ package struct Packer: ~Copyable {
   private let sampler = PackingSampler()
   private var summary = PackingSummary()
 
-  /// A run that leaves so much of the disk free at all times.
+  /// Prepares a run that always leaves `reserve` free on the disk.
   package init(
     _ selection: PackingSelection, leaving reserve: DiskAmount, _ progress: PackingProgress
   ) throws(StoreOpenError) {
@@ -25,7 +27,8 @@ package struct Packer: ~Copyable {
     self.progress = progress
   }
 
-  /// Goes through the values once. Those for which there is no room follow, smallest first: each makes room for the next.
+  /// Processes each selected value once. Values for which there was no free space are retried at the end, smallest
+  /// first, so that each frees space for the next.
   package mutating func run() async -> PackingSummary {
     var deferred: [PackingSelection.Candidate] = []
     for shard in ValuePath.shards.indices {
@@ -43,7 +46,7 @@ package struct Packer: ~Copyable {
     return summary
   }
 
-  /// Lets earlier releases open the directory again, if no packed value is left.
+  /// Lowers the store's format if no compressed value is left, so that earlier releases can open the directory again.
   private func restoreFormat() {
     guard progress.damagedCount + progress.failedCount == 0, selection.countBytes() == 0 else { return }
     do throws(SystemError) { try directory.setFormat(allowsPacked: false) } catch {
@@ -81,14 +84,14 @@ package struct Packer: ~Copyable {
     } catch {
       throw StoreError(writing: error)
     }
-    // Values at rest leave the memory to others.
+    // These values are rarely read, so do not let them occupy the page cache.
     file.dropCached()
     summary.values += 1
     summary.bytes += value.head.byteCount
     summary.packedBytes += newLabel?.fileBytes ?? value.status.byteCount
   }
 
-  /// Writes the packed file and returns its label; nil if packing does not pay.
+  /// Writes the compressed file and returns its label. Returns nil if compression saves too little.
   private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) -> PackedLabel?
   {
     let (expectedBytes, readBytes) = try sampler.estimate(value)
@@ -98,7 +101,7 @@ package struct Packer: ~Copyable {
     value.file.expectSequentialReading()
     let valueBytes = value.head.byteCount
     let table = SeekTable(valueBytes: valueBytes)
-    // The table grows with the value, so it waits in a file.
+    // The seek table grows with the value, so it is collected in a temporary file rather than in memory.
     let entries = try directory.createFile()
     var (end, entriesEnd) = (PackedLabel.byteCount, 0)
     try append(table.header[...], to: entries, at: &entriesEnd)

@@ -1,17 +1,18 @@
 import KVCore
 import KVLinux
 
-/// A data directory as a packer changes it, beside the node that serves it. One packer has it at a time.
+/// A `Packer`'s write access to a data directory that a node may be serving. A lock on `packing/` admits one packer at
+/// a time.
 struct PackingDirectory: ~Copyable {
   private static let newName = "new"
-  /// What the file system may need for a file beside its bytes.
+  /// An allowance for the space that the file system needs for a file in addition to its bytes.
   private static let overheadBytes = 256 << 10
 
   private let root: Directory
   private let packing: Directory
   private let reserve: DiskAmount
 
-  /// Takes the directory's lock, and removes what a packer that was killed has left.
+  /// Locks `packing/`, and removes any file that a killed packer has left there.
   init(path: String, reserve: DiskAmount) throws(StoreOpenError) {
     let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
     let packing = try StoreOpenError.naming(path) { () throws(SystemError) in try root.makeAndOpen(StoreName.packing) }
@@ -21,7 +22,7 @@ struct PackingDirectory: ~Copyable {
       guard try packing.lock() else { return false }
       try root.sync()
       guard try packing.status(of: Self.newName) != nil else { return true }
-      // It may be the old file of an exchange that is not durable yet.
+      // The file may be the old side of an exchange that is not durable yet, so sync before removing it.
       try root.syncFileSystem()
       return try packing.removeFile(Self.newName)
     }
@@ -31,12 +32,12 @@ struct PackingDirectory: ~Copyable {
     self.reserve = reserve
   }
 
-  /// A file that leaves nothing behind unless it replaces a value's.
+  /// Creates an unnamed file, which disappears unless it replaces a value's file.
   func createFile() throws(StoreError) -> File {
     try StoreError.writing { () throws(SystemError) in try packing.createUnnamedFile() }
   }
 
-  /// Fails if so many further bytes would leave less than `MinFree=`.
+  /// Throws if writing `byteCount` more bytes would leave less than `MinFree=`.
   func checkRoom(for byteCount: Int) throws(StoreError) {
     let space = try StoreError.reading { () throws(SystemError) in try packing.space() }
     guard space.freeBytes - byteCount - Self.overheadBytes >= reserve.bytes(filesystemBytes: space.totalBytes) else {
@@ -44,27 +45,29 @@ struct PackingDirectory: ~Copyable {
     }
   }
 
-  /// Writes to a new file, if there is room: clients may be filling the disk meanwhile.
+  /// Writes to a new file, after checking the free space again, because clients may be filling the disk meanwhile.
   func write(_ bytes: RawSpan, to file: borrowing File, at offset: Int) throws(StoreError) {
     try checkRoom(for: bytes.byteCount)
     do throws(SystemError) { try file.write(bytes, at: offset) } catch { throw StoreError(writing: error) }
   }
 
-  /// Puts a file with the same value in the place of the old one, durably. False if the key has changed meanwhile.
+  /// Durably replaces a value's file with `file`, which holds the same value. Returns false if the key has changed in
+  /// the meantime.
   ///
-  /// The new file is durable, with all attributes, before it takes the name. The old one is freed only once that is durable too.
+  /// The new file and all its attributes are durable before it gets the name. The old file is freed only once the
+  /// exchange is durable too.
   func replace(
     _ value: borrowing StoredValue, at place: Walk.Place, _ name: String, by file: borrowing File
   ) throws(SystemError) -> Bool {
     let attributes = try value.file.ownAttributes()
-    // In the order of a commit, which puts the short attribute into the inode.
+    // Set the attributes in the same order as a commit does, which puts the short attribute into the inode.
     for (name, bytes) in attributes.sorted(by: { $0.key < $1.key }) { try file.setAttribute(name, bytes) }
     try file.copyStatus(of: value.file)
     try packing.link(file, as: Self.newName)
     defer { _ = try? packing.removeFile(Self.newName) }
     try file.sync()
     let isReplaced = try place.directory.withExclusiveLock { () throws(SystemError) in
-      // The node records votes and fields beside the bytes, under the shared lock.
+      // The node changes a file's attributes, for votes and fields, only under the shared lock.
       guard try value.file.ownAttributes() == attributes,
         try value.file.status().modifiedAtNanoseconds == value.status.modifiedAtNanoseconds
       else { return false }
@@ -75,7 +78,8 @@ struct PackingDirectory: ~Copyable {
     return isReplaced
   }
 
-  /// Says durably whether values may be packed. While some wait in `joining/`, that stays so.
+  /// Durably sets whether the store's format allows compressed values. The format is not lowered while it allows
+  /// versions, or while values wait in `joining/`.
   func setFormat(allowsPacked: Bool) throws(SystemError) {
     guard try DataDirectory.allowsPacked(root) != allowsPacked else { return }
     try DataDirectory.changingFormat(in: root) { () throws(SystemError) in try writeFormat(allowsPacked: allowsPacked) }
@@ -89,7 +93,7 @@ struct PackingDirectory: ~Copyable {
     let text = allowsPacked ? DataDirectory.packedFormat : DataDirectory.format
     try Array(text.utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
     try file.copyStatus(of: old)
-    // Backups compare length and time, and the length stays.
+    // Backups detect changes by length and modification time, and the length stays the same.
     try file.setModified(atNanoseconds: Instant.wallNanoseconds)
     try packing.link(file, as: Self.newName)
     defer { _ = try? packing.removeFile(Self.newName) }

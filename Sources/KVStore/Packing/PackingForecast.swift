@@ -1,22 +1,23 @@
 import KVCore
 import KVLinux
 
-/// An estimator of what packing a value saves, from samples that are spread evenly over it.
+/// Estimates how much compressing a value saves, from samples that are spread evenly over the value.
 struct PackingSampler {
-  /// File systems hand out space in blocks, so only whole ones are saved.
+  /// The assumed block size. File systems allocate whole blocks, so only whole blocks count as saved.
   static let blockBytes = 4096
   static let countMax = 16
   private static let sampleBytes = 64 << 10
 
   let encoder = ZstdEncoder()
 
-  /// Whether a file of that length saves an eighth of the value's space.
+  /// Returns whether a compressed file of this length saves at least an eighth of the value's space.
   static func pays(fileBytes: Int, valueBytes: Int) -> Bool {
     8 * ((fileBytes + blockBytes - 1) / blockBytes) <= 7 * ((valueBytes + blockBytes - 1) / blockBytes)
       && 8 * fileBytes <= 7 * valueBytes
   }
 
-  /// How long the packed file will be, about; nil if packing does not pay. And how many bytes were read to tell.
+  /// Returns the estimated length of the compressed file, or nil if compression saves too little, and the number of
+  /// bytes that were sampled.
   func estimate(
     _ value: borrowing StoredValue, sampleCount: Int = countMax
   ) throws(StoreError) -> (fileBytes: Int?, readBytes: Int) {
@@ -34,31 +35,32 @@ struct PackingSampler {
   }
 }
 
-/// What packing would save, by prefix. It changes nothing.
+/// An estimate of how much compression would save, by prefix. Computing it changes nothing.
 ///
-/// Samples are taken at equal distances in the bytes of all values of a prefix, so their number does not grow with the store.
+/// Samples are taken at equal distances over the bytes of all values of a prefix, so their number does not grow with
+/// the store.
 package struct PackingForecast {
   /// The values below one prefix.
   package struct Group: Equatable, Sendable {
     package var values = 0
     package var bytes = 0
     fileprivate var sampleCount = 0
-    /// The sum, over the samples, of the share that is saved.
+    /// The sum of the saved fractions of all samples.
     fileprivate var savedShares = 0.0
 
-    /// How many bytes packing would save, about.
+    /// The estimated number of bytes that compression would save.
     package var savedBytes: Int { Int(Double(bytes) * savedShares / Double(max(sampleCount, 1))) }
   }
 
-  /// A spinning disk seeks so often in well under a minute.
+  /// The approximate total number of samples. A rotating disk makes this many seeks in well under a minute.
   private static let sampleCount = 4096
-  /// Further prefixes are counted with the selection's own.
+  /// The maximum number of prefixes. Values of further prefixes are counted under the selection's own prefix.
   private static let groupsMax = 1000
 
-  /// By the keys' beginnings up to the first slash behind the selection's prefix.
+  /// The estimates by prefix. Each prefix extends to the first slash after the selection's prefix.
   package private(set) var groups: [[UInt8]: Group] = [:]
 
-  /// Samples values that have so many bytes together. It blocks on the disk.
+  /// Samples the selected values, whose total size is `totalBytes`. Blocks on disk I/O.
   package init(_ selection: PackingSelection, totalBytes: Int, _ progress: PackingProgress) async {
     let (sampler, distanceBytes) = (PackingSampler(), max(1, totalBytes / Self.sampleCount))
     for shard in ValuePath.shards.indices {

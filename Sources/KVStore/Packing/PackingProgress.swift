@@ -1,23 +1,23 @@
-/// The pace of a run over many values, and its problems so far. It belongs to one task.
+/// Limits the read rate of a compression run, reports its progress, and counts its problems. Only one task may use it.
 package final class PackingProgress {
-  /// What a run tells on its way.
+  /// An event that a run reports while it works.
   package enum Event {
-    /// So many further bytes of values are dealt with.
+    /// This many more bytes of values have been processed.
     case advanced(byteCount: Int)
     case problem(PackingSelection.Problem)
   }
 
-  /// How many values are not what was stored.
+  /// The number of values that were found damaged.
   package private(set) var damagedCount = 0
-  /// How many other files and directories could not be read or replaced.
+  /// The number of other files and directories that could not be read or replaced.
   package private(set) var failedCount = 0
 
   private let tell: (Event) -> Void
   private var pace: ScrubPace
-  /// How much of the present value has been told of.
+  /// How many bytes of the current value have been reported as progress.
   private var toldBytes = 0
 
-  /// A run that reads at most so many bytes a second, or as fast as it can.
+  /// Creates the progress of a run with the given read rate limit, or with none if it is nil.
   package init(bytesPerSecondMax: Int? = nil, _ tell: @escaping (Event) -> Void) {
     (pace, self.tell) = (ScrubPace(bytesPerSecondMax: bytesPerSecondMax), tell)
   }
@@ -27,14 +27,14 @@ package final class PackingProgress {
     tell(.problem(problem))
   }
 
-  /// Waits until the rate allows for more.
+  /// Counts bytes that were read, and waits until the rate limit allows more.
   nonisolated(nonsending) func read(_ byteCount: Int) async {
     var pace = self.pace
     _ = await pace.moved(byteCount)
     self.pace = pace
   }
 
-  /// The same for bytes of the present value that are rewritten.
+  /// Reports rewritten bytes of the current value as progress, and waits until the rate limit allows more.
   nonisolated(nonsending) func rewrote(_ byteCount: Int) async {
     toldBytes += byteCount
     tell(.advanced(byteCount: byteCount))
@@ -47,18 +47,18 @@ package final class PackingProgress {
   }
 }
 
-/// What a packer has done.
+/// The totals of a `Packer` run.
 package struct PackingSummary: Equatable, Sendable {
-  /// How many values were packed, or unpacked.
+  /// The number of values that were compressed or decompressed.
   package var values = 0
-  /// How many plain bytes they have.
+  /// The uncompressed size of the rewritten values.
   package var bytes = 0
-  /// How many bytes their packed files have, or had.
+  /// The compressed size of the rewritten values.
   package var packedBytes = 0
-  /// How many stay plain because less than an eighth would be saved.
+  /// The number of values left uncompressed because less than an eighth would be saved.
   package var incompressible = 0
-  /// How many were written or deleted meanwhile.
+  /// The number of values that were skipped because they were overwritten or deleted during the run.
   package var changed = 0
-  /// For how many there was no room above `MinFree=`.
+  /// The number of values that were skipped for lack of free space above `MinFree=`.
   package var withoutRoom = 0
 }

@@ -1,24 +1,24 @@
 import KVCore
 import KVLinux
 
-/// The values of a data directory that a run of `kvctl compress` is about.
+/// The values of a data directory that a run of `kvctl compress` processes.
 package struct PackingSelection {
-  /// What is to be done to values.
+  /// Whether a run compresses or decompresses values.
   package enum Goal: Equatable, Sendable {
-    /// Pack those that were stored before then, in nanoseconds since 1970.
+    /// Compress the values that were stored before this time, in nanoseconds since 1970.
     case pack(storedBeforeNanoseconds: Int64)
     case unpack
   }
 
-  /// A value that is selected.
+  /// A selected value.
   struct Candidate {
     let key: Key
     let valueBytes: Int
   }
 
-  /// A file or directory that a run had to leave as it is.
+  /// A file or directory that a run had to skip because of an error.
   package struct Problem: Error, Equatable, Sendable {
-    /// Its path below the data directory.
+    /// The path, relative to the data directory.
     package let path: String
     package let error: StoreError
   }
@@ -28,7 +28,7 @@ package struct PackingSelection {
   let prefix: [UInt8]
   private let root: Walk.Place
 
-  /// The values whose keys begin with the prefix.
+  /// Selects the values whose keys start with `prefix` and to which the goal applies.
   package init(dataDirectory path: String, _ goal: Goal, prefix: [UInt8] = []) throws(StoreOpenError) {
     let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
@@ -36,13 +36,13 @@ package struct PackingSelection {
     self.root = Walk.Place(root, [])
   }
 
-  /// How many bytes the values have together.
+  /// Returns the total uncompressed size of the selected values. Walks the whole store.
   package func countBytes() -> Int {
     ValuePath.shards.indices.reduce(0) { sum, shard in candidates(in: shard) { _ in }.reduce(sum) { $0 + $1.valueBytes }
     }
   }
 
-  /// The values in one of the directories below `values/`.
+  /// Returns the selected values in one of the directories below `values/`.
   func candidates(in shard: Int, _ report: (Problem) -> Void) -> [Candidate] {
     var walk: Walk?
     do throws(SystemError) { walk = try root.directory.walk(shard, in: StoreName.values) } catch {
@@ -66,12 +66,12 @@ package struct PackingSelection {
     return found
   }
 
-  /// Where a key's file lies; nil if it is gone.
+  /// Returns the directory and name of a key's file, or nil if the file is gone.
   func place(of key: Key) throws(StoreError) -> (place: Walk.Place, name: String)? {
     try StoreError.reading { () throws(SystemError) in try root.directory.place(of: key, in: StoreName.values) }
   }
 
-  /// Opens a value, if it is selected.
+  /// Opens a value. Returns nil if it is gone or not selected.
   func open(_ name: String, in place: Walk.Place) throws(StoreError) -> StoredValue? {
     let opened = try StoreError.reading { () throws(SystemError) in try place.directory.openFile(name) }
     guard let file = opened else { return nil }
@@ -84,7 +84,8 @@ package struct PackingSelection {
 
   private func selects(_ value: borrowing StoredValue) -> Bool {
     guard case .pack(let storedBeforeNanoseconds) = goal else { return value.label != nil }
-    // Without a checksum nothing could be verified. A further link, such as a backup's, would keep the plain file's space.
+    // A value without a checksum could not be verified. Another hard link, such as a backup's, would keep the
+    // uncompressed file's space in use.
     guard value.label == nil, value.attribute != nil, value.status.linkCount == 1 else { return false }
     guard (PackingSampler.blockBytes + 1...PackedLabel.valueBytesMax).contains(value.head.byteCount) else {
       return false

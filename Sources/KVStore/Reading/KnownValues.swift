@@ -3,52 +3,55 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What readers have found out about keys' files, for threads that must not wait for a disk.
+/// A cache of what readers have learned about keys' files, for threads that must not block on a disk.
 ///
-/// A key has a *record* of what was read beside its bytes: the kernel may have dropped a file's attributes from memory although it
-/// still knows the way to the file. A small value that has a record and is read again also stays *open*, which saves that way.
+/// A key's *record* holds the metadata that was read from its file. It is needed because the kernel may have evicted a
+/// file's attributes while it still caches the file's path. A small value that has a record and is read again is also
+/// kept *open*, which saves the path lookup.
 ///
-/// Both count as long as the file has the same status, so a change by hand or by a check is seen a moment later at most. This node's
-/// own changes are announced besides, since two may fall into one tick of the file system's clock: `changing` forgets all about the
-/// key, and nothing that was read before its end is kept.
+/// Both are valid as long as the file's status is unchanged, so a change by hand or by a check is noticed almost
+/// immediately. This node's own changes are also announced explicitly, because two changes may fall into one tick of
+/// the file system's clock: `changing` drops the key's entries, and nothing that was read before it returns is cached.
 final class KnownValues: Sendable {
+  /// The cached metadata of one file, which is valid while the file has `status`.
   struct Record: Sendable {
     let status: File.Status
-    /// Nil if the file came here by other means than a request.
+    /// The file's attribute; nil if the file was not written by kvnode.
     let attribute: ValueAttribute?
-    /// What readers are told; nil if only votes have asked for the key.
+    /// The metadata for responses to readers; nil if the file was only read for votes.
     let head: ValueHead?
-    /// Nil unless the file is packed.
+    /// The label of a compressed file; nil for a plain file.
     var label: PackedLabel?
   }
 
-  /// A moment before a file is looked at.
+  /// A snapshot of a key's change counter, taken before its file is read, for detecting concurrent changes.
   struct ChangeStamp {
     fileprivate let bucket: Int
     fileprivate let changeCount: UInt64
   }
 
-  /// A few megabytes at most.
+  /// The maximum number of records, which together take a few megabytes at most.
   private static let countMax = 16 << 10
   private static let fieldBytesMax = 512
   private static let bucketCount = 256
 
-  /// The space of a file that is deleted is free once it is closed: so large ones do not stay open.
+  /// The largest value that is kept open. A deleted file's space is only freed once the file is closed.
   static let openBytesMax = 64 << 10
-  /// The clock of files stands still for some milliseconds, for seconds in some file systems: two changes in such a time
-  /// look like one. So what was changed less than this ago does not stay open.
+  /// The minimum age of a file's last change for it to be kept open. File timestamps advance in steps of milliseconds,
+  /// or of seconds on some file systems, so two changes within one step cannot be distinguished.
   private static let settledNanoseconds: Int64 = 3_000_000_000
 
   private struct State {
     var records = RecentlyUsed<Record>(countMax: countMax)
-    /// Descriptors are scarcer than memory, so these have a limit of their own. They are closed after the lock is released.
+    /// The open values, which have their own limit because descriptors are scarcer than memory. Evicted values are
+    /// closed after the lock is released.
     var open: RecentlyUsed<OpenValue>
-    /// How many changes of keys in each bucket were begun or have ended, and how many are under way.
+    /// For each hash bucket of keys, how many changes have begun or ended, and how many are in progress.
     var buckets = [(changeCount: UInt64, underWayCount: Int)](repeating: (0, 0), count: bucketCount)
   }
 
   private let state: Mutex<State>
-  /// How long an open value that was seen to be the same is taken for that.
+  /// How long an open value counts as unchanged after its status was last checked.
   private let trust: Duration
 
   init(openCountMax: Int, trust: Duration = .milliseconds(1)) {
@@ -58,22 +61,22 @@ final class KnownValues: Sendable {
 
   private static func bucket(of key: Key) -> Int { Int(UInt(bitPattern: key.hashValue) % UInt(bucketCount)) }
 
-  /// Whether anything is known of a key's file. To be asked before it is opened.
+  /// Returns whether a key has a record. Call this before opening the key's file.
   func contains(_ key: Key) -> Bool { state.withLock { $0.records.contains(key) } }
 
-  /// What is known of a key's file, which has been opened and has that status.
+  /// Returns a key's record, if it matches the status of the key's open file.
   func record(of key: Key, _ status: File.Status) -> Record? {
     let record = state.withLock { $0.records.find(key) }
     return record?.status == status ? record : nil
   }
 
-  /// To be taken before the file is opened that a record is made of.
+  /// Returns a key's current change stamp. Call this before opening the file from which a record is made.
   func changeStamp(of key: Key) -> ChangeStamp {
     let bucket = Self.bucket(of: key)
     return ChangeStamp(bucket: bucket, changeCount: state.withLock { $0.buckets[bucket].changeCount })
   }
 
-  /// Whether this node has changed nothing of the key since the stamp, nor is about to.
+  /// Returns whether this node has not changed the key since the stamp was taken, and is not changing it now.
   func isUnchanged(since changeStamp: ChangeStamp) -> Bool {
     state.withLock { Self.isUnchanged($0.buckets[changeStamp.bucket], since: changeStamp) }
   }
@@ -84,21 +87,21 @@ final class KnownValues: Sendable {
     bucket.underWayCount == 0 && bucket.changeCount == changeStamp.changeCount
   }
 
-  /// Keeps a record, unless this node has changed the key since the stamp. Other users' files are left out: to open one
-  /// may take a look at its access list.
+  /// Caches a record, unless this node has changed the key since the stamp. Files of other users are not cached,
+  /// because opening one may require reading its access control list from the disk.
   func keep(_ record: Record, of key: Key, since changeStamp: ChangeStamp) {
     guard record.status.isOwn, record.head.map({ $0.fields.encoded.count <= Self.fieldBytesMax }) ?? true else {
       return
     }
     state.withLock { state in
       guard Self.isUnchanged(state.buckets[changeStamp.bucket], since: changeStamp) else { return }
-      // A vote knows less than a reader did.
+      // Do not replace a reader's record with that of a vote, which has less information.
       if record.head == nil, state.records.find(key)?.status == record.status { return }
       _ = state.records.insert(record, key)
     }
   }
 
-  /// The key's value, if it is open and still the same.
+  /// Returns the key's value, if it is being kept open and its file is unchanged.
   func openValue(of key: Key) -> OpenValue? {
     guard let found = state.withLock({ $0.open.find(key) }) else { return nil }
     if found.isCurrent(trust: trust) { return found }
@@ -106,8 +109,8 @@ final class KnownValues: Sendable {
     return nil
   }
 
-  /// Keeps a value open, if it is small, its record still counts, and it was not changed shortly before it was opened, at that time.
-  /// What other processes have done to it since is found out when it is asked for again.
+  /// Keeps a value open if it is small, its record is still valid, and it did not change shortly before it was opened
+  /// at `nanoseconds`. Later changes by other processes are detected at the next lookup.
   func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
     let status = value.status
     guard value.label == nil, status.byteCount <= Self.openBytesMax, status.linkCount > 0,
@@ -117,7 +120,7 @@ final class KnownValues: Sendable {
     _ = state.withLock { $0.records.find(key)?.status == status ? $0.open.insert(kept, key) : kept }
   }
 
-  /// Forgets all keys: many values have gone elsewhere at once.
+  /// Empties the cache, after many values were moved at once.
   func removeAll() {
     _ = state.withLock { state in
       for bucket in state.buckets.indices { state.buckets[bucket].changeCount += 1 }
@@ -125,8 +128,8 @@ final class KnownValues: Sendable {
     }
   }
 
-  /// Runs a change of a key's file or of what is recorded beside it. To be called where a call may block on the disk: a file
-  /// is closed here.
+  /// Runs a change of a key's file or attributes, and invalidates the key's entries. This may close a file, so the
+  /// calling thread must be allowed to block on the disk.
   func changing<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
     let bucket = Self.bucket(of: key)
     _ = state.withLock { state in

@@ -2,22 +2,23 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// A small value that was read lately.
+/// A small, recently read value whose file is kept open, so that further reads need no path lookup.
 package final class OpenValue: Sendable {
   package let value: StoredValue
   private let firstPrepared = AtomicLazyReference<PreparedValue>()
-  /// When it was last seen to be the same; 0 where no reader has looked since it is kept.
+  /// When the file was last found unchanged, on the monotonic clock; 0 if it has not been checked since it was cached.
   private let seenAtNanoseconds = Atomic<Int64>(0)
 
   init(_ value: consuming StoredValue) { self.value = value }
 
-  /// What it is answered with, made when it is first asked for.
+  /// The value's prepared response data, which is created on first use.
   package var prepared: PreparedValue {
     firstPrepared.load() ?? firstPrepared.storeIfNil(PreparedValue(value))
   }
 
-  /// What is overwritten or deleted loses its name, and what is changed, by hand or by a check, gets a later time of change:
-  /// both can be seen of an open file, which takes no disk (fstat(2)). For a moment that is not looked for again.
+  /// Returns whether the file is unchanged. Overwriting or deleting a value unlinks its file, and any other change
+  /// advances its change time. fstat(2) shows both without disk I/O. After a successful check, further checks are
+  /// skipped for the duration `trust`.
   func isCurrent(trust: Duration) -> Bool {
     let now = Instant.now
     let seenAtNanoseconds = seenAtNanoseconds.load(ordering: .relaxed)
@@ -28,12 +29,13 @@ package final class OpenValue: Sendable {
   }
 }
 
-/// What a value that is read again and again is answered with. Without it and the moment of trust, small GETs are a third slower.
+/// The prepared head and bytes for responses about a frequently read value. Without this and the skipped checks in
+/// `OpenValue.isCurrent`, small GETs are a third slower.
 package final class PreparedValue: Sendable {
   private static let bytesMax = 4096
 
   package let head: ValueHead
-  /// All bytes, if they are few.
+  /// The whole value; nil if it is larger than `bytesMax` or was not in the page cache.
   private let bytes: [UInt8]?
 
   fileprivate init(_ value: borrowing StoredValue) {
@@ -43,7 +45,7 @@ package final class PreparedValue: Sendable {
     bytes = head.byteCount <= Self.bytesMax ? value.cachedBytes(0..<head.byteCount) : nil
   }
 
-  /// The bytes at the offsets, where they are here.
+  /// Returns the bytes at `offsets`, or nil if the value is not held in memory.
   package func bytes(_ offsets: Range<Int>) -> [UInt8]? {
     bytes.map { offsets.count == $0.count ? $0 : Array($0[offsets]) }
   }

@@ -1,14 +1,16 @@
 import KVCore
 import KVLinux
 
-/// A reader of a value's plain bytes, whether its file is packed or not. It belongs to one task, and may block on the disk.
+/// Reads a value's uncompressed bytes, whether or not its file is compressed. Only one task may use it, and its calls
+/// may block on disk I/O.
 package struct PlainReader {
   private let unpacker: Unpacker?
 
-  /// A reader of a file with that label, or of a plain one.
+  /// Creates a reader for a compressed file with the given label, or for a plain file if `label` is nil.
   package init(_ label: PackedLabel?) { unpacker = label.map(Unpacker.init) }
 
-  /// Lends the first of those bytes to `use`, at most 1 MiB, and returns how many they are: 0 at the end.
+  /// Passes up to 1 MiB from the start of `offsets` to `use`, and returns the number of bytes. Returns 0 at the end of
+  /// the value.
   package func read(
     _ file: borrowing File, _ offsets: Range<Int>, _ use: (RawSpan) throws(StoreError) -> Void
   ) throws(StoreError) -> Int {
@@ -30,7 +32,7 @@ package struct PlainReader {
     }
   }
 
-  /// All of those bytes, which are few.
+  /// Reads a small range completely into memory. Throws if the file ends before the range does.
   package func bytes(_ file: borrowing File, _ offsets: Range<Int>) throws(StoreError) -> [UInt8] {
     var bytes: [UInt8] = []
     while bytes.count < offsets.count {
@@ -40,7 +42,7 @@ package struct PlainReader {
     return bytes
   }
 
-  /// The checksum of all bytes. Other tasks get their turns meanwhile.
+  /// Computes the checksum of the value's bytes up to `end`, and yields to other tasks regularly.
   func checksum(of file: borrowing File, upTo end: Int = .max) async throws(StoreError) -> ValueChecksum {
     let checksum = Checksum()
     var (offset, turn, readAhead) = (0, TimeSlice(), ReadAhead())

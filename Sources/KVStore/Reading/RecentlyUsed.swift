@@ -1,7 +1,8 @@
 import KVCore
 
-/// A cache with a limited number of entries, which evicts by the algorithm CLOCK.
+/// A cache with a limited number of entries, which evicts by the CLOCK algorithm.
 package struct RecentlyUsed<Value> {
+  /// A cache entry. `isWanted` is CLOCK's reference bit.
   private struct Slot {
     let key: Key
     let value: Value
@@ -17,14 +18,14 @@ package struct RecentlyUsed<Value> {
 
   func contains(_ key: Key) -> Bool { places[key] != nil }
 
-  /// The entry of a key, which counts as a use.
+  /// Returns a key's value, and marks it as recently used.
   package mutating func find(_ key: Key) -> Value? {
     guard let place = places[key] else { return nil }
     slots[place]?.isWanted = true
     return slots[place]?.value
   }
 
-  /// Returns what has to go.
+  /// Inserts a value, and returns the value that it replaced or evicted, if any.
   package mutating func insert(_ value: Value, _ key: Key) -> Value? {
     let place = places[key] ?? freePlace()
     let old = slots[place]
@@ -40,7 +41,7 @@ package struct RecentlyUsed<Value> {
     return slots[place]?.value
   }
 
-  /// Returns all that has to go.
+  /// Empties the cache and returns the removed values.
   mutating func removeAll() -> [Value] {
     defer { (slots, places, hand) = ([], [:], 0) }
     return slots.compactMap { $0?.value }

@@ -2,25 +2,26 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Reading values: from the disk, or at once from what is in memory.
+/// Reading values, either from the disk or without blocking from what is cached in memory.
 extension ValueFiles {
-  /// How often a stored value was found not to be what was stored.
+  /// How often a value was found damaged when it was opened.
   package var damagedCount: Int { damages.load(ordering: .relaxed) }
 
-  /// Opens a key's value for reading, or nil if there is none. An overwritten or deleted value stays
+  /// Opens a key's value for reading. Returns nil if there is none. A value that is later overwritten or deleted stays
   /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
     let changeStamp = knownValues.changeStamp(of: key)
     guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
     guard knownValues.isUnchanged(since: changeStamp) else {
-      // Fields that have changed meanwhile may not go with the time that was read before them.
+      // The key has changed meanwhile, so the fields may not match the attribute that was read before them. Read again
+      // under the lock.
       return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
     }
     knownValues.keep(value.record, of: key, since: changeStamp)
     return value
   }
 
-  /// Opens what lies in a place, or nil if that is no value.
+  /// Opens the value in `place`. Returns nil if there is no file, or if the file is not a value.
   func value(in place: borrowing Place) throws(StoreError) -> StoredValue? {
     try notingFailure(of: place.key) { () throws(StoreError) in try openValue(in: place) }
   }
@@ -51,12 +52,12 @@ extension ValueFiles {
     }
   }
 
-  /// What is known of the keys' values; nil for one that is absent or cannot be read.
+  /// Returns the head of each key's value, with nil for a value that is absent or cannot be read.
   package func heads(of keys: [Key]) async -> [ValueHead?] {
     await perform { keys.map { key in try? open(key)?.head } }
   }
 
-  /// Fails if a key's file is damaged or cannot be read.
+  /// Throws if a key's file cannot be opened or its metadata shows damage. Does not verify the checksum.
   package func checkReadable(_ key: Key) async throws(StoreError) {
     try await perform { () throws(StoreError) in _ = try open(key) }
   }
@@ -71,10 +72,11 @@ extension ValueFiles {
     return StoredValue(file, record, of: key)
   }
 
-  /// A small value that was read before, as `keepOpen` has it, and is still the same. Nil says nothing.
+  /// Returns a small value that `keepOpen` has kept open, if it is unchanged. Nil does not mean that there is no value.
   package func openAgain(_ key: Key) -> OpenValue? { knownValues.openValue(of: key) }
 
-  /// All of a value that has so many bytes at most, where that takes no disk. Nil says nothing.
+  /// Returns a whole value of at most `bytesMax` bytes, if that needs no disk I/O. Nil does not mean that there is no
+  /// value.
   package func readCached(_ key: Key, bytesMax: Int) -> (head: ValueHead, bytes: [UInt8])? {
     if let kept = openAgain(key) {
       let (head, offsets) = (kept.prepared.head, 0..<kept.prepared.head.byteCount)
@@ -90,7 +92,7 @@ extension ValueFiles {
     return (head, bytes)
   }
 
-  /// Keeps what was read for the client that asks for it again, if it is small.
+  /// Keeps a small value open after a read, to speed up further reads.
   package func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
     knownValues.keepOpen(value, of: key, openedAt: nanoseconds)
   }

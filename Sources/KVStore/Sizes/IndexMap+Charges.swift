@@ -1,11 +1,13 @@
 import KVCore
 import KVLinux
 
-/// How the sums follow the listing. The caller holds `ValueIndex.writing`; if its transaction fails, the map goes with its sums.
+/// Keeping the usage of prefixes with a quota consistent with the listing. Callers that make changes must hold
+/// `ValueIndex.writing`. If a transaction fails, the map is discarded together with its sums.
 extension IndexMap {
   var hasSums: Bool { sums.withLock { !$0.isEmpty } }
 
-  /// To be called before an entry of the listing is set or removed.
+  /// Updates the sums for a listing entry that is about to be set to `value` or removed. Call this before changing the
+  /// entry.
   func recharge(_ storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.Change)
     throws(SystemError)
   {
@@ -17,7 +19,8 @@ extension IndexMap {
     replace(old.flatMap(Charge.init), by: value.flatMap(Charge.init), name, slot)
   }
 
-  /// Records the charge of an upload's file, after its entry of the listing. If the file could not be read, its last charge stays.
+  /// Records the charge of an upload's file. Call this after updating its listing entry. If the file could not be read,
+  /// its previous charge is kept.
   func recharge(upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.Change)
     throws(SystemError)
   {
@@ -25,7 +28,7 @@ extension IndexMap {
     let old: Charge? = try Self.decode(change.value(of: name, in: charges), name)
     var new = old
     if case .success(let charge) = read { new = charge }
-    // A new prefix finds the charges by way of the listing.
+    // Only listed files may have a charge, because the sum of a new prefix finds the charges through the listing.
     if try change.value(of: name, in: listing) == nil { new = nil }
     guard new != old else { return }
     try put(new, name, in: charges, change)
@@ -37,7 +40,7 @@ extension IndexMap {
     return try map.look { look throws(SystemError) in try Self.decode(look.value(of: name, in: charges), name) }
   }
 
-  /// The next entries of the listing that may be charged to a prefix.
+  /// Returns up to `limit` listing entries after the name `start` that may count towards a prefix's quota.
   func chargeable(to prefix: [UInt8], after start: [UInt8], limit: Int) throws(SystemError) -> [ListedValue] {
     let stems = Charge.storedPrefixes(of: prefix).map(IndexEntry.stem).sorted { $0.lexicographicallyPrecedes($1) }
     var (values, lastName, isDamaged) = ([ListedValue](), [UInt8](), false)

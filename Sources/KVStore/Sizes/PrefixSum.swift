@@ -1,7 +1,7 @@
 import KVCluster
 import KVCore
 
-/// The slots that a disk counts under one layout.
+/// The slots whose values one disk counts towards quotas, under one layout.
 package struct CountedSlots: Sendable {
   /// The member that stands for a host without a layout.
   package static let loneMember = Member(0)
@@ -12,20 +12,23 @@ package struct CountedSlots: Sendable {
 
   package init(layout: Layout?, member: Member) { (self.layout, self.member) = (layout, member) }
 
-  /// Nil if the disk does not count the slot.
+  /// Returns the first member that counts a slot, under which the slot's bytes are summed. Returns nil if this disk
+  /// does not count the slot.
   fileprivate func firstOwner(of slot: Slot) -> Member? {
     guard let counters = layout?.counters(of: slot) else { return member }
     return counters.contains(member) ? counters.first : nil
   }
 }
 
-/// The charges to one prefix that are in a disk's index.
+/// The bytes that the entries in one disk's index charge to one prefix with a quota.
 struct PrefixSum: Sendable {
-  /// The last name of the listing that has been added; nil once all have. A later entry is added when its turn comes.
+  /// The last listing name that has been added to the sum; nil once all have been. Changes of later entries are ignored
+  /// until the fill reaches them.
   var filledUpTo: [UInt8]? = []
 
   private var slotBytes: [Slot: Int] = [:]
-  /// The last question's slots and their sums, which follow each change, so that the next question costs nothing.
+  /// The slots of the last query, and their sums. The sums are updated with each change, so that repeating the query
+  /// costs nothing.
   private var slots = CountedSlots.all
   private var ownerSums = OwnerSums()
 
@@ -37,7 +40,7 @@ struct PrefixSum: Sendable {
     if let owner = slots.firstOwner(of: slot) { ownerSums.add(byteCount, to: owner) }
   }
 
-  /// Nil until all entries have been added.
+  /// Returns the sums of the wanted slots by first owner. Returns nil until all entries have been added.
   mutating func sums(of wanted: CountedSlots) -> OwnerSums? {
     guard filledUpTo == nil else { return nil }
     if (wanted.layout?.version, wanted.member) != (slots.layout?.version, slots.member) {

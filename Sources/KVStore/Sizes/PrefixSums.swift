@@ -2,9 +2,10 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// A disk's sums of the prefixes that have a size. Each is added up once from the index, and then follows its changes.
+/// One disk's usage of each prefix that has a quota. Each sum is computed once from the index, and is then updated with
+/// every change of the index.
 package struct PrefixSums: Sendable {
-  /// How many entries are added while changes cannot be written.
+  /// The maximum number of entries that are added while holding `ValueIndex.writing`, which blocks other index updates.
   private static let batchEntriesMax = 64
 
   private let indexer: Indexer
@@ -13,12 +14,12 @@ package struct PrefixSums: Sendable {
 
   private var index: ValueIndex { indexer.index }
 
-  /// Keeps sums of exactly these prefixes from now on. New ones need `fill`.
+  /// Maintains sums for exactly these prefixes from now on. The sum of a new prefix must be computed with `fill`.
   package func keep(_ prefixes: [[UInt8]]) {
     guard index.use({ $0.sums.withLock { Set($0.keys) } != Set(prefixes) }) == true else { return }
     index.writing.withLock { _ in
       index.change { map throws(SystemError) in
-        // Without sums, the charges of uploads have not been kept up.
+        // The charges of uploads were not maintained while there were no sums, so discard them.
         if !map.hasSums { try map.map.change { change throws(SystemError) in try change.empty(map.charges) } }
         map.sums.withLock { sums in
           sums = Dictionary(prefixes.map { ($0, sums[$0] ?? PrefixSum()) }) { first, _ in first }
@@ -27,7 +28,7 @@ package struct PrefixSums: Sendable {
     }
   }
 
-  /// Adds the next entries to a new sum. False if there are no more.
+  /// Adds the next batch of entries to a new prefix's sum. Returns false once no entries are left.
   package func fill(_ prefix: [UInt8]) -> Bool {
     index.writing.withLock { _ in
       index.use { map throws(SystemError) in
@@ -46,7 +47,7 @@ package struct PrefixSums: Sendable {
     }
   }
 
-  /// The sums with all changes so far; nil for a prefix whose sum may lack values.
+  /// Returns each prefix's sums, including all changes so far, with nil for a prefix whose sum may be incomplete.
   package func sums(of prefixes: [[UInt8]], in slots: CountedSlots) async -> [OwnerSums?] {
     await indexer.files.perform {
       indexer.update()
@@ -69,7 +70,8 @@ package struct PrefixSums: Sendable {
 }
 
 extension ValueFiles {
-  /// The charge of a part of a multipart upload, or of the record of a resumable one. Only their files name the client's key.
+  /// Reads the charge of a multipart upload's part or of a resumable upload's record. The index cannot provide it,
+  /// because only the file names the client's key.
   func charge(ofUpload key: Key) -> Result<Charge?, StoreError> {
     Result { () throws(StoreError) in
       guard let place = try openPlace(of: key) else { return nil }
@@ -80,7 +82,7 @@ extension ValueFiles {
       guard let value = try StoredValue.read(file, status, of: key) else { return nil }
       let head = value.head
       guard UploadRecord.isStored(under: key) else { return Charge(part: head) }
-      // The host that receives a leased upload has claimed all of it.
+      // A leased upload is not charged here, because the host that receives it has claimed its whole size.
       guard head.fields.contentType != UploadRecord.leaseType, head.byteCount <= UploadRecord.writtenBytesMax else {
         return nil
       }

@@ -3,7 +3,9 @@ import KVCore
 import KVLinux
 
 extension AcceptorFiles {
-  /// Stores a version without a vote, durably, unless the disk has a later one. The caller has the key's turn.
+  /// Durably stores a version without a vote, unless the disk has a later one. Returns false if the version could not
+  /// be stored, or if the disk's later version lacks bytes that this one has. The caller must hold the key's lock in
+  /// `Registers.turns`.
   func putSalvaged(_ version: AcceptedVersion, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
     let own = try await blobs.records.held(key)
     try await files.pendingSyncs.wait(for: key)
@@ -27,7 +29,8 @@ extension AcceptorFiles {
     return try await put(version, of: key, from: .staging, over: own?.ballot, for: reason)
   }
 
-  /// Makes an empty file in `quarantine/`, so that the status and the check report the loss here as they did at the former owner.
+  /// Creates an empty file in `quarantine/` and returns its name, so that the status and the check report the loss here
+  /// as they did on the former owner.
   private func quarantinePlaceholder(_ attribute: ValueAttribute, of key: Key) throws(SystemError) -> String {
     let name = "\(StoreName.upload(attribute.upload, of: key)).0"
     _ = try dataDirectory.quarantine.removeFile(name)

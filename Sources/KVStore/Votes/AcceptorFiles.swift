@@ -3,7 +3,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The disk's side of an `Acceptor`: it makes a key's file say what was decided about the key.
+/// Carries out an `Acceptor`'s decisions on the disk, by durably storing, updating or removing a key's file.
 package final class AcceptorFiles: Sendable {
   let writer: ValueWriter
   let blobs: StagedBlobs
@@ -20,7 +20,8 @@ package final class AcceptorFiles: Sendable {
   var dataDirectory: DataDirectory { files.dataDirectory }
   var syncs: Syncs { files.syncs }
 
-  /// Makes something the key's, durably. False if something else lies there by now than at the ballot before.
+  /// Durably makes `held` the key's version. Returns false if the key's file no longer has the ballot `before`, or if
+  /// the staged bytes are gone.
   func put(
     _ held: AcceptedVersion, of key: Key, from source: Acceptor.Source, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
@@ -53,7 +54,7 @@ package final class AcceptorFiles: Sendable {
     }
   }
 
-  /// The attribute, once the store's format allows it.
+  /// Returns `attribute` unchanged, after raising the store's format if the attribute has a version record.
   func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
     if attribute.versionRecord != nil {
       try freeSpace.freeingSpace { () throws(SystemError) in try features.allowVersions() }
@@ -90,7 +91,8 @@ package final class AcceptorFiles: Sendable {
     return try sharedMarks.stage(attribute, of: key, as: name, in: dataDirectory.staging, create: create)
   }
 
-  /// Records a version whose bytes are damaged, or find no room. The file is a mark, so repair replaces it.
+  /// Records a version whose bytes are damaged or do not fit on the disk. The key's file becomes a mark, which repair
+  /// later replaces.
   func putMark(
     _ attribute: ValueAttribute, of key: Key, naming markedName: [UInt8], over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
@@ -110,7 +112,8 @@ package final class AcceptorFiles: Sendable {
     return try await rename(name, nil, listed, to: key, over: before, for: reason) { true }
   }
 
-  /// The same of bytes that came along with the request. They are written once, and get their name with the vote.
+  /// Durably makes `held` the key's version, with bytes that came inside the request. The bytes are written once, and
+  /// the rename records the vote. Returns false if the key's file no longer has the ballot `before`.
   func put(
     _ held: AcceptedVersion, of key: Key, _ content: SmallContent, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
@@ -131,6 +134,7 @@ package final class AcceptorFiles: Sendable {
     }
   }
 
+  /// Durably renames a staged file into the key's place, if the key still has the ballot `before` and `isStaged` holds.
   /// `attribute` is nil for a mark.
   private func rename(
     _ name: String, _ attribute: ValueAttribute?, _ listed: ListedValue?, to key: Key, over before: Ballot?,
@@ -157,8 +161,8 @@ package final class AcceptorFiles: Sendable {
     throw .failed(.absent(call: "renameat"))
   }
 
-  /// The ballot of what lies in a place, nil if nothing does; and where in quarantine the value lies, where a mark is
-  /// there.
+  /// Returns the ballot of the file in `place`, or nil if there is no file or attribute. For a mark, also returns the
+  /// name of its value in quarantine.
   private func present(in place: borrowing ValueFiles.Place) throws(StoreError) -> (
     ballot: Ballot?, markedName: [UInt8]?
   ) {
@@ -174,7 +178,8 @@ package final class AcceptorFiles: Sendable {
     }
   }
 
-  /// The ballot that staged bytes say. The same upload may have come once more since that was recorded: what came has not.
+  /// Returns the ballot in a staged file's attribute. It differs from the ballot just written if the same upload has
+  /// arrived again and replaced the file.
   private func stagedBallot(_ name: String, of key: Key) throws(StoreError) -> Ballot? {
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(name) else { return nil }
@@ -184,8 +189,8 @@ package final class AcceptorFiles: Sendable {
     }
   }
 
-  /// Takes a damaged value out of quarantine whose very bytes, undamaged, have been put in the place of its mark. Where that
-  /// fails it stays, as one does that was overwritten.
+  /// Removes a damaged value from quarantine after an intact copy of the same upload has replaced its mark. If the
+  /// removal fails, the file stays, as it does when its key is overwritten.
   private func dropHealed(_ markedName: [UInt8], _ attribute: ValueAttribute) {
     let name = String(decoding: markedName, as: UTF8.self)
     do throws(SystemError) {
@@ -197,7 +202,8 @@ package final class AcceptorFiles: Sendable {
     } catch { return }
   }
 
-  /// Records beside staged bytes at which ballot they are accepted; what listings will tell of them.
+  /// Writes the accepted attribute, with its ballot, to a staged file. Returns the value's listing entry, or nil for a
+  /// deletion.
   private func describe(
     _ name: String, _ attribute: ValueAttribute, _ key: Key
   ) async throws(StoreError) -> ListedValue? {
@@ -212,7 +218,8 @@ package final class AcceptorFiles: Sendable {
     }
   }
 
-  /// Records a new ballot beside a value that is in place.
+  /// Durably records a new ballot for the value that the key already has. Returns false if the key's file no longer has
+  /// the ballot `before`.
   private func note(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
@@ -227,12 +234,13 @@ package final class AcceptorFiles: Sendable {
     return true
   }
 
-  /// Takes a key's file away, durably, if it is still what was accepted at the ballot.
+  /// Durably removes a key's file, if it still has the given ballot.
   package func remove(_ key: Key, holding ballot: Ballot, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
     _ = try await takeAway(key, holding: ballot, by: .remove, for: .owners(isCurrent: isCurrent))
   }
 
-  /// The same, but a value is kept in `aside/`. False if the key had something else by then.
+  /// Durably moves a key's value to `aside/`, or removes its tombstone. Returns false if the key's file no longer has
+  /// the given ballot.
   package func setAside(
     _ key: Key, holding ballot: Ballot, if isCurrent: @escaping () -> Bool
   ) async throws(StoreError) -> Bool {

@@ -3,35 +3,39 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// How this disk votes about its keys, and what it must not forget of that between two processes.
+/// A disk's voting state: its `Acceptor`, the ballots that it issues, and the `NodeRecord` that must survive a restart.
+///
+/// The record's *horizon* is a durable upper bound on all ballot counters that the disk has promised or used.
 package final class BallotStore: Sendable {
-  /// How far the horizon is ahead of what is used. It is raised in good time, by the task that keeps the node up, so that no
-  /// request waits for it; after a crash the counters of ballots go on from there.
+  /// How far the horizon is set ahead of the counters in use. A background task raises it early, so that no request has
+  /// to wait for the write. After a crash, ballot counters continue from the horizon.
   package static let horizonStepMicroseconds: UInt64 = 600 * 1_000_000
 
   private struct State {
     var record: NodeRecord
     var acceptor: Acceptor
     var floors: Floors
-    /// The highest counter when the horizon was last raised: while nothing is used, nothing need be written.
+    /// The highest counter when the horizon was last raised. While it is unchanged, the horizon need not be raised
+    /// again.
     var usedAtRaise: UInt64
-    /// In no round at or below this does the disk take part.
+    /// The disk takes no part in rounds whose counter is at or below this.
     var begunAbove: UInt64
-    /// Whether the disk has voted since that was last noted.
+    /// Whether the disk has voted since the last call of `noteVotes`.
     var hasVoted = false
   }
 
   private let root: Directory
   private let memory: StoreMemory?
-  /// Such a disk cannot count its start, nor raise its horizon.
+  /// Whether the disk is read-only, in which case it can neither count this start nor raise its horizon.
   private let isReadOnly: Bool
   private let provisional = Member(.random(in: 0x8000...(.max)))
   private let member = Mutex(Member(0))
   private let state: Mutex<State>
-  /// One writes the file at a time.
+  /// Held while the file `node` is written.
   private let writing = Mutex(())
 
-  /// Takes up what the last process has left, and counts this start. On the disk threads, as all that may write the file.
+  /// Loads the previous process's record, counts this start and raises the horizon. Like every method that may write
+  /// the record, this must be called on the disk threads.
   init(in root: borrowing Directory, path: String, memory: StoreMemory? = nil, isReadOnly: Bool = false)
     throws(StoreOpenError)
   {
@@ -59,13 +63,14 @@ package final class BallotStore: Sendable {
     try? rememberProgress()
   }
 
-  /// In no round at or below this does the disk take part: what was written of it at the start.
+  /// The counter at or below which the disk takes no part in rounds: the horizon found at startup, or the one set after
+  /// a restore.
   package var begunAbove: UInt64 { state.withLock { $0.begunAbove } }
-  /// What is written of it.
+  /// The record as it was last written to the file `node`.
   package var record: NodeRecord { state.withLock { $0.record } }
 
-  /// What the disk's host tells others of how far it has come. What is used counts only once the disk has it.
-  /// `accepted` is the ballot at which the disk last accepted a layout.
+  /// Returns the disk's progress, which its host reports to other hosts. Used counters are reported only up to the
+  /// durable horizon. `accepted` is the ballot at which the disk last accepted a layout.
   package func history(accepted: Ballot = .none) -> DiskHistory {
     guard !isReadOnly else { return .unrecorded }
     return state.withLock { state in
@@ -75,11 +80,12 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// The disk was put back to an earlier state: also a later process knows that its votes do not count.
+  /// Durably records that the disk was restored to an earlier state, so that its votes do not count even after a
+  /// restart.
   package func withhold() throws(SystemError) { try write { $0.record.isWithheld = true } }
 
-  /// Raises the horizon above whatever may have been promised or used before the disk was put back, and takes part in no round
-  /// at or below that. Clocks that differ by less than the step do no harm.
+  /// Raises the horizon above any counter that may have been promised or used before the disk was restored, and refuses
+  /// all rounds at or below it. Clock differences smaller than the horizon step are harmless.
   package func skipBallotsAfterRestore(_ remembered: DiskHistory) throws(SystemError) {
     try write { state in
       let used = max(state.acceptor.highest, remembered.used, Instant.wallMicroseconds)
@@ -93,7 +99,8 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// The votes count again; a host that remembers the disk as it was sees that it has come further.
+  /// Makes the disk's votes count again, and raises its boot count above `remembered` so that other hosts see that it
+  /// has progressed.
   package func renew(after remembered: DiskHistory) throws(SystemError) {
     try write { state in
       state.record.bootCount = max(state.record.bootCount, remembered.bootCount) + 1
@@ -101,12 +108,12 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// Counts on if the disk has voted since it last did. A copy of its files that was made before is then known for one: the
-  /// others have been told a higher count than it has.
+  /// Increments the boot count if the disk has voted since the last call. An earlier copy of the disk's files can then
+  /// be recognized, because other hosts have seen a higher count than the copy has.
   package func noteVotes() throws(SystemError) {
     let hasVoted = state.withLock { state in
       defer { state.hasVoted = false }
-      // A restored disk must not count its way past what the others remember of it.
+      // A restored disk must not raise its count past the one that other hosts remember.
       return state.hasVoted && !state.record.isWithheld
     }
     guard hasVoted else { return }
@@ -116,7 +123,7 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// Is another disk from now on: what this one has promised and accepted counts for nothing any more.
+  /// Gives the disk a new identity, so that its earlier promises and acceptances no longer count.
   package func beginAnew(as disk: DiskID) throws(SystemError) {
     try write { state in
       state.record.disk = disk
@@ -124,7 +131,7 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// A ballot, higher than all before, for a value that this node stores on its own.
+  /// Returns a ballot higher than all earlier ones, for a value that this node stores without a vote.
   package func stamp() throws(SystemError) -> Ballot {
     while true {
       if let ballot = stampAtOnce() { return ballot }
@@ -132,31 +139,32 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// The same, where that takes no disk.
+  /// Returns a ballot like `stamp`, without disk I/O. Returns nil if the horizon must be raised first.
   package func stampAtOnce() -> Ballot? {
     let member = member.withLock { $0 }
     let wall = Instant.wallMicroseconds
     return state.withLock { $0.acceptor.stamp(for: member, wallMicroseconds: wall) }
   }
 
-  /// The member that the disk is in the cluster's layout, from now on.
+  /// Sets the disk's member number in the cluster's layout, which later ballots carry.
   package func become(_ member: Member) { self.member.withLock { $0 = member } }
 
-  /// A ballot for a round of this node's own, where it takes no disk.
+  /// Returns a ballot for a round that this node coordinates, without disk I/O. Returns nil if the horizon must be
+  /// raised first.
   package func ballotAtOnce(above highest: Ballot) -> Ballot? {
     let (ballot, before) = draw(above: highest)
     return before.isEmpty ? ballot : nil
   }
 
-  /// A ballot for a round of this node's own.
+  /// Returns a ballot above `highest` for a round that this node coordinates, and raises the horizon if necessary.
   package func ballot(above highest: Ballot) throws(SystemError) -> Ballot {
     let (ballot, before) = draw(above: highest)
     if !before.isEmpty { try reach(ballot.counter) }
     return ballot
   }
 
-  /// A disk that no layout has numbered yet takes part in the round about the first one under a number that hardly any other
-  /// has: no two rounds may have one ballot.
+  /// Draws a ballot, and returns it with the effects that must precede its use. A disk without a member number uses a
+  /// random provisional one for rounds about the first layout, because no two rounds may share a ballot.
   private func draw(above highest: Ballot) -> (ballot: Ballot, before: [Acceptor.Effect]) {
     let number = member.withLock { $0 }
     let member = number == Member(0) ? provisional : number
@@ -164,7 +172,7 @@ package final class BallotStore: Sendable {
     return state.withLock { $0.acceptor.ballot(for: member, above: highest, wallMicroseconds: wall) }
   }
 
-  /// What a request about a key makes the disk do.
+  /// Passes a request about a key to the acceptor, and returns the effects that the caller must perform.
   func step(
     _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?, isStaged: Bool,
     mayLackBytes: Bool = false
@@ -176,7 +184,7 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// The answer to a read or a PREPARE, where nothing has to be written first; nil if something has.
+  /// Returns the response to a read or a PREPARE, or nil if something must be written first.
   func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?) -> RegisterAnswer? {
     state.withLock { state in
       if case .prepare(let ballot) = request {
@@ -192,9 +200,9 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// A file is to be removed, so that its key will look as if it had never been: a round that asks about a key of the group is
-  /// told that something up to this ballot may be forgotten. A later process says so of all that was before it.
-  /// Without a ballot, all that were used so far count.
+  /// Raises the floor of a key's group before the key's file is removed. The key will appear never to have existed, so
+  /// later rounds in the group must learn that ballots up to `ballot` may have been forgotten. After a restart, this
+  /// applies to all earlier ballots. If `ballot` is nil, all ballots used so far count.
   func forget(_ key: Key, upTo ballot: Ballot?) {
     state.withLock { state in
       state.acceptor.forget(key)
@@ -202,18 +210,18 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// Whether a round above a ballot was promised for the key.
+  /// Returns whether a higher ballot than `ballot` was promised for the key.
   func outbids(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
     state.withLock { $0.acceptor.outbids(ballot, key, group: group) }
   }
 
-  /// What may have been forgotten of a group.
+  /// Returns the highest ballot that the disk may have forgotten in a group.
   func floor(of group: UInt8) -> Ballot { state.withLock { $0.floors.floor(of: group) } }
 
-  /// A sync has failed: what the disk has is not known until a restart.
+  /// Stops the disk from voting after a failed sync, because its contents are uncertain until a restart.
   func syncFailed() { state.withLock { $0.acceptor.syncFailed() } }
 
-  /// Writes a horizon above a counter, where that is needed.
+  /// Records that a counter is in use, and durably raises the horizon if the counter exceeds it.
   package func reach(_ counter: UInt64) throws(SystemError) {
     let horizon = state.withLock { state in
       state.acceptor.saw(counter)
@@ -224,7 +232,7 @@ package final class BallotStore: Sendable {
     try write { $0.record.horizon = max($0.record.horizon, counter + Self.horizonStepMicroseconds) }
   }
 
-  /// Raises the horizon where what is used comes near it.
+  /// Raises the horizon if the counters in use are within half a step of it.
   package func keepAhead() throws(SystemError) {
     let isNear = state.withLock { state in
       let highest = max(state.acceptor.highest, Instant.wallMicroseconds)
@@ -234,14 +242,15 @@ package final class BallotStore: Sendable {
     if isNear { try raiseHorizon() }
   }
 
-  /// Writes what was used at most, so that the next process need not skip anything. Nothing is used after this.
+  /// Lowers the horizon to the highest used counter, so that the next process need not skip any. No ballot may be used
+  /// after this.
   package func close() throws(SystemError) {
     try write { $0.record.horizon = $0.acceptor.highest }
     // If this fails, the progress that was written before is still true.
     try? rememberProgress(isClosed: true)
   }
 
-  /// Writes to the state directory, if there is one, how far the disk has come.
+  /// Writes the disk's progress to the state directory, if there is one.
   package func rememberProgress(isClosed: Bool = false) throws(SystemError) {
     guard let memory else { return }
     let history = history()
@@ -259,7 +268,7 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// Changes the record, and makes that durable before it counts.
+  /// Changes the record, and makes the change durable before it takes effect in memory.
   private func write(_ change: (inout State) -> Void) throws(SystemError) {
     try writing.withLock { _ throws(SystemError) in
       var changed = state.withLock { $0 }

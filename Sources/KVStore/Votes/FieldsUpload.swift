@@ -3,11 +3,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// An upload that has other fields than its key's value and the same bytes, which are therefore not staged. In `staging/` it is a
-/// file with the upload's attributes whose content is the key.
+/// An upload that changes only the fields of its key's value, so that the bytes are not staged. In `staging/`, it is a
+/// file that has the upload's attributes and contains the key.
 ///
-/// Accepting it sets two attributes of the value's file. A crash between them would leave one version with other fields here than
-/// on the other owners. So the upload is first written once more, durably, and the next start completes it from there.
+/// Accepting the upload sets two attributes of the value's file. A crash between the two would leave one version with
+/// different fields here than on the other owners. A durable copy of the upload is therefore written first, from which
+/// the next start completes the change.
 struct FieldsUpload {
   static let acceptedPrefix = "accepted-"
 
@@ -17,7 +18,7 @@ struct FieldsUpload {
 
   static func name(_ upload: VersionID, of key: Key) -> String { "\(StoreName.upload(upload, of: key))-fields" }
 
-  /// Nil if there is none, or it is not complete.
+  /// Reads a staged fields upload. Returns nil if the file is missing or incomplete.
   static func read(_ name: String, in staging: borrowing Directory) throws(SystemError) -> FieldsUpload? {
     guard let file = try staging.openFile(name), let attribute = try ValueAttribute.read(file) else { return nil }
     let bytes = try file.contents(bytesMax: Key.bytesMax + 1)
@@ -34,11 +35,12 @@ struct FieldsUpload {
     return file
   }
 
-  /// Sets the fields of a value that has the upload's version, after a crash.
+  /// Completes an acceptance that a crash interrupted, by setting the fields if the key's value has this upload's
+  /// version.
   func complete(in dataDirectory: DataDirectory) throws(SystemError) {
     let path = ValuePath(key: key, slot: key.slot)
     guard let directory = try dataDirectory.directory(at: path.directories[...]) else { return }
-    // The packer, another process, must not exchange the file meanwhile.
+    // The lock prevents `kvctl compress`, which is another process, from exchanging the file meanwhile.
     let done: Void? = try directory.withSharedLock(waiting: true) { () throws(SystemError) in
       guard let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.upload == attribute.upload
       else { return }
@@ -50,7 +52,8 @@ struct FieldsUpload {
 }
 
 extension StagedBlobs {
-  /// Keeps a change of fields ready for what the key's owners decide. Nil if the value must be written anew for it.
+  /// Stages a change of fields for the key's owners to vote on. Returns nil if the caller must rewrite the whole value
+  /// instead.
   package func seal(
     _ change: FieldsChange, of key: Key, as upload: VersionID
   ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
@@ -68,7 +71,8 @@ extension StagedBlobs {
     return (ValueVersion(attribute), fields)
   }
 
-  /// The key's value with the fields of such an upload; nil if there is none, or the key has other bytes by now.
+  /// Opens the key's value with the metadata of a staged fields upload. Returns nil if there is no such upload, or if
+  /// the key's bytes have changed.
   func openFieldsUpload(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
     let sealed = try StoreError.reading { () throws(SystemError) in
       try FieldsUpload.read(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
@@ -80,7 +84,7 @@ extension StagedBlobs {
     return value
   }
 
-  /// The key's value if it has these bytes and is not known to be damaged.
+  /// Opens the key's value if it has the given checksum and length and is not known to be damaged.
   private func valueWith(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
     do throws(StoreError) {
       guard let value = try files.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
@@ -96,7 +100,8 @@ extension StagedBlobs {
 }
 
 extension AcceptorFiles {
-  /// Accepts such an upload, durably. False if it is gone, or the key's file is no longer the one of the ballot before.
+  /// Durably accepts a staged fields upload. Returns false if the upload is gone, or if the key's file no longer has
+  /// the ballot `before`.
   func acceptFields(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
@@ -108,7 +113,7 @@ extension AcceptorFiles {
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
     let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
     blobs.staging.discarded.withLock { _ = $0.remove(name) }
-    // After a failure of the disk, the next start may need it.
+    // Keep the file after a failed sync, because the next start may need it to complete the change.
     defer { if syncs.failedReason == nil { blobs.staging.discard(name) } }
     do throws(SystemError) {
       let file = try accepted.write(name, in: dataDirectory.staging)

@@ -1,9 +1,10 @@
 import KVCore
 import KVLinux
 
-/// Values of a disk that was given up. They may be wanted or outdated, so the administrator decides.
+/// Handling the values of a disk that the cluster has given up. They may be needed or stale, so the administrator
+/// decides about them.
 extension GroupFiles {
-  /// Moves the values of these slots to `refused/`, durably. Deletions are dropped.
+  /// Durably moves the values of these slots to `refused/`, and removes their tombstones and delete markers.
   package func refuseValues(of slots: Set<Slot>) throws(SystemError) {
     let groups = Set(slots.map(\.group))
     var changed: Set<Int> = []
@@ -13,16 +14,16 @@ extension GroupFiles {
         guard case .value(let key, let place, _) = entry, key.slot.group == group, slots.contains(key.slot) else {
           continue
         }
-        // Not earlier: a full disk has no room for the directories.
+        // Create the directories only when a value needs them, because a full disk has no space for them.
         if changed.insert(group).inserted {
-          // That saves a sync for each key.
+          // Discarding the group's key log saves a sync for each key.
           keyLog?.discard(group)
           _ = try dataDirectory.root.makeDurably(StoreName.refused).makeDurably(ValuePath.shards[group])
         }
         try change(outdated: key, by: .refuse(from: place))
       }
     }
-    // An earlier call may have moved them, and then failed.
+    // Sync even if nothing moved now, because an earlier call may have moved values and then failed.
     changed.formUnion(try groups.intersection(shelves.groups(in: StoreName.refused)))
     if !changed.isEmpty, !dataDirectory.isReadOnly { try dataDirectory.root.syncFileSystem() }
   }

@@ -2,14 +2,14 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The files of whole groups of keys, for the hosts that move or compare them.
+/// Operations on the files of whole groups of keys, which moves between hosts and the comparison of copies use.
 package final class GroupFiles: Sendable {
   let indexer: Indexer
   let acceptor: AcceptorFiles
   let shelves: Shelves
   let keyLog: KeyLog?
   private let changes: KeyChanges
-  /// What the groups hold in short, as far as their files had to be read for it.
+  /// A cache of the group summaries that had to be computed from the files.
   let summaries = GroupSummaries()
 
   init(_ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: Shelves, _ keyLog: KeyLog?) {
@@ -20,14 +20,14 @@ package final class GroupFiles: Sendable {
   var files: ValueFiles { indexer.files }
   var dataDirectory: DataDirectory { files.dataDirectory }
 
-  /// Whether there is any value. Fails if none is found and not all directories can be read.
+  /// Returns whether any key has a file. Throws if none is found and a directory cannot be read.
   package func hasValues() throws(SystemError) -> Bool {
     var failure: SystemError?
     for shard in ValuePath.shards {
       do throws(SystemError) {
         var walk = try Walk(values: dataDirectory.values, shard: shard)
         while let entry = walk.next() {
-          // What cannot be read is a directory of long keys.
+          // An unreadable entry is a directory of long keys, so it counts as a value.
           if case .stray = entry { continue }
           return true
         }
@@ -39,7 +39,8 @@ package final class GroupFiles: Sendable {
     return false
   }
 
-  /// The keys of a group that have a file here, in order of their bytes. It may lack a file that was put in by hand.
+  /// Returns the sorted keys that have a file in the selected slots of a group. The result may lack a file that was
+  /// added by hand.
   package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
     try await files.perform { () async throws(SystemError) in
       await indexer.prepare(of: group)
@@ -48,7 +49,7 @@ package final class GroupFiles: Sendable {
     }
   }
 
-  /// Runs a call whose error is to name the key's file.
+  /// Runs `call`, and adds the path of the key's file to any system error.
   func naming<Result>(
     _ key: Key, _ call: () async throws(StoreError) -> Result
   ) async throws(StoreError) -> Result {
@@ -59,7 +60,7 @@ package final class GroupFiles: Sendable {
     }
   }
 
-  /// A group's keys behind one.
+  /// Returns the sorted keys after `last` in the selected slots of a group, by reading the group's directory.
   func keys(
     of group: Int, behind last: Key?, where isWanted: (Slot) -> Bool
   ) throws(StoreError) -> ArraySlice<Key> {
@@ -82,7 +83,7 @@ package final class GroupFiles: Sendable {
     }
   }
 
-  /// What is held of a key that has a file of no bytes.
+  /// Returns a key's accepted version if its file records a deletion, and nil otherwise.
   private func deletion(of key: Key) async throws(StoreError) -> AcceptedVersion? {
     guard let place = try files.openPlace(of: key) else { return nil }
     do throws(SystemError) {
@@ -95,11 +96,12 @@ package final class GroupFiles: Sendable {
     return try await indexer.records.held(key)
   }
 
-  /// Makes `aside/` ahead of its use, if there is room: a disk that is full by then could adopt no layout.
+  /// Creates `aside/` in advance, if there is space. A disk that is full when it needs the directory could not adopt a
+  /// layout.
   package func prepareAside() { _ = try? dataDirectory.root.makeAndOpen(StoreName.aside) }
 
-  /// Moves a group's files out of the way, durably: other hosts owned their keys meanwhile, and may have deleted
-  /// some. None is lost, and none served. Returns how many there were.
+  /// Durably moves the values of a group's missed slots to `aside/`, where they are kept but not served, and returns
+  /// the number of affected files. Other hosts owned these keys in the meantime and may have deleted some.
   package func setAside(group: Int, where isMissed: (Slot) -> Bool) throws(SystemError) -> Int {
     var count = 0
     var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
@@ -108,7 +110,8 @@ package final class GroupFiles: Sendable {
       case .value(let key, let place, let name):
         let slot = key.slot
         guard slot.group == group, isMissed(slot), try place.directory.status(of: name) != nil else { continue }
-        // Not earlier: a full disk has no room for the directory, and must still adopt the layout that frees it.
+        // Create the directory only when a file needs it: a full disk has no space for it, and must still adopt the
+        // layout that frees space.
         if count == 0 { _ = try dataDirectory.root.makeDurably(StoreName.aside) }
         try change(outdated: key, by: .moveAside)
         if ValuePath(key: key, slot: slot).directories.count > 1 { try place.directory.sync() }
@@ -118,7 +121,7 @@ package final class GroupFiles: Sendable {
       }
     }
     if dataDirectory.isReadOnly { return count }
-    // Also if there were none: an earlier call may have moved them, and then failed.
+    // Sync even if nothing moved now, because an earlier call may have moved files and then failed.
     if let aside = try dataDirectory.root.directory(StoreName.aside) { try aside.sync() }
     if let shard = try dataDirectory.values.directory(ValuePath.shards[group]) { try shard.sync() }
     return count
@@ -136,7 +139,8 @@ package final class GroupFiles: Sendable {
 }
 
 extension Directory {
-  /// Moves a key's outdated file to `aside/`, or removes it if it is a deletion or has never had its bytes. A file that cannot be read may be a value.
+  /// Moves a key's stale file to `aside/`, or removes it if it records a deletion or a version whose bytes never
+  /// fitted. An unreadable file is moved, because it may be a value.
   func move(_ name: String, of key: Key, toAside aside: borrowing Directory) throws(SystemError) {
     guard let status = try status(of: name) else { return }
     guard (try? isDeletion(name, status)) != true, !lackedRoom(name, status) else { return _ = try removeFile(name) }
@@ -154,17 +158,18 @@ extension Directory {
 extension StoreName {
   private static let asideCharactersMax = 200
 
-  /// What a value's file is called in `aside/`, by its upload.
+  /// Returns the name in `aside/` for a value's file, which includes its upload.
   static func nameAside(_ name: String, _ upload: VersionID) -> String {
     "\(name.prefix(asideCharactersMax)).\(upload.member.number)-\(upload.counter)"
   }
 
-  /// The same of a file that is to be moved there: by its inode, if its upload is not known or there is one of that name.
+  /// Chooses the name for a file that is about to be moved to `aside/`. Uses the inode instead of the upload if the
+  /// upload is unknown or that name is taken.
   fileprivate static func nameAside(
     _ name: String, _ status: File.Status, in source: borrowing Directory, _ aside: borrowing Directory
   ) throws(SystemError) -> String {
     let byInode = "\(name.prefix(asideCharactersMax)).\(status.inode)"
-    // What cannot be read is kept too.
+    // An unreadable file is kept too.
     guard let opened = try? source.openFile(name), let attribute = (try? ValueAttribute.read(opened)) ?? nil else {
       return byInode
     }

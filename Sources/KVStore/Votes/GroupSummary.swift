@@ -3,16 +3,17 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What a disk holds of a group, in short.
+/// A digest of the keys that a disk holds in a group, with the group's tombstones. Owners compare summaries to find
+/// copies that differ.
 package struct GroupSummary: Sendable {
-  /// How many deletions are named.
+  /// The maximum number of keys in `deletions`.
   static let deletionsMax = 1000
 
   package var digest = GroupDigest()
-  /// Keys that were deleted, some of them if there are many.
+  /// The keys that have tombstones, up to `deletionsMax`.
   package var deletions: [Key] = []
 
-  /// Whether there may be more of them.
+  /// Whether `deletions` has reached its limit, so that the group may have more tombstones.
   package var isFull: Bool { deletions.count >= Self.deletionsMax }
 
   fileprivate mutating func add(_ key: Key, _ held: AcceptedVersion) {
@@ -21,7 +22,7 @@ package struct GroupSummary: Sendable {
   }
 }
 
-/// The summaries that were read from the files, of groups that have not changed since.
+/// A cache of the summaries that were computed from the files. An entry is valid until its group changes.
 final class GroupSummaries: Sendable {
   private struct Kept {
     let summary: GroupSummary
@@ -42,9 +43,9 @@ final class GroupSummaries: Sendable {
   }
 }
 
-/// What those need who compare what disks hold.
+/// Queries for comparing the contents of disks.
 extension GroupFiles {
-  /// What a group holds, in short. Its files are read only if the index cannot answer for it.
+  /// Returns a group's summary. The files are read only if neither the index nor the cache has it.
   package func summary(of group: Int) async throws(StoreError) -> GroupSummary {
     try await files.perform { () async throws(StoreError) in
       await indexer.prepare(of: group)
@@ -58,7 +59,7 @@ extension GroupFiles {
   private func summarize(_ group: Int) async throws(StoreError) -> GroupSummary {
     let changeStamp = indexer.usage.changeStamp(shard: group)
     var summary = GroupSummary()
-    // A file that cannot be read is left out, so that the other owners report its key as missing here. The next call tries again.
+    // An unreadable file is omitted, so the other owners report its key as missing here. Such a summary is not cached.
     var isWhole = true
     do throws(SystemError) {
       var walk = try Walk(values: dataDirectory.values, shard: ValuePath.shards[group])
@@ -74,7 +75,7 @@ extension GroupFiles {
           }
           if IOExecutor.turnIsOver { await IOExecutor.pause() }
         case .stray: continue
-        // Without it the group would look as if it held less.
+        // Skipping the entry would make the group appear to have fewer keys.
         case .unreadable(let path, let error): throw error.naming(path)
         }
       }
@@ -94,14 +95,14 @@ extension GroupFiles {
     return try await indexer.records.held(file, of: key)
   }
 
-  /// The keys of a group of which this disk holds less than another. One that cannot be read counts too: its repair says what is
-  /// wrong.
+  /// Returns the keys for which this disk is behind the given states of another disk. Unreadable keys are included, so
+  /// that their repair reports the error.
   package func keys(of group: Int, laggingBehind others: [KeyState]) async -> [Key] {
     await files.perform {
       var keys: [Key] = []
       for other in indexer.unindexed(others, of: group) ?? others {
         if (try? await other.isAhead(of: indexer.records.held(other.key))) ?? true { keys.append(other.key) }
-        // If the index is what differs, it does so no more.
+        // Note the key, so that the index is corrected if it caused the difference.
         indexer.index.note(other.key)
         if indexer.index.isBehind { indexer.update() }
       }
@@ -109,7 +110,7 @@ extension GroupFiles {
     }
   }
 
-  /// What a disk holds of the keys of some slots behind one, a page of them, and whether it is the last.
+  /// Returns up to `limit` states of the keys after `last` in the selected slots, and whether this is the last page.
   package func states(
     of group: Int, in slots: SlotSet, behind last: Key?, limit: Int
   ) async throws(StoreError) -> (page: [KeyState], isLast: Bool) {
@@ -122,7 +123,7 @@ extension GroupFiles {
       var page: [KeyState] = []
       for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
         guard page.count < limit else { return (page, false) }
-        // What cannot be read is left out, as from the summary.
+        // Unreadable files are omitted, as they are from the summary.
         guard let held = (try? await indexer.records.held(key)) ?? nil else { continue }
         page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
       }

@@ -30,7 +30,7 @@ extension ValueAttribute {
   }
 }
 
-/// The reader of what a key's file records: its ballot, its version, and whether it has the bytes.
+/// Reads the voting state in a key's file: its ballot, its version, and whether it has the value's bytes.
 package final class KeyRecords: Sendable {
   let files: ValueFiles
   private let features: StoreFeatures
@@ -44,7 +44,8 @@ package final class KeyRecords: Sendable {
 
   var dataDirectory: DataDirectory { files.dataDirectory }
 
-  /// What the disk holds of a key. A value that came here by other means gets what it lacks.
+  /// Returns the version that the disk holds of a key, or nil if it holds none. A file that was not written by kvnode
+  /// first gets its attribute.
   package func held(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
     try await files.perform { () async throws(StoreError) in
       if case .held(let held) = try recorded(key) { return held }
@@ -53,14 +54,14 @@ package final class KeyRecords: Sendable {
     }
   }
 
-  /// What is recorded of a key's file.
+  /// The voting state that is recorded in a key's file.
   enum Recorded {
     case held(AcceptedVersion?)
-    /// The value came here by other means, and nothing is recorded of it yet.
+    /// The file was not written by kvnode, and has no attribute yet.
     case nothing(File.Status)
   }
 
-  /// What is recorded of what the disk holds of a key.
+  /// Returns the recorded state of a key, without writing a missing attribute.
   func recorded(_ key: Key) throws(StoreError) -> Recorded {
     let recorded = try files.notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
     guard case .held(var held?) = recorded, disownsBytes(of: key) else { return recorded }
@@ -68,13 +69,14 @@ package final class KeyRecords: Sendable {
     return .held(held)
   }
 
-  /// Whether the disk votes as if a key's bytes were gone, since they are bad and stay in place. A move then takes a mark along.
+  /// Returns whether the disk votes as if a key's bytes were lost, because its only copy is unreadable but still in
+  /// place. A move then transfers a mark instead of the bytes.
   private func disownsBytes(of key: Key) -> Bool {
     guard !features.hasCopies, files.readFailures.isBad(key), gates.isShared(key.slot.group)
     else {
       return false
     }
-    // The fault may have passed.
+    // Schedule an early retry, because the fault may have gone away.
     files.readFailures.note(.failed(.damaged(call: "read")), of: key)
     return true
   }
@@ -85,29 +87,30 @@ package final class KeyRecords: Sendable {
     let recorded = try StoreError.reading { () throws(SystemError) in
       try self.recorded(file, file.status(), of: key) { files.knownValues.keep($0, of: key, since: changeStamp) }
     }
-    // The file may have been cut short without this node. Comparisons must show that.
+    // The file may have been truncated by something other than this node. Update the index, so that comparisons show
+    // it.
     if case .held(let held?) = recorded, !held.hasBytes, !index.isBehind { index.note(key) }
     return recorded
   }
 
-  /// The same, where telling it takes no disk.
+  /// Returns the recorded state of a key, or nil if determining it would need disk I/O.
   func recordedAtOnce(_ key: Key) -> Recorded? {
     guard !disownsBytes(of: key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     switch dataDirectory.values.lookUpCached(path.directories + [path.fileName]) {
     case .unknown: return nil
     case .absent:
-      // Where the directory of its group is gone, nothing can be said of any of its keys.
+      // If the group's directory is gone, its keys must not be reported as absent.
       guard case .found = dataDirectory.values.lookUpCached([path.directories[0]]) else { return nil }
       return .held(nil)
     case .found(let file):
-      // What is recorded beside its bytes may have to be read from the disk, unless that was done before.
+      // Reading the attribute may need disk I/O, so use only a cached record.
       guard let status = try? file.status(), let record = files.knownValues.record(of: key, status) else { return nil }
       return record.attribute.map { .held(AcceptedVersion($0, status, record.label)) }
     }
   }
 
-  /// Whether the key has no file, and no change of it is under way.
+  /// Returns whether the key has no file. Takes the key's lock, so that no change is in progress.
   func isAbsent(_ key: Key) -> Bool {
     files.locks.withLock(for: key) { if case .held(nil)? = try? recorded(key) { true } else { false } }
   }
@@ -119,12 +122,12 @@ package final class KeyRecords: Sendable {
     }
   }
 
-  /// `keep` gets what need not be read again.
+  /// Returns the recorded state of an open file, and passes its metadata to `keep` for caching.
   func recorded(
     _ file: borrowing File, _ status: File.Status, of key: Key, _ keep: (KnownValues.Record) -> Void = { _ in }
   ) throws(SystemError) -> Recorded {
     guard status.isRegular else { return .held(nil) }
-    // A mark leads to another file.
+    // A mark is not cached, because its state may depend on the file in quarantine.
     if let markedName = try Quarantine.markedName(file, status) {
       return .held(try heldInQuarantine(markedName, file, status, of: key))
     }
@@ -132,7 +135,7 @@ package final class KeyRecords: Sendable {
     let label: PackedLabel?
     do throws(SystemError) { label = try PackedLabel.read(file, status, attribute) } catch {
       guard error.isDiskFault else { throw error }
-      // As with any other bad sector, the attribute still has the vote, and the value can be replaced.
+      // As with any other bad sector, the attribute still holds the vote, and the value can be replaced.
       files.readFailures.note(.failed(error), of: key)
       return .held(AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: true))
     }
@@ -140,7 +143,7 @@ package final class KeyRecords: Sendable {
     return .held(AcceptedVersion(attribute, status, label))
   }
 
-  /// What a key's file stands for.
+  /// Returns the version that an open file holds, and first writes its attribute if it has none.
   func held(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedVersion? {
     switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status(), of: key) }) {
     case .held(let held): held
@@ -148,8 +151,9 @@ package final class KeyRecords: Sendable {
     }
   }
 
-  /// The vote does not go with the bytes. Where a mark of before does not say what was recorded of them, and an operator has
-  /// taken them out of quarantine, the mark's time stands for it.
+  /// Returns the version that a mark stands for, because the disk's vote must outlive the bytes. If an older mark has
+  /// no copy of the attribute and an operator has removed the quarantined file, the version is derived from the mark's
+  /// time.
   func heldInQuarantine(
     _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status, of key: Key
   ) throws(SystemError) -> AcceptedVersion {
@@ -170,15 +174,17 @@ package final class KeyRecords: Sendable {
     return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false)
   }
 
-  /// The id and the ballot of a file without attributes. Among copies it must lose against every write, however new the file is. So its
-  /// ballot counts milliseconds instead of microseconds, which still orders such files among themselves.
+  /// Returns the upload id and the ballot for a file without attributes. With several copies, such a file must lose
+  /// against every real write, however new it is. Its ballot then counts milliseconds instead of microseconds, which
+  /// still orders such files among themselves.
   func versions(ofUnrecorded status: File.Status) -> (VersionID, Ballot) {
     let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
     guard features.hasCopies else { return (upload, ballot) }
     return (upload, Ballot(counter: max(ballot.counter / 1000, 1), member: ballot.member))
   }
 
-  /// Records beside a file's bytes what a PUT would have.
+  /// Computes the attribute that a PUT would have written for a file, and stores it durably unless the disk is
+  /// read-only.
   private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedVersion {
     let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
     let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
@@ -189,7 +195,7 @@ package final class KeyRecords: Sendable {
     if dataDirectory.isReadOnly { return AcceptedVersion(attribute, status, label) }
     let recovered = try ValueFields.recovered(from: file, status, label)
     do throws(SystemError) {
-      // First: with its attribute, a file is no longer looked at for whether it is a list.
+      // Set the fields first, because a file that has its attribute is no longer tested for being a part list.
       if let recovered, try ValueFields.read(file) == nil {
         try file.setAttribute(ValueFields.attributeName, recovered.encoded)
       }

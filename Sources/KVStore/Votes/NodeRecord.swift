@@ -3,21 +3,21 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What a disk must not forget between two processes, as the file `node` in the data directory has it.
+/// The voting state of a disk that must survive a restart, as stored in the file `node` in the data directory.
 /// docs/internals/formats.md specifies it.
 package struct NodeRecord: Equatable, Sendable {
-  /// How often a node has been started on the disk, or has noted that it has voted.
+  /// A counter that grows each time a node starts on the disk or records that the disk has voted.
   package var bootCount: UInt64
-  /// No ballot whose counter is above it was ever promised or used.
+  /// An upper bound on the counters of all ballots that the disk has promised or used.
   package var horizon: UInt64
-  /// Whether the disk was put back to an earlier state, and has not got its votes again yet.
+  /// Whether the disk was restored to an earlier state, and its votes do not count again yet.
   package var isWithheld: Bool
-  /// What the cluster knows the disk by, if it was put back to an earlier state and has begun anew; otherwise that is the id
-  /// of the store.
+  /// The id by which the cluster knows the disk, if the disk was restored and has rejoined as a new one. If nil, the
+  /// store's id is used.
   package var disk: DiskID?
 
   static let bytesMax = 256
-  /// Beyond this, counting on could overflow.
+  /// The largest accepted number. Incrementing a larger one could overflow.
   private static let numberMax: UInt64 = 1 << 63
   private static let heading = "kvnode node 1"
   private static let withheld = "votes withheld"
@@ -27,7 +27,7 @@ package struct NodeRecord: Equatable, Sendable {
     (self.bootCount, self.horizon, self.isWithheld, self.disk) = (bootCount, horizon, isWithheld, disk)
   }
 
-  /// Reads the file's text; nil for anything that `text` does not write.
+  /// Parses the content of the `node` file. Returns nil for anything that `text` would not produce.
   package init?(_ text: [UInt8]) {
     let lines = String(decoding: text, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
     guard lines.count >= 4, lines[0] == Self.heading,
@@ -41,13 +41,13 @@ package struct NodeRecord: Equatable, Sendable {
     guard Array(self.text.utf8) == text else { return nil }
   }
 
-  /// The file's text.
+  /// The content of the `node` file.
   package var text: String {
     "\(Self.heading)\nboots \(bootCount)\nhorizon \(horizon)\n" + (isWithheld ? "\(Self.withheld)\n" : "")
       + (disk.map { "\(Self.diskLabel)\($0)\n" } ?? "")
   }
 
-  /// Reads the file; nil if there is none.
+  /// Reads the file. Returns nil if it does not exist.
   static func read(in root: borrowing Directory, _ path: String) throws(StoreOpenError) -> NodeRecord? {
     let found: [UInt8]?
     do throws(SystemError) {

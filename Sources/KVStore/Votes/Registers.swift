@@ -3,7 +3,8 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The registers of the keys whose values lie on this disk: what it says about them, and does, when nodes vote.
+/// The replicated registers of the keys on this disk. It answers coordinators' requests about a key (read, PREPARE,
+/// ACCEPT, LEARN and purge), and makes each vote durable before responding.
 package final class Registers: Sendable {
   private static let attemptsMax = 3
   private static let readThreadsMax = 4
@@ -22,20 +23,24 @@ package final class Registers: Sendable {
 
   private var files: ValueFiles { records.files }
 
-  /// Answers a request about a key, one at a time. `fetch` brings the bytes of an upload from `source` into the staging area;
-  /// other requests about the key are answered meanwhile. Nil if the request was made by another layout than the one that
-  /// this node uses: `isCurrent` tells, also at the moment at which something is stored. `content` has the bytes that the
-  /// request is about, if they came along. With `mayLackBytes`, a disk records the version alone if it has no room for them, or the key has versions.
+  /// Answers a request about a key. Requests about the same key are handled one at a time.
+  ///
+  /// If the bytes are missing, `fetch` copies them from `source` into the staging area, and other requests about the
+  /// key are answered meanwhile. `content` holds the bytes if they came with the request. With `mayLackBytes`, the disk
+  /// records the version without its bytes if it has no space for them or the key has versions.
+  ///
+  /// Returns nil if the request belongs to another layout than this node uses. `isCurrent` checks that, and is called
+  /// again at the moment when something is stored.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil, mayLackBytes: Bool = false,
     isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
   ) async -> RegisterAnswer? {
     await files.perform {
-      // What is not what it should be may still be fetched.
+      // Ignore content that does not match the descriptor. The correct bytes may still be fetched.
       let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
       let answer = await answerInTurn(request, key, content, isCurrent)
       guard answer == .lacksBytes, let descriptor = request.descriptor else { return answer }
-      // A damaged value must not keep its key from being written, if that has versions.
+      // A damaged value must not block writes of its key, if the key has versions.
       if mayLackBytes,
         descriptor.versionRecord != nil ? true : await acceptor.freeSpace.lackOfRoom(for: descriptor.valueBytes) != nil
       {
@@ -67,7 +72,8 @@ package final class Registers: Sendable {
     }
   }
 
-  /// An answer that takes no disk; nil if it does, or another request is at the key, or the layout has changed. On any thread.
+  /// Answers a read or a PREPARE without disk I/O. Returns nil if I/O is needed, another request holds the key's lock,
+  /// or the layout has changed. May be called on any thread.
   package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     switch request {
     case .read, .prepare: look(request, key, isCurrent) { records.recordedAtOnce($0) }
@@ -75,18 +81,19 @@ package final class Registers: Sendable {
     }
   }
 
-  /// The same, of what is held.
+  /// Answers a read without disk I/O, as `answerAtOnce` does.
   package func readAtOnce(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     answerAtOnce(.read, key, isCurrent: isCurrent)
   }
 
-  /// What is held of a key, where that is to be had at once. Nil if another request is at the key, its value has yet to be read
-  /// for what it lacks, or the layout has changed.
+  /// Answers a read from the key's file, without waiting for other requests. Returns nil if another request holds the
+  /// key's lock, the file still needs its attribute, or the layout has changed.
   func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
     look(.read, key, isCurrent) { key throws(StoreError) in try records.recorded(key) }
   }
 
-  /// The same of several keys, on few threads at a time: other requests want the disk too. `isCurrent` gets a key's index.
+  /// Answers reads of several keys, as the single-key overload does. Uses only a few threads, because other requests
+  /// need the disk too. `isCurrent` receives a key's index in `keys`.
   package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterAnswer?] {
     await withTaskGroup(of: [(Int, RegisterAnswer?)].self) { group in
       for first in 0..<min(Self.readThreadsMax, keys.count) {
@@ -104,8 +111,9 @@ package final class Registers: Sendable {
     }
   }
 
-  /// A page of what the disk holds of a group's keys after `last`, and whether it is the last page. Each key is read in its turn,
-  /// so that no vote is reported before it is durable. Without `namesUnreadable`, a bad file fails the page.
+  /// Returns a page of the versions that the disk holds of a group's keys after `last`, and whether it is the last
+  /// page. Each key is read under its lock, so that no vote is reported before it is durable. Without
+  /// `namesUnreadable`, a bad file fails the whole page.
   package func held(
     of group: Int, behind last: Key?, limit: Int, namesUnreadable: Bool = false, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
@@ -113,8 +121,8 @@ package final class Registers: Sendable {
       var page: [HeldKey] = []
       for key in try groupFiles.keys(of: group, behind: last, where: isWanted) {
         guard page.count < limit else { return (try certain(page), false) }
-        // It may have been removed since. Until the page is full others take its place: an empty one would say of no key
-        // that it is not here.
+        // The key may have been removed since it was listed. Later keys then fill the page, because an empty page would
+        // not show which keys are absent.
         do throws(StoreError) {
           guard let held = try await heldInTurn(key) else { continue }
           page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
@@ -127,13 +135,15 @@ package final class Registers: Sendable {
     }
   }
 
-  /// Returns what was read, or fails after a failed sync: files may then look as if they were on the disk.
+  /// Returns `held` unchanged, or throws after a failed sync, because files may then appear to be on the disk when they
+  /// are not.
   private func certain<Held>(_ held: Held) throws(StoreError) -> Held {
     try files.syncs.checkWritable()
     return held
   }
 
-  /// The ballot of what the disk holds of a key, or up to which it may have forgotten something; nil if it cannot tell.
+  /// Returns the ballot of the version that the disk holds of a key, or the group's floor if it holds none. Returns nil
+  /// on an error.
   package func heldBallot(of key: Key) async -> Ballot? {
     await files.perform {
       do throws(StoreError) {
@@ -148,7 +158,7 @@ package final class Registers: Sendable {
         let held = try await self.groupFiles.naming(key) { () async throws(StoreError) in
           try await self.records.held(key)
         }
-        // This node may have stored something alone, just before others got a vote.
+        // This node may have stored a value alone just before the key got other owners, so wait until that is durable.
         try await self.files.pendingSyncs.wait(for: key)
         return .success(held)
       } catch { return .failure(error) }
@@ -157,7 +167,8 @@ package final class Registers: Sendable {
     return try held.get()
   }
 
-  /// An answer that changes nothing on the disk, from what is recorded of the key.
+  /// Answers a request that needs no write, from the key's recorded state and under the key's shared lock. Returns nil
+  /// if that is not possible.
   private func look(
     _ request: RegisterRequest, _ key: Key, _ isCurrent: () -> Bool,
     _ recorded: (Key) throws(StoreError) -> KeyRecords.Recorded?
@@ -174,7 +185,7 @@ package final class Registers: Sendable {
     } ?? nil
   }
 
-  /// After a sync has failed, whichever, what the kernel shows of this disk may not be on it: it votes no more.
+  /// Stops the disk from voting once any sync has failed, because what the kernel shows may then not be on the disk.
   private func noticeFailedSync() {
     if files.syncs.failedReason != nil { votes.syncFailed() }
   }
@@ -188,10 +199,10 @@ package final class Registers: Sendable {
       do throws(StoreError) {
         guard isCurrent() else { return nil }
         let held = try await records.held(key)
-        // This node may have stored something alone, just before others got a vote.
+        // This node may have stored a value alone just before the key got other owners, so wait until that is durable.
         try await files.pendingSyncs.wait(for: key)
         noticeFailedSync()
-        // They may be here already, where a client has sent them.
+        // The bytes may already be staged, if a client has sent them to this node.
         let isStaged = try acceptor.blobs.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
         let effects = votes.step(
@@ -199,15 +210,15 @@ package final class Registers: Sendable {
         if let answer = try await perform(effects, key, content, over: held?.ballot, isCurrent) { return answer }
       } catch {
         if case .shared = error { return nil }
-        // The reason is told by the store's health; the vote is not given.
+        // Do not vote. The store's health check reports the reason.
         return .unable
       }
     }
     return .lacksBytes
   }
 
-  /// The effects in order, each durable before the next. Nil if something else lies there by now than what they were
-  /// decided over: this node may have stored something alone meanwhile.
+  /// Performs the effects in order, making each durable before the next, and returns the response. Returns nil if the
+  /// key's file has changed since the effects were chosen, as when this node has stored a value alone in the meantime.
   nonisolated(nonsending) private func perform(
     _ effects: [Acceptor.Effect], _ key: Key, _ content: SmallContent?, over before: Ballot?,
     _ isCurrent: @escaping @Sendable () -> Bool
@@ -223,7 +234,7 @@ package final class Registers: Sendable {
         }
       case .store(let held, from: let source):
         guard try await acceptor.put(held, of: key, from: source, over: before, for: reason) else { return nil }
-      // The removal raises it, in memory: a later process takes the horizon for the floor of all.
+      // The removal itself raises the floor, in memory only. After a restart, the horizon is the floor of all groups.
       case .raiseFloor: continue
       case .remove:
         guard let before else { continue }
@@ -236,7 +247,7 @@ package final class Registers: Sendable {
 }
 
 extension SmallContent {
-  /// Whether these are the bytes that a descriptor says.
+  /// Returns whether these bytes have the descriptor's length and checksum.
   fileprivate func isContent(of descriptor: ValueVersion?) -> Bool {
     guard let descriptor, descriptor.kind == .value, bytes.count == descriptor.valueBytes else { return false }
     let checksum = Checksum()
@@ -246,7 +257,8 @@ extension SmallContent {
 }
 
 extension RegisterRequest {
-  /// Whether it makes up for a copy that is missing or damaged. Only verified bytes may do that; a write keeps a version unread.
+  /// Returns whether this request replaces a missing or damaged copy. A repair may use only verified bytes, whereas a
+  /// write keeps an old version without reading it.
   fileprivate func isRepair(of held: AcceptedVersion?) -> Bool {
     if case .learn = self { return true }
     return held?.hasBytes == false && held?.descriptor.upload == descriptor?.upload

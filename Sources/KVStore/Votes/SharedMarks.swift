@@ -4,17 +4,21 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// The files that the marks of many keys share while a disk is short of inodes. Each mark is a hard link, and has its record in an
-/// attribute of its own. A record never changes, so a vote takes effect by a rename, as any other.
+/// Lets the marks of many keys share a few files while a disk is short of inodes. Each mark is a hard link, and keeps
+/// its record in an attribute that is named after its key. A record never changes, so a vote takes effect by a rename,
+/// like any other vote.
 final class SharedMarks: Sendable {
+  /// An open shared file, and the attribute space that its records use.
   private struct Entry {
     let shared: SharedFile
     var attributeBytes: Int
   }
 
-  /// A key's next vote needs another file than its earlier ones.
+  /// The maximum number of open shared files. Several are needed because a key's next vote cannot use the same file as
+  /// its earlier votes.
   private static let openCountMax = 4
-  /// On ext4, where a backup may lie too, all attributes of a file share 4 KiB, and each takes some bytes beside its name and value.
+  /// The attribute space that a shared file may use. On ext4, which may also hold a backup, all attributes of a file
+  /// share 4 KiB, and each has some overhead besides its name and value.
   private static let attributeBytesMax = 3800
   private static let overheadBytes = 16
 
@@ -24,7 +28,8 @@ final class SharedMarks: Sendable {
     "\(StoreName.markedRecordAttribute).\(Hexadecimal.digits(Array(SHA256.digest(key.bytes).prefix(16))))"
   }
 
-  /// Stages a key's mark under that name. `create` stages a new mark with a record, if no open file takes the key.
+  /// Stages a key's mark under `name`, as a link to a shared file. If no open file can take the key's record, calls
+  /// `create` to stage a new mark.
   func stage(
     _ record: ValueAttribute, of key: Key, as name: String, in staging: borrowing Directory,
     create: (ValueAttribute) throws(SystemError) -> File
@@ -44,7 +49,7 @@ final class SharedMarks: Sendable {
           entries[index].attributeBytes += byteCount
           return shared
         } catch {
-          // If the fault is the disk's, the new file fails too.
+          // Stop using this file. If the disk is at fault, creating the new file fails too.
           entries[index].attributeBytes = Self.attributeBytesMax
         }
       }

@@ -4,15 +4,15 @@ import KVHTTP
 import KVLinux
 
 extension StoreName {
-  /// What such names begin with.
+  /// The prefix of the names of staged uploads.
   static let uploadPrefix = "upload-"
 
-  /// Where the bytes of an upload lie in `staging/` once all of them are there.
+  /// Returns the name that an upload's file has in `staging/` once all its bytes have arrived.
   static func upload(_ upload: VersionID, of key: Key) -> String {
     "\(uploadPrefix)\(upload.member.number)-\(upload.counter)-\(Hexadecimal.digits(Array(MD5.digest(key.bytes).prefix(8))))"
   }
 
-  /// The upload in such a name.
+  /// Parses the upload id from the name of a staged upload.
   static func upload(in name: String) -> VersionID? {
     let words = name.dropFirst(uploadPrefix.count).split(separator: "-")
     guard words.count > 2, let member = UInt16(words[0]), let counter = UInt64(words[1]) else { return nil }
@@ -20,7 +20,7 @@ extension StoreName {
   }
 }
 
-/// The bytes that wait in the staging area until the owners of their key have decided about them.
+/// Access to the uploads that wait in the staging area until the owners of their keys have voted on them.
 package final class StagedBlobs: Sendable {
   let staging: StagingArea
   let records: KeyRecords
@@ -37,7 +37,8 @@ package final class StagedBlobs: Sendable {
   var files: ValueFiles { records.files }
   var dataDirectory: DataDirectory { files.dataDirectory }
 
-  /// Whether the bytes of a descriptor wait to be accepted, if need be after verified ones were taken from its other key or `aside/`.
+  /// Returns whether a version's bytes are staged. If necessary, stages a verified copy from the version's other key or
+  /// from `aside/`.
   package func findBytes(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> Bool {
     try await files.perform { () async throws(StoreError) in
       if try isStaged(descriptor, key, trustingTwin: false) { return true }
@@ -46,8 +47,8 @@ package final class StagedBlobs: Sendable {
     }
   }
 
-  /// Takes the bytes of an upload that were set aside back into the staging area, if they are what was recorded of them: what
-  /// the owners of the key have decided need not come from another host then. False if they are not there.
+  /// Moves an upload from `aside/` back into the staging area, if its bytes match the descriptor, so that it need not
+  /// be fetched from another host. Returns false if there is no such intact file.
   func recall(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
     guard descriptor.kind == .value else { return false }
     do throws(SystemError) {
@@ -71,7 +72,8 @@ package final class StagedBlobs: Sendable {
     }
   }
 
-  /// Whether the bytes of a descriptor wait to be accepted.
+  /// Returns whether a version's bytes are ready to be accepted. With `trustingTwin`, unverified bytes under the
+  /// version's other key count too.
   func isStaged(_ descriptor: ValueVersion?, _ key: Key, trustingTwin: Bool) throws(StoreError) -> Bool {
     guard let descriptor else { return false }
     if descriptor.valueBytes > SmallContent.bytesMax, let value = try openFieldsUpload(descriptor.upload, of: key),
@@ -84,7 +86,7 @@ package final class StagedBlobs: Sendable {
       guard let file = try dataDirectory.staging.openFile(StoreName.upload(descriptor.upload, of: key)),
         let attribute = try ValueAttribute.read(file)
       else { return false }
-      // Values that came by other means at one time have one upload id.
+      // Compare the content too, because files that were added by hand at the same time have the same upload id.
       return attribute.valueBytes == descriptor.valueBytes && attribute.checksum == descriptor.checksum
     } catch {
       throw .failed(error)
@@ -96,12 +98,13 @@ package final class StagedBlobs: Sendable {
     await files.perform { staging.unlink(upload, of: key) }
   }
 
-  /// Whether an upload is the key's value already. False if that cannot be told.
+  /// Returns whether an upload is already the key's value. Returns false if the value cannot be read.
   package func hasAccepted(_ upload: VersionID, of key: Key) async -> Bool {
     await files.perform { (try? files.open(key))?.attribute?.upload == upload }
   }
 
-  /// The bytes of an upload that waits to be accepted, where they are few.
+  /// Returns the bytes and fields of a staged upload. Returns nil if it is missing or larger than
+  /// `SmallContent.bytesMax`.
   package func smallContent(of descriptor: ValueVersion, _ key: Key) async throws(StoreError) -> SmallContent? {
     guard descriptor.valueBytes <= SmallContent.bytesMax else { return nil }
     return try await files.perform { () throws(StoreError) in try readContent(of: descriptor, key) }
@@ -119,7 +122,8 @@ package final class StagedBlobs: Sendable {
           content.append(copying: bytes.bytes.extracting(first: count))
           return count
         }
-        // An owner that is asked to accept the value fetches what is here, or says that it cannot.
+        // The file has the wrong length. Without content, an owner that is asked to accept the value fetches it or
+        // reports that it cannot.
         guard count > 0, content.count <= descriptor.valueBytes else { return nil }
       }
       return SmallContent(bytes: content, fields: try ValueFields.read(file) ?? ValueFields())
@@ -128,7 +132,7 @@ package final class StagedBlobs: Sendable {
     }
   }
 
-  /// Opens the bytes of an upload, whether they wait to be accepted or are the key's value.
+  /// Opens an upload, whether it is still staged or is already the key's value.
   package func openUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
     try await files.perform { () throws(StoreError) in
       guard let value = try open(upload, of: key) else { return nil }
@@ -136,7 +140,7 @@ package final class StagedBlobs: Sendable {
     }
   }
 
-  /// Opens an upload that no round is to decide about, and takes it out of the staging area. What is open stays readable.
+  /// Opens an upload on which no round will vote, and removes it from the staging area. The open file stays readable.
   package func takeUpload(_ upload: VersionID, of key: Key) async throws(StoreError) -> Handoff<StoredValue>? {
     try await files.perform { () async throws(StoreError) in
       defer { staging.unlink(upload, of: key) }
@@ -144,7 +148,7 @@ package final class StagedBlobs: Sendable {
     }
   }
 
-  /// What is known of an upload; nil if its bytes are not here or cannot be read.
+  /// Returns the head of an upload, or nil if its bytes are not here or cannot be read.
   package func head(of upload: VersionID, _ key: Key) async -> ValueHead? {
     await files.perform { try? open(upload, of: key)?.head }
   }
@@ -159,7 +163,7 @@ package final class StagedBlobs: Sendable {
     }
     if let value = try openFieldsUpload(upload, of: key) { return value }
     guard let value = try files.open(key) else { return nil }
-    // A read-only disk cannot give a file its attribute.
+    // A read-only disk cannot write a missing attribute, so derive the upload id from the file's status.
     let found =
       value.attribute?.upload ?? (dataDirectory.isReadOnly ? records.versions(ofUnrecorded: value.status).0 : nil)
     guard found == upload else { return nil }

@@ -2,28 +2,30 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The directory `staging/`, and the reasons that this process has to keep files in it. A start empties it, so none needs to be durable.
+/// The directory `staging/`, and this process's reasons for keeping files in it. The directory is emptied at startup,
+/// so these reasons need not be durable.
 package final class StagingArea: Sendable {
-  /// Further files that cannot be removed stay until the next start.
+  /// The maximum size of `discarded`. Further files that cannot be removed stay until the next start.
   private static let discardedMax = 1000
 
   private let dataDirectory: DataDirectory
   private let requestCounts = Mutex<[VersionID: Int]>([:])
-  /// The names of files that came from `aside/`, until they are gone.
+  /// The names of the staged files that were recalled from `aside/` and still exist.
   let recalled = Mutex<Set<String>>([])
-  /// The names of files that are of no use, and that the disk has failed to remove.
+  /// The names of unneeded files whose removal has failed and will be retried.
   let discarded = Mutex<Set<String>>([])
 
   init(_ dataDirectory: DataDirectory) { self.dataDirectory = dataDirectory }
 
-  /// Says that a request on this node is at work on an upload, until `end`. The other owners keep its bytes so long too.
+  /// Records that a request on this node is working on an upload, until `end` is called. The other owners keep the
+  /// upload's bytes for that long too.
   package func begin(_ upload: VersionID) { requestCounts.withLock { $0[upload, default: 0] += 1 } }
 
   package func end(_ upload: VersionID) {
     requestCounts.withLock { counts in counts[upload] = counts[upload].flatMap { $0 > 1 ? $0 - 1 : nil } }
   }
 
-  /// Those of the uploads that a request is at work on.
+  /// Returns those of `uploads` on which a request is still working.
   package func inProgress(of uploads: [VersionID]) -> [VersionID] {
     requestCounts.withLock { counts in uploads.filter { counts[$0] != nil } }
   }
@@ -34,19 +36,21 @@ package final class StagingArea: Sendable {
     _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(upload, of: key))
   }
 
-  /// Removes a file from the staging area: now, or with the expired uploads if the disk fails.
+  /// Removes a file from the staging area. If that fails, `removeExpired` retries it.
   func discard(_ name: String) {
     guard (try? dataDirectory.staging.removeFile(name)) == nil else { return }
     discarded.withLock { if $0.count < Self.discardedMax { $0.insert(name) } }
   }
 
-  /// Empties the staging area of a store that is no longer used. No start would remove what a power cut brings back.
+  /// Empties the staging area of a store that is no longer used. The removals are synced, because no later start would
+  /// remove files that a power cut brings back.
   package func discardAll() {
     for name in (try? dataDirectory.staging.names()) ?? [] { discard(name) }
     try? dataDirectory.staging.sync()
   }
 
-  /// Notes which uploads wait now. A file that cannot be looked at is left for the next time.
+  /// Updates `waiting` with the uploads that are staged now. A file whose status cannot be read is left for the next
+  /// call.
   package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
     let recalledBefore = recalled.withLock { $0 }
     let names = try dataDirectory.staging.names().filter { $0.hasPrefix(StoreName.uploadPrefix) }
@@ -56,12 +60,13 @@ package final class StagingArea: Sendable {
     waiting.look(at: files, now)
   }
 
-  /// Removes the uploads whose time is over, and returns how many. Those that cannot be removed are found again.
+  /// Removes the expired uploads, and returns their number. Files that cannot be removed are found again by the next
+  /// scan.
   package func removeExpired(_ waiting: WaitingUploads, at now: Instant) -> Int {
-    // Under the lock, so that no name is used again meanwhile.
+    // Remove the files under the lock, so that none of the names is reused meanwhile.
     discarded.withLock { names in names = names.filter { (try? dataDirectory.staging.removeFile($0)) == nil }
     }
-    // What came from aside/ may be the last intact copy of a decided value, which repair has yet to put in place.
+    // A file from `aside/` may be the last intact copy of a decided value, which repair has yet to put in place.
     let names = waiting.expired(at: now, kept: recalled.withLock { $0 })
     return names.count { (try? dataDirectory.staging.removeFile($0)) == true }
   }

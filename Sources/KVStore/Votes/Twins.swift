@@ -2,10 +2,11 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// How a version gets from its key to its old-version key, or back: by a hard link, which is staged like an upload. The two names have
-/// an attribute each, so a vote about one is none about the other.
+/// Moving a version between its key and its old-version key, each of which is the other's *twin*. The file gets a hard
+/// link that is staged like an upload. Each of the two names has its own attribute, so a vote on one key does not
+/// affect the other.
 extension StagedBlobs {
-  /// Whether the bytes of a version lie here under its other key.
+  /// Returns whether this disk holds a version's bytes under the twin of `key`.
   func hasTwin(_ descriptor: ValueVersion, of key: Key) -> Bool {
     guard let twin = descriptor.twin(of: key), case .held(let held?)? = try? records.recorded(twin) else {
       return false
@@ -13,14 +14,15 @@ extension StagedBlobs {
     return held.hasBytes && held.descriptor.hasBytes(of: descriptor)
   }
 
-  /// Stages those bytes for a repair. False if they are gone or damaged: they may be the very file that is to be replaced.
+  /// Verifies the twin's bytes and stages them for a repair. Returns false if they are gone or damaged, which is likely
+  /// if the twin shares the file that is being repaired.
   func stageVerifiedTwin(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
     guard hasTwin(descriptor, of: key), let twin = descriptor.twin(of: key) else { return false }
     try await verifier.verify(descriptor.upload, of: twin)
     return try linkTwin(descriptor, of: key, as: StoreName.upload(descriptor.upload, of: key))
   }
 
-  /// Gives those bytes a name in `staging/`. False if they are gone.
+  /// Links the twin's file into `staging/` as `name`. Returns false if the twin no longer has the version's bytes.
   func linkTwin(_ descriptor: ValueVersion, of key: Key, as name: String) throws(StoreError) -> Bool {
     guard let twin = descriptor.twin(of: key), let place = try files.openPlace(of: twin) else { return false }
     return try freeSpace.freeingSpace { () throws(SystemError) in
@@ -29,7 +31,8 @@ extension StagedBlobs {
         guard let file = try place.directory.openFile(place.path.fileName),
           let attribute = try ValueAttribute.read(file, of: twin), ValueVersion(attribute).hasBytes(of: descriptor)
         else { return false }
-        // An old version that came with one attribute needs its own before the key gets that one.
+        // An old version with only the ordinary attribute needs its own copy, because the key is about to overwrite the
+        // ordinary one.
         if twin.isOldVersion { try attribute.write(to: file, of: twin) }
         try dataDirectory.staging.link(file, as: name)
         return true
@@ -37,7 +40,7 @@ extension StagedBlobs {
     }
   }
 
-  /// Where in quarantine a version lies, by the mark under one of its two keys.
+  /// Returns the name of a version's file in quarantine, according to a mark under `key` or its twin.
   func quarantinedName(of descriptor: ValueVersion, _ key: Key) -> [UInt8]? {
     guard let twin = descriptor.twin(of: key) else { return nil }
     for key in [key, twin] {
@@ -52,6 +55,7 @@ extension StagedBlobs {
 }
 
 extension ValueVersion {
-  /// The other key under which its bytes may lie.
+  /// Returns the other key under which this version's bytes may be stored: the old-version key for a current key, or
+  /// the reverse.
   package func twin(of key: Key) -> Key? { kind == .value ? versionRecord.flatMap(key.twin) : nil }
 }

@@ -2,25 +2,27 @@ import KVCluster
 import KVCore
 import Synchronization
 
-/// Fetches of uploads that this disk is asked to accept and has no bytes of.
+/// Coordinates the fetches of uploads that this disk is asked to accept but whose bytes it lacks.
 ///
-/// None is made in the turn of its key, so that the key can be read and written while the bytes come. Requests that want the
-/// same upload share one fetch. What was fetched is removed once no request wants it any more.
+/// No fetch holds its key's lock, so the key can be read and written while the bytes arrive. Requests for the same
+/// upload share one fetch. A fetched file is removed from the staging area once no request needs it.
 final class UploadFetches: Sendable {
-  /// How many uploads may be fetched at a time; a request about a further one is answered that its bytes are missing.
+  /// The maximum number of uploads that are fetched at a time. A request for a further upload gets the response
+  /// `lacksBytes`.
   static let countMax = 64
-  /// How often a request has bytes fetched that are gone again when it is to accept them.
+  /// The maximum number of fetches for one request, in case the fetched bytes are gone again before they are accepted.
   private static let attemptsMax = 2
 
-  /// An upload id alone does not tell values apart that came into the store by other means than a request.
+  /// Identifies a fetch. The key is included because files that were not written by kvnode can share an upload id.
   private struct Upload: Hashable {
     let id: VersionID
     let key: Key
   }
 
+  /// The state that the requests for one upload share.
   private struct Interest {
     var requestCount = 0
-    /// How many fetches have failed, by where the bytes were to come from.
+    /// The number of failed fetches from each source.
     var failureCounts: [Member: Int] = [:]
     var isFetched = false
   }
@@ -31,8 +33,9 @@ final class UploadFetches: Sendable {
 
   init(_ staging: StagingArea) { self.staging = staging }
 
-  /// Has `fetch` bring the bytes of an upload into the staging area, and then `accept` answer the request. Does not fetch
-  /// what an earlier request has brought, nor what it could not get from the same source while this one waited for it.
+  /// Calls `fetch` to stage an upload's bytes, and then `accept` to answer the request. Skips the fetch if an earlier
+  /// request has already staged the bytes, or has failed to get them from the same source while this request was
+  /// waiting.
   func answer(
     _ descriptor: ValueVersion, of key: Key, from source: Member, fetch: (ValueVersion) async -> Bool,
     accept: () async -> RegisterAnswer?
@@ -55,12 +58,13 @@ final class UploadFetches: Sendable {
     } ?? .lacksBytes
   }
 
-  /// How many requests want an upload that is being fetched.
+  /// Returns the number of requests that need an upload that is being fetched.
   func requestCount(for descriptor: ValueVersion, of key: Key) -> Int {
     interests.withLock { $0[Upload(id: descriptor.upload, key: key)]?.requestCount ?? 0 }
   }
 
-  /// Returns how many fetches of the upload from there have failed so far; nil if there is no room for another one.
+  /// Registers a request for an upload, and returns how many fetches of it from `source` have failed so far. Returns
+  /// nil if a further upload would exceed `countMax`.
   private func join(_ upload: Upload, _ source: Member) -> Int? {
     interests.withLock { interests in
       guard interests[upload] != nil || interests.count < Self.countMax else { return nil }
@@ -76,7 +80,7 @@ final class UploadFetches: Sendable {
       interests[upload] = interest.requestCount > 0 ? interest : nil
       return interest.requestCount == 0 && interest.isFetched
     }
-    // What was accepted is no longer in the staging area.
+    // This does not affect an accepted upload, which has already left the staging area.
     if isLeftOver { staging.unlink(upload.id, of: upload.key) }
   }
 

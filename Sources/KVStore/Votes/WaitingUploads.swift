@@ -3,16 +3,19 @@ import KVLinux
 
 /// The uploads that wait in the staging area, and when each was last known to be needed.
 ///
-/// No vote relies on them: an owner votes by moving the file out of the staging area. One that lacks the bytes fetches them or
-/// gives no vote. So removing a file too early costs a transfer or fails a write, and never loses a value.
+/// No vote relies on these files: an owner votes by moving the file out of the staging area, and an owner that lacks
+/// the bytes fetches them or does not vote. Removing a file too early therefore costs a transfer or fails a write, but
+/// never loses a value.
 ///
-/// The times are those of a clock that nothing sets. The times of the files are the wall clock's, which may jump.
+/// All times come from the monotonic clock, because the files' own timestamps follow the wall clock, which may jump.
 package struct WaitingUploads: Sendable {
-  /// How long a file stays after it was last changed or needed. A slow owner may still be asked to accept it, or fetch it.
+  /// How long a file is kept after it was last changed or needed. A slow owner may still be asked to accept it, or may
+  /// fetch it.
   package static let lease = Geometry.period(seconds: 60)
-  /// How long a file stays unchanged at most, for whatever reason.
+  /// The longest time that an unchanged file is kept, even if it is still needed.
   package static let ageMax = Duration.seconds(24 * 3600)
 
+  /// One staged file. `since` is when it was first seen with this inode and change time.
   private struct Entry {
     let upload: VersionID?
     let inode: UInt
@@ -21,12 +24,12 @@ package struct WaitingUploads: Sendable {
     var neededAt: Instant
   }
 
-  /// As many as there are files.
+  /// One entry for each staged file, by name.
   private var entries: [String: Entry] = [:]
 
   package init() {}
 
-  /// Takes note of the files that there are now.
+  /// Replaces the entries with the files that are staged now. An unchanged file keeps its times.
   mutating func look(at files: [String: File.Status], _ now: Instant) {
     let before = exchange(&entries, with: [:])
     for (name, file) in files {
@@ -41,17 +44,19 @@ package struct WaitingUploads: Sendable {
     }
   }
 
-  /// The uploads whose files were there before the look at that time. Most are accepted within moments.
+  /// Returns the uploads whose files were already seen before `now`. Most uploads are accepted within moments and never
+  /// appear here.
   package func uploads(seenBefore now: Instant) -> Set<VersionID> {
     Set(entries.values.filter { $0.since < now }.compactMap(\.upload))
   }
 
-  /// Takes note that these are still needed.
+  /// Renews the leases of the uploads that are still needed.
   package mutating func renew(_ needed: Set<VersionID>, at now: Instant) {
     for (name, entry) in entries where entry.upload.map(needed.contains) ?? false { entries[name]?.neededAt = now }
   }
 
-  /// The names of the files that are to go. Those that are `kept` need no renewal.
+  /// Returns the names of the files that should be removed. Files in `kept` need no lease, but `ageMax` still applies
+  /// to them.
   func expired(at now: Instant, kept: Set<String>) -> [String] {
     entries.filter { name, entry in
       now.since(entry.since) >= Self.ageMax || now.since(entry.neededAt) >= Self.lease && !kept.contains(name)
