@@ -1,20 +1,21 @@
 import KVCore
 import KVLinux
 
-/// A reader of a packed file. It holds one frame, and belongs to one task. Its calls may block on the disk.
+/// Reads a packed (compressed) file, and caches one decompressed frame. Only one task may use it, and its calls may
+/// block on disk I/O.
 package final class Unpacker {
-  /// How many entries of the table are read at a time.
+  /// The maximum number of seek table entries that are read at a time.
   private static let entriesMax = 8192
 
   private let label: PackedLabel
   private let decoder = ZstdDecoder()
-  /// The frame that the decoder holds, and where it ends in the file.
+  /// The number of the frame that the decoder holds, and the file offset at which that frame ends.
   private var current: (number: Int, end: Int)?
 
-  /// A reader of the file with that label.
   package init(_ label: PackedLabel) { self.label = label }
 
-  /// The first of those bytes of the value, up to the end of their frame; none at the end of the value.
+  /// Returns the value's bytes from the start of `offsets`, up to the end of the range or of the frame. Returns no
+  /// bytes at the end of the value.
   package func piece(of file: borrowing File, _ offsets: Range<Int>) throws(StoreError) -> ArraySlice<UInt8> {
     guard !offsets.isEmpty, offsets.lowerBound < label.valueBytes else { return [] }
     let number = offsets.lowerBound / PackedLabel.frameContentBytes
@@ -41,7 +42,8 @@ package final class Unpacker {
     return try file.bytes(label.fileBytes - footer.count..<label.fileBytes) == footer
   }
 
-  /// Where a frame lies: the table has lengths only, which are added up from a known frame on. Nil if the table is damaged.
+  /// Returns the range of a frame in the file, or nil if the seek table is damaged. The table has only lengths, which
+  /// are summed from a known frame onwards.
   private func locate(
     _ wanted: Int, after known: (number: Int, end: Int), in file: borrowing File
   ) throws(SystemError) -> Range<Int>? {
@@ -62,8 +64,8 @@ package final class Unpacker {
 }
 
 extension PackedLabel {
-  /// The label of a packed file; nil if the file is plain, or its label contradicts what is recorded of it. A file of the recorded
-  /// length is plain whatever it begins with, and is not read.
+  /// Reads the label of a compressed file. Returns nil if the file is plain, or if its label contradicts its attribute.
+  /// A file with the attribute's length is always plain, whatever it starts with, and is not read.
   package static func read(
     _ file: borrowing File, _ status: File.Status, _ attribute: ValueAttribute?
   ) throws(SystemError) -> PackedLabel? {
@@ -76,7 +78,7 @@ extension PackedLabel {
 }
 
 extension ValueAttribute {
-  /// Whether a file has the length that this value takes, plain or packed.
+  /// Returns whether a file has the correct length for this value, whether plain or compressed.
   func fits(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> Bool {
     let label = try PackedLabel.read(file, status, self)
     return status.byteCount == label?.fileBytes ?? valueBytes

@@ -3,29 +3,30 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A value open for reading. It stays as it is even when the key is overwritten or deleted meanwhile.
+/// A value that is open for reading. It stays readable and unchanged even if the key is overwritten or deleted.
 package struct StoredValue: ~Copyable, Sendable {
-  /// The file with the value's bytes, which may be packed: `PlainReader` reads both kinds.
+  /// The file with the value's bytes, which may be compressed. `PlainReader` reads both kinds.
   package let file: File
-  /// The key under which it was opened, if any.
+  /// The key under which the value was opened, if it is known.
   package let key: Key?
-  /// Nil unless the file is packed.
+  /// The label of a compressed file; nil for a plain file.
   package let label: PackedLabel?
-  /// What is told of it. The checksum is nil if the file came here by other means: it is served unverified.
+  /// The metadata for responses to readers. Its checksum is nil if the file was not written by kvnode, and the value is
+  /// then served unverified.
   package private(set) var head: ValueHead
 
-  /// What was recorded of it, if that is known.
+  /// The file's attribute; nil if it has none.
   package private(set) var attribute: ValueAttribute?
 
-  /// What the file was like before all this was read of it.
+  /// The file's status from before its metadata was read.
   let status: File.Status
 
-  /// What need not be read again.
+  /// The value's metadata, for caching in `KnownValues`.
   var record: KnownValues.Record {
     KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
   }
 
-  /// A file of which all is known already; nil if that is not enough for a reader.
+  /// Creates a value from an open file and its cached metadata. Returns nil if the record has no head.
   init?(_ file: consuming File, _ record: KnownValues.Record, of key: Key?) {
     guard let head = record.head else { return nil }
     (self.head, attribute, status, label) = (head, record.attribute, record.status, record.label)
@@ -33,7 +34,7 @@ package struct StoredValue: ~Copyable, Sendable {
     self.file = file
   }
 
-  /// The same value with a descriptor of its own.
+  /// Returns the same value with its own file descriptor.
   package func duplicate() throws(StoreError) -> StoredValue {
     guard
       let value = StoredValue(
@@ -42,20 +43,21 @@ package struct StoredValue: ~Copyable, Sendable {
     return value
   }
 
-  /// Makes it another version of the same bytes. The file does not change.
+  /// Replaces the metadata in memory, so that this value represents another version with the same bytes. The file does
+  /// not change.
   mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
     self.attribute = attribute
     head = ValueHead(ValueVersion(attribute), fields)
   }
 
-  /// What the conditions of a write are compared with.
+  /// The state against which the preconditions of a write are evaluated.
   var state: ValueState { ValueState(checksum: head.checksum, modifiedAt: head.modifiedAt, version: attribute?.upload) }
 
-  /// When it was stored, in nanoseconds since 1970.
+  /// When the value was stored, in nanoseconds since 1970.
   package var storedAtNanoseconds: Int64 { attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds }
 
-  /// Reads what was recorded of a value's file, or nil if it says that the key was deleted. Without the key, the
-  /// record of an old version may be outdated.
+  /// Reads the metadata of a value's file. Returns nil if the file records a deletion. Without `key`, the attribute
+  /// that is read for an old version may be outdated.
   package static func read(_ file: consuming File, _ status: File.Status, of key: Key? = nil) throws(StoreError)
     -> StoredValue?
   {
@@ -64,12 +66,13 @@ package struct StoredValue: ~Copyable, Sendable {
     return StoredValue(file, record, of: key)
   }
 
-  /// The bytes at the offsets, which are few.
+  /// Reads a small range of the value into memory.
   package func bytes(_ offsets: Range<Int>) throws(StoreError) -> [UInt8] {
     try PlainReader(label).bytes(file, offsets)
   }
 
-  /// The same if the page cache has them plain; else nil.
+  /// Returns a range of the value without disk I/O. Returns nil if the file is compressed or the range is not in the
+  /// page cache.
   package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { label == nil ? file.cachedBytes(offsets) : nil }
 
   private static func described(
@@ -104,7 +107,7 @@ package struct StoredValue: ~Copyable, Sendable {
 }
 
 extension ValueHead {
-  /// What readers are told of a version.
+  /// Creates the head of a version from its descriptor and fields.
   init(_ descriptor: ValueVersion, _ fields: ValueFields) {
     self.init(
       byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
@@ -114,8 +117,10 @@ extension ValueHead {
 }
 
 extension ValueAttribute {
-  /// What a file's attribute says; nil if it has none that can be understood.
-  /// The key matters for the ballot and the version's record, not for what is said of the bytes.
+  /// Reads a file's attribute. Returns nil if it is missing or cannot be decoded.
+  ///
+  /// `key` selects the separate attribute of an old version. This matters for the ballot and the version record, but
+  /// not for the length and the checksum.
   package static func read(_ file: borrowing File, of key: Key? = nil) throws(SystemError) -> ValueAttribute? {
     try bytes(in: file, of: key).flatMap { try? ValueAttribute(decoding: $0) }
   }
@@ -127,37 +132,38 @@ extension ValueAttribute {
     return try file.attribute(name, bytesMax: byteCountMax)
   }
 
-  /// Records it as the key's, beside bytes that the key's twin may share.
+  /// Writes this attribute to a key's file. An old version uses a separate attribute name, because it may share the
+  /// file with its current-version key.
   func write(to file: borrowing File, of key: Key) throws(SystemError) {
     try file.setAttribute(key.isOldVersion && !isDeletion ? Self.oldVersionName : Self.name, encoded)
   }
 }
 
 extension ValueFields {
-  /// What is kept beside a file's bytes; nil if that is nothing.
+  /// Reads a file's stored headers. Returns nil if it has none.
   static func read(_ file: borrowing File) throws(SystemError) -> ValueFields? {
     try file.attribute(attributeName, bytesMax: attributeBytesMax).map { ValueFields(decoding: $0) }
   }
 }
 
 extension Directory {
-  /// Whether a file stands for a key that was deleted. Only one without bytes can.
+  /// Returns whether a file is a tombstone or a current delete marker. Only an empty file can be either.
   func isDeletion(_ name: String, _ status: File.Status) throws(SystemError) -> Bool {
     guard status.isRegular, status.byteCount == 0, let file = try openFile(name) else { return false }
     return try ValueAttribute.read(file)?.isDeletion == true
   }
 }
 
-/// Which part of a large value's file need not stay in memory, while it is sent from front to back.
+/// Decides which part of a large file to drop from the page cache while the file is sent sequentially.
 ///
-/// The page cache is the cache, and the kernel knows best what to keep, except of a value that would take much of the
-/// memory: keeping that costs many others their place, and it does not stay long enough to be of use.
+/// The kernel normally knows best what to cache. The exception is a value that would fill much of the memory: caching
+/// it evicts many other values, and it does not stay cached long enough to be useful.
 package struct ReadBehind {
-  /// A value is dropped behind the reader when it is larger than this part of the memory.
+  /// Pages are dropped only if the range to send is larger than the memory divided by this number.
   private static let memoryParts = 4
-  /// What is still on its way through a socket cannot be dropped, so that the dropping stays so far behind.
+  /// How far the dropping stays behind the reader, because pages that are still in a socket's buffer cannot be dropped.
   package static let lagBytes = 32 << 20
-  /// How much is dropped at a time, at least.
+  /// The minimum number of bytes that are dropped at a time.
   package static let stepBytes = 16 << 20
 
   private let isNeeded: Bool
@@ -168,7 +174,7 @@ package struct ReadBehind {
     droppedTo = offsets.lowerBound
   }
 
-  /// The reader has come to the offset: what can be dropped now.
+  /// Records that the reader has reached `offset`, and returns the range that can be dropped now, if any.
   package mutating func advanced(to offset: Int) -> Range<Int>? {
     guard isNeeded, offset - Self.lagBytes - droppedTo >= Self.stepBytes else { return nil }
     defer { droppedTo = offset - Self.lagBytes }
