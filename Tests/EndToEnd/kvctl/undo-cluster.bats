@@ -41,7 +41,7 @@ teardown() {
   assert_equal 'drafts/a=draft plan.txt=second ' "$(contents)"
   example docs/versions.md 'Put all keys'
   assert_equal '' "$(contents)"
-  example docs/versions.md 'To end it'
+  example docs/versions.md 'To stop keeping versions'
   ends_with 0 kvctl rule list
   assert_equal 'no rules' "$output"
 }
