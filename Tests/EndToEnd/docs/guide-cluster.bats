@@ -275,7 +275,7 @@ has_refused() { (($(at 5 adopt | grep -c 'the cluster has another value') == 2))
   # The page's other way needs them again.
   cp -a refused "$CLUSTER/data5"
   has_refused
-  typed node5 docs/cluster.md 'or remove them from the host'
+  typed node5 docs/cluster.md 'To remove them from the host'
   assert_equal '' "$(find "$CLUSTER/data5/refused" -type f)"
   kvctl cat first | cmp - value
   kvctl_of_root status --wait

@@ -193,7 +193,7 @@ is_stored() { [ "$(kvctl_on node1 cat "$1")" = "$2" ]; }
   typed node4 docs/cluster.md 'Nothing is overwritten'
   is_stored photos/cat.jpg other
   is_stored from-node4/first other
-  typed node4 docs/cluster.md 'or remove them from the host'
+  typed node4 docs/cluster.md 'To remove them from the host'
   on node4 sh -c 'mkdir /srv/photos && echo dog >/srv/photos/dog.jpg'
   typed node4 docs/cluster.md 'In the same way'
   eventually is_stored photos/dog.jpg dog

@@ -226,7 +226,7 @@ serves_all() {
 }
 
 @test "disks.md: the weekly check packs the values on the disks" {
-  typed node1 docs/disks.md 'To pack every week'
+  typed node1 docs/disks.md 'To compress every week'
   on node1 sh -ec 'cd; mkdir old; seq 100000 >old/packed; touch -d "2 days ago" old/packed; kvctl adopt old ""'
   on node1 timeout 600 kvctl status --wait
   on node1 systemctl start kvnode-scrub

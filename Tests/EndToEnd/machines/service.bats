@@ -242,7 +242,7 @@ tells_of_damage() {
   on node1 sh -c "mkdir /root/old && seq 300000 >/root/old/$key && touch -d '2 days ago' /root/old/$key && kvctl adopt /root/old ''"
   on node1 systemctl start kvnode-scrub.service
   on node1 sh -c "cmp /root/old/$key /var/lib/kvnode/values/*/$key"
-  on node1 sh -ec "$(snippet docs/disks.md 'To pack every week')"
+  on node1 sh -ec "$(snippet docs/disks.md 'To compress every week')"
   on node1 systemctl start kvnode-scrub.service
   fails on node1 sh -c "cmp /root/old/$key /var/lib/kvnode/values/*/$key"
   get node2 node1 "$key" | cmp <(seq 300000)
