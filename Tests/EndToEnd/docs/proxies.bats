@@ -99,7 +99,7 @@ start_haproxy() {
   echo text >value
   for key in public private; do curl --silent --fail -T value "$(url 1 "photos/$key")"; done
   kvctl rule set photos/public --public --yes
-  start_nginx < <(snippet docs/network.md 'name the answers are S3')
+  start_nginx < <(snippet docs/network.md '### A cache for a public bucket')
   eventually 20 answers_on http://127.0.0.1:8083
   for expected in MISS HIT; do
     assert_equal "text $expected" "$(curl --silent --write-out '%header{x-cache}' http://127.0.0.1:8083/public | paste -sd ' ')"
