@@ -4,7 +4,7 @@ import KVStore
 import KVWire
 
 extension StagedValue {
-  /// Writes what has arrived of a body; nil if nothing has arrived.
+  /// Appends the bytes of the body that have arrived, and returns their number. Returns nil if none have arrived.
   package mutating func append(
     from body: inout BodyReader, _ stream: inout Stream, about request: ValueRequest
   ) throws(ExchangeError) -> Int? {

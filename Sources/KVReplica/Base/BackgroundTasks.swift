@@ -3,17 +3,19 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Work that goes on after the request that began it has its answer: an owner that is slower than the others is not waited for, and
-/// still hears what they have decided.
+/// Runs work that continues after the request that started it has been answered. For example, a client does not wait
+/// for an owner that is slower than the quorum, but that owner is still sent the decision.
 ///
-/// Each is done on the thread that asks for it, where that is one of these: waking another costs more than most take.
+/// A job runs on the submitting thread's executor if that is one of this object's, because waking another thread costs
+/// more than most jobs do.
 package final class BackgroundTasks: Sendable {
   package typealias Errand = @Sendable () async -> Void
 
-  /// How many there may be about one member: each may wait for a node that hangs, and must not keep others from being asked.
+  /// The maximum number of jobs for one member. Jobs may be waiting for a node that hangs, and must not block requests
+  /// to other nodes.
   private static let countMax = 1024
 
-  /// What one of the executors has to do.
+  /// The job queue of one executor.
   private struct Line: Sendable {
     let threads: IOExecutor
     let backgroundTasks: AsyncStream<Errand>
@@ -34,10 +36,11 @@ package final class BackgroundTasks: Sendable {
   private let lines: [Line]
   private let counts = Mutex<[Member?: Int]>([:])
 
-  /// Errands on those threads; the first do what others ask for.
+  /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
   package init(on threads: [IOExecutor]) { lines = threads.map { Line($0) } }
 
-  /// Has it done. False if there are too many about that member, or the node is stopping.
+  /// Starts a job that counts towards the limit of `member`. Returns false if that limit is reached or the node is
+  /// stopping.
   package func take(about member: Member?, _ errand: @escaping Errand) -> Bool {
     let hasRoom = counts.withLock { counts in
       guard counts[member, default: 0] < Self.countMax else { return false }
@@ -54,13 +57,14 @@ package final class BackgroundTasks: Sendable {
     return false
   }
 
-  /// Starts a task for a caller that limits their number itself. False if the node is stopping.
+  /// Starts a job for a caller that limits the number of its jobs itself. Returns false if the node is stopping.
   package func spawn(_ errand: @escaping Errand) -> Bool {
     let line = lines.first { $0.threads.isCurrent } ?? lines[0]
     return if case .enqueued = line.entry.yield(errand) { true } else { false }
   }
 
-  /// Finds the missing answers, each by an errand that gets its index. Those that take longer stay missing, and their errands go on.
+  /// Fills in the nil elements of `answers` by running `find` concurrently for their indices. An element that is not
+  /// found within `patience` stays nil, and its job keeps running.
   nonisolated(nonsending) func complete<Answer: Sendable>(
     _ answers: [Answer?], about member: Member?, within patience: Duration,
     by find: @escaping @Sendable (Int) async -> Answer?
@@ -84,7 +88,7 @@ package final class BackgroundTasks: Sendable {
     }
   }
 
-  /// Does them until the task is cancelled.
+  /// Runs the submitted jobs until the task is cancelled.
   package func run() async {
     await withDiscardingTaskGroup { group in
       for line in lines { group.addTask(executorPreference: line.threads) { await line.run() } }

@@ -2,7 +2,7 @@ import KVCore
 import Logging
 
 extension Logger {
-  /// Logs an administrative change. `isCertain` is false if the request has failed, and may have had its effect.
+  /// Logs an administrative change. `isCertain` is false if the request failed but may have taken effect.
   package func record(_ change: AdministrativeChange, by author: AdministrativeChange.Author, isCertain: Bool = true) {
     var fields: Logger.Metadata = isCertain ? [:] : ["outcome": "unknown"]
     for (name, text) in [("token", author.tokenName), ("client", author.address), ("host", author.host)]
@@ -12,7 +12,8 @@ extension Logger {
     notice("\(Token.masked(change.line))", metadata: fields)
   }
 
-  /// Runs a request, and logs the change that it has made or may have made. `change` is given its result, if it has one.
+  /// Runs a request, and logs the change that it made or may have made. `change` receives the request's result, or nil
+  /// if the outcome is unknown.
   package nonisolated(nonsending) func recording<Outcome>(
     by author: AdministrativeChange.Author, _ change: (Outcome?) -> AdministrativeChange?,
     _ request: nonisolated(nonsending) () async throws(ExchangeError) -> Outcome

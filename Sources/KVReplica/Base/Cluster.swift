@@ -4,26 +4,26 @@ import KVDialect
 import KVLinux
 import Synchronization
 
-/// The configuration in force, and the cluster as it describes it. Each connection holds it, so it is shared.
+/// An immutable snapshot of the configuration, the topology and the shared settings. It is a class because every
+/// connection holds a reference to it.
 package final class Cluster: Sendable {
-  /// The configuration.
   package let configuration: Configuration
-  /// Who is in the cluster, and who owns what.
+  /// The members of the cluster and the slots that they own.
   package let topology: Topology
-  /// What the configuration asks of the layout. Every greeting says it for each disk.
+  /// The members that the configuration requests for the layout. Every heartbeat carries this for each disk.
   package let desiredMembers: DesiredMembers
-  /// What browsers may do here.
+  /// The CORS policy for requests from browsers.
   package let crossOrigin: CrossOrigin
   /// This host's copy of the access keys and rules that are kept in the cluster.
   package let settings: SharedSettings
-  /// Who may do what, by the configuration and those together.
+  /// The permissions that result from the configuration and the shared settings together.
   package let access: Access
-  /// Those of the settings' rules that make writes keep versions.
+  /// The rules in `settings` that make writes keep versions.
   package let versionRules: [PrefixRule]
   package let followed: FollowedPrefixes
   package let sizes: [PrefixSize]
 
-  /// The view of a configuration that has been checked, and of the layout that the nodes have decided on.
+  /// Creates a snapshot from a validated configuration and the layout that the nodes have decided.
   package init(
     _ configuration: Configuration, layout: Layout? = nil, disk: DiskID? = nil, known: [Peer] = [],
     isAlone: Bool = false, settings: SharedSettings = SharedSettings()
@@ -37,38 +37,39 @@ package final class Cluster: Sendable {
       known: known, isAlone: isAlone)
   }
 
-  /// Whether it matters that this host's copy of the settings is the latest.
+  /// Whether requests depend on this host's copy of the settings being up to date.
   package var usesSettings: Bool { access.usesClusterTokens || !settings.isEmpty }
 
-  /// Whether a wrong time of a value could have it removed early.
+  /// Whether any rule removes values or versions by age, so that a wrong timestamp could cause an early removal.
   package var hasExpiry: Bool { !versionRules.isEmpty || settings.rules.contains { $0.expiry != nil } }
 
-  /// What a write of that access key records. Nil while no rule keeps versions: hosts of earlier releases would refuse it.
+  /// Returns the writer to record for a write with the given access key. Returns nil while no rule keeps versions,
+  /// because hosts of earlier releases would reject the field.
   package func writer(_ tokenName: String?) -> VersionWriter? {
     versionRules.isEmpty ? nil : tokenName.map(VersionWriter.init(tokenName:))
   }
 
-  /// The limits in force.
   package var limits: Limits { configuration.limits }
 
-  /// Whether a host of that name may be one of the nodes. Where certificates tell who they are, one that neither the list nor
-  /// the layout has is none, whatever it was before.
+  /// Returns whether a host with this name may be a node of the cluster. If certificates identify the nodes, the name
+  /// must be in the peer list or the layout; former membership does not count.
   package func mayBeNode(_ name: String) -> Bool {
     configuration.tls.betweenNodes != .required || configuration.peers.contains { $0.name == name }
       || topology.layout?.members.contains { $0.name == name } ?? false
   }
 }
 
-/// The cluster as it is now: a reload puts another in its place, and a task that serves a request keeps the one it began with.
+/// Holds the current `Cluster` snapshot. A reload replaces the snapshot, while a task that serves a request keeps the
+/// one that it started with.
 package final class CurrentCluster: Sendable {
   private let stored: Mutex<Cluster>
 
   package init(_ cluster: Cluster) { stored = Mutex(cluster) }
 
-  /// The cluster as it is configured now.
+  /// The current snapshot.
   package var value: Cluster { stored.withLock { $0 } }
 
-  /// Takes up another configuration and returns the old one. The layout stays.
+  /// Installs a new configuration and returns the previous one. The layout is unchanged.
   package func replace(by configuration: Configuration) -> Configuration {
     stored.withLock { stored in
       let old = stored
@@ -79,7 +80,7 @@ package final class CurrentCluster: Sendable {
     }
   }
 
-  /// Uses other access keys and rules from now on.
+  /// Installs new access keys and rules.
   package func take(_ settings: SharedSettings) {
     stored.withLock { stored in
       let topology = stored.topology
@@ -89,7 +90,7 @@ package final class CurrentCluster: Sendable {
     }
   }
 
-  /// Until there is a layout, the node answers for every key, whatever its peer list says.
+  /// Makes the node serve every key, regardless of its peer list, until there is a layout.
   func standAlone() {
     stored.withLock { stored in
       let old = stored
@@ -98,7 +99,7 @@ package final class CurrentCluster: Sendable {
     }
   }
 
-  /// Adopts another layout.
+  /// Installs a new layout.
   package func take(_ layout: Layout, disk: DiskID, known: [Peer]) {
     stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known, settings: $0.settings) }
   }

@@ -2,9 +2,9 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// A kind of change that tasks can wait for. It carries no data: a task that is woken looks at the state itself.
+/// A notification that tasks can wait for. An event carries no data: a woken task checks the state itself.
 package final class Event: Sendable {
-  /// One for each subscription that has not been woken yet.
+  /// One interrupter for each subscription that has not been woken yet.
   private let waiters = Mutex<[Interrupter]>([])
 
   package init() {}
@@ -14,7 +14,8 @@ package final class Event: Sendable {
     for waiter in waiters.withLock({ exchange(&$0, with: []) }) { waiter.interrupt() }
   }
 
-  /// Waits until a condition holds that this event is about. False if it does not in time.
+  /// Waits until `holds` returns true, checking it again after each signal. Returns false if the deadline passes or the
+  /// task is cancelled.
   nonisolated(nonsending) package func wait(until deadline: Instant, for holds: () -> Bool) async -> Bool {
     while !holds() {
       let subscription = Subscription(to: [self])
@@ -27,18 +28,20 @@ package final class Event: Sendable {
     return true
   }
 
-  /// One wait for any of several events. It begins before the task looks at the state, so a change in between is not lost.
+  /// A single wait for any of several events. A task subscribes before it checks the state, so that it cannot miss a
+  /// change between the check and the wait.
   struct Subscription {
     private let events: [Event]
     private let waiter = Interrupter()
 
-    /// `wait` or `cancel` must follow.
+    /// Subscribes to the events. The caller must then call `wait` or `cancel`.
     init(to events: [Event]) {
       self.events = events
       for event in events { event.waiters.withLock { $0.append(waiter) } }
     }
 
-    /// Returns `.ready` if one of the events has been signalled since the subscription began. `interruptible` is as for any wait.
+    /// Waits, and returns `.ready` if one of the events has been signalled since the subscription began.
+    /// `interruptible` has the same meaning as in `IOExecutor.wait`.
     nonisolated(nonsending) func wait(until deadline: Instant, interruptible: Bool = false) async -> IOExecutor.Wakeup {
       let wakeup = await IOExecutor.current.wait(until: deadline, interruptible: interruptible, by: waiter)
       let wasSignalled = cancel()
@@ -46,7 +49,7 @@ package final class Event: Sendable {
       return wakeup == .interrupted && wasSignalled ? .ready : wakeup
     }
 
-    /// Returns whether one of the events has been signalled.
+    /// Ends the subscription, and returns whether one of the events has been signalled.
     @discardableResult
     func cancel() -> Bool {
       var wasSignalled = false

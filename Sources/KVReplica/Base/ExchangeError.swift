@@ -5,17 +5,17 @@ import KVDialect
 import KVStore
 import KVWire
 
-/// Why a request was not served. The cases divide by what can still be said to the client.
+/// The reason why a request was not served. The cases differ in what can still be sent to the client.
 package enum ExchangeError: Error {
-  /// No byte of a response has gone out: the client is told.
+  /// No byte of a response has been sent, so the failure is reported to the client.
   case refused(Failure)
-  /// The request met a `StaleLayout` before its body was read: `retryingIfStale` repeats it, and refuses it with this failure if
-  /// that does not help.
+  /// The request met a `StaleLayout` before its body was read. `retryingIfStale` retries it, and reports this failure
+  /// if the retries do not succeed.
   case staleLayout(Failure)
-  /// A response has begun, or the client is not there any more: the connection is reset.
+  /// A response has already begun, or the client has disconnected, so the connection is reset.
   case broken(reason: String)
 
-  /// A client's value that could not be received to its end.
+  /// Creates the error for a request body that could not be received completely.
   package init(_ error: BodyError, receiving subject: String) {
     switch error {
     case .stream(.timedOut):
@@ -27,19 +27,19 @@ package enum ExchangeError: Error {
   }
 }
 
-/// Runs a check whose failure is told to the client.
+/// Runs a check, and converts its failure into an error that is reported to the client.
 package func mappingFailures<Result>(_ check: () throws(Failure) -> Result) throws(ExchangeError) -> Result {
   do throws(Failure) { return try check() } catch { throw .refused(error) }
 }
 
-/// Runs a call to the store; its failure becomes the answer to the request.
+/// Runs a call to the store, and converts its error into the failure response for `request`.
 package func mappingStoreErrors<Result: ~Copyable>(
   _ request: ValueRequest, _ call: () throws(StoreError) -> Result
 ) throws(ExchangeError) -> Result {
   do throws(StoreError) { return try call() } catch { throw .refused(error.failure(request.operation, request.key)) }
 }
 
-/// The same of a call that waits.
+/// Runs an asynchronous call to the store, and converts its error into the failure response for `request`.
 package func mappingStoreErrors<Result: ~Copyable>(
   _ request: ValueRequest, _ call: () async throws(StoreError) -> Result
 ) async throws(ExchangeError) -> Result {

@@ -2,54 +2,58 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The threads of a node, each kind for what the others must not wait for.
+/// The thread pools of a node. Each kind of work that may block has its own pool, so that it cannot delay the other
+/// kinds.
 ///
-/// A disk that hangs or is slow holds up `disk`, `arrivals`, `digests`, `sync`, `closer` and `probe`, and nothing else. The other threads
-/// make these calls about the store, and no others; each finds what it needs in memory or gives up:
+/// A slow or hung disk blocks only `disk`, `arrivals`, `digests`, `sync`, `closer` and `probe`. The other threads make
+/// only the following calls on the store, each of which is served from memory or gives up:
 ///
-/// - `connections`: fstat(2) and preadv2(2) of a small value that is kept open. Its inode is in memory, and its bytes are asked for
-///   only if the page cache has all of them (cachestat(2), `RWF_NOWAIT`).
-/// - `connections` and `network`, for values and for votes: openat2(2) and fstat(2). The kernel must know the whole way to the file
-///   (`RESOLVE_CACHED`), and this process must have read its attributes before (`KnownValues`): fgetxattr(2) may read a block. That a
-///   name is absent is known without the disk only if the kernel has looked for it before.
+/// - `connections`: fstat(2) and preadv2(2) of a small value that is kept open. Its inode is in memory, and its bytes
+///   are read only if the page cache has all of them (cachestat(2), `RWF_NOWAIT`).
+/// - `connections` and `network`, for values and votes: openat2(2) and fstat(2). The kernel must have the whole path
+///   cached (`RESOLVE_CACHED`), and this process must have read the file's attributes before (`KnownValues`), because
+///   fgetxattr(2) may read a block. The absence of a name is known without the disk only if the kernel has looked it up
+///   before.
 /// - `connections` and `network`: fstatvfs(2). File systems count their free space in memory.
-/// - `transfers`: sendfile(2) of what the page cache has. It was asked about each 2 MiB just before; a page that is dropped in between
-///   is waited for.
+/// - `transfers`: sendfile(2) of data in the page cache. Each 2 MiB is checked just before it is sent; the call blocks
+///   if a page is evicted in between.
 ///
-/// Files are opened with `O_NOATIME`, since to note when one was read may take the disk. Before Linux 6.5 there is no cachestat(2): to
-/// ask for bytes that are not in memory then begins to read them, which waits if the disk's queue is full.
+/// Files are opened with `O_NOATIME`, since updating the access time may need the disk. Before Linux 6.5 there is no
+/// cachestat(2). A request for uncached bytes then starts reading them, which blocks if the disk's queue is full.
 package struct Executors: Sendable {
-  /// Connections: heads, refusals, small values that the page cache holds or another node has, and what others are asked about
-  /// their keys.
+  /// Serves connections: request heads, error responses, small values that are in the page cache or on another node,
+  /// and queries to other nodes about their keys.
   package let connections: Lanes
-  /// Large values that the page cache holds, on their way out. Small requests do not wait behind them.
+  /// Sends large values from the page cache, so that small requests do not wait behind them.
   package let transfers: Lanes
-  /// Large values that another node takes or has. Here no call blocks on a disk, as one may that sends from the page cache
-  /// what is there no more.
+  /// Relays large values to and from other nodes. No call here blocks on a disk, whereas a call in `transfers` may if a
+  /// page has been evicted.
   package let relays: Lanes
-  /// What a node asks of others of its own accord, and its other upkeep that takes no disk.
+  /// Runs the requests that the node itself initiates, and other background work that needs no disk.
   package let network: IOExecutor
-  /// What the store does, where a call may block on a disk.
+  /// Runs the store's calls that may block on a disk.
   package private(set) var disk: IOExecutor
-  /// Large values on their way in, which may block on the disk too.
+  /// Receives large values, which may also block on the disk.
   private var arrivals: Lanes
-  /// Hashes them meanwhile.
+  /// Hashes large values while they are received.
   package private(set) var digests: DigestThreads
-  /// Syncs, which a busy disk holds up for long.
+  /// Runs syncs, which can take long on a busy disk.
   private var sync: IOExecutor
-  /// Frees the space of what was replaced or deleted.
+  /// Frees the space of replaced and deleted files.
   package private(set) var closer: FileCloser
-  /// The self-check's own.
+  /// Runs the self-check.
   package private(set) var probe: IOExecutor
-  /// What others hold up for as long as they like: the resolver, and the configuration's files.
+  /// Runs calls that external systems can block indefinitely: name resolution and reading the configuration files.
   package let outside: IOExecutor
 
-  /// As many processors fill a fast network; a lane costs descriptors and memory.
+  /// The maximum number of lanes in a pool. This many processors saturate a fast network, and each lane costs
+  /// descriptors and memory.
   package static let lanesMax = 16
-  /// How many large values may come in without waiting for another's disk calls; a disk takes few at a time.
+  /// The maximum number of large values that can be received without waiting for each other's disk calls. A disk
+  /// handles only a few at a time.
   package static let arrivalsMax = 32
 
-  /// Starts them all.
+  /// Starts all threads.
   package init() throws(SystemError) {
     let processors = Process.processorCount
     let laneCount = min(max(2, processors), Self.lanesMax)
@@ -61,14 +65,14 @@ package struct Executors: Sendable {
     disk = try IOExecutor(name: "disk", threadCount: max(8, 4 * processors))
     arrivals = try Lanes(name: "arrival", count: min(max(4, 2 * processors), Self.arrivalsMax))
     digests = try DigestThreads(processorCount: laneCount)
-    // The file system makes many durable in one go, if it is asked for them at once.
+    // The file system can commit many syncs together if they are issued concurrently.
     sync = try IOExecutor(name: "sync", threadCount: max(16, 4 * processors))
     closer = try FileCloser()
     probe = try IOExecutor(name: "probe", threadCount: 1)
     outside = try IOExecutor(name: "outside", threadCount: 4)
   }
 
-  /// Has three executors do everything: those of a node in a simulation, which drives them.
+  /// Maps all pools onto three executors, for a simulated node whose executors the simulation drives.
   package init(network: IOExecutor, disk: IOExecutor, sync: IOExecutor, closer: FileCloser) {
     let lanes = Lanes([network])
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
@@ -76,7 +80,8 @@ package struct Executors: Sendable {
     (probe, outside, digests) = (disk, disk, DigestThreads(on: disk))
   }
 
-  /// The same for a further disk: with threads of its own for all that the disk may hold up. They are fewer, as disks are many.
+  /// Returns the executors for an additional disk, with separate threads for all work that this disk can block. Its
+  /// pools are smaller, because a host may have many disks.
   package func forDisk() throws(SystemError) -> Executors {
     let (group, processors) = (ThreadGroup(), min(max(2, Process.processorCount), 4))
     var executors = self
@@ -89,13 +94,13 @@ package struct Executors: Sendable {
     return executors
   }
 
-  /// Those that belong to the store.
+  /// The pools that the store uses.
   package var ofStore: StoreThreads { StoreThreads(disk: disk, arrivals: arrivals, sync: sync) }
 
-  /// The threads that no disk holds up.
+  /// The lanes that serve connections and transfers, which a disk does not block.
   package var lanes: [IOExecutor] { connections.executors + transfers.executors + relays.executors }
 
-  /// Ends the waits of requests that have not come yet: the node stops.
+  /// Interrupts the waits for requests that have not arrived yet. Called when the node stops.
   package func interruptWaits() {
     for executor in lanes + arrivals.executors + [network, disk] { executor.interruptWaits() }
   }

@@ -1,12 +1,14 @@
 import KVCore
 import Synchronization
 
-/// The progress of storing this host's old values in the cluster that it has joined.
+/// Tracks the import of the values that this host stored on its own into the cluster that it has joined. These values
+/// wait in `joining/`.
 package final class JoiningRecord: Sendable {
-  /// Has the cluster take the value of a key now, if one waits. False if it still waits afterwards.
+  /// A function that imports the key's value into the cluster now, if one is waiting. Returns false if the value is
+  /// still waiting afterwards.
   package typealias Taker = @Sendable (Key) async -> Bool
 
-  /// Whether this task has the cluster take a value: what it asks this node for waits for no other.
+  /// Whether the current task is importing a value. Its own requests to this node must not wait for an import.
   @TaskLocal package static var isTaking = false
 
   private struct State {
@@ -15,36 +17,35 @@ package final class JoiningRecord: Sendable {
     var refusedCounts: [String: Int] = [:]
     var trouble: String?
     var taker: Taker?
-    /// The keys that clients wait for, and how many do.
+    /// The number of clients that are waiting for the import of each key.
     var awaited: [Key: Int] = [:]
   }
 
   private let state = Mutex(State())
 
-  /// Nothing has happened yet.
   package init() {}
-  /// Every request asks for it.
+  /// Whether any value is waiting. This is an atomic because every request reads it.
   private let hasWaiting = Atomic<Bool>(false)
 
-  /// How many are on their way into the cluster.
+  /// The number of values that are waiting to be imported.
   package var waitingCount: Int { state.withLock { $0.waitingCount } }
 
-  /// How many the cluster has not taken, by the reason.
+  /// The number of values that the cluster has refused, by reason.
   package var refusedCounts: [String: Int] {
     get { state.withLock { $0.refusedCounts } }
     set { state.withLock { $0.refusedCounts = newValue } }
   }
 
-  /// How many the cluster has not taken.
+  /// The total number of values that the cluster has refused.
   package var refusedCount: Int { refusedCounts.values.reduce(0, +) }
 
-  /// Why one of them could not be stored just now; nil if nothing is known to stand in the way.
+  /// The reason why the latest attempt to import a value failed, or nil if no obstacle is known.
   package var trouble: String? {
     get { state.withLock { $0.trouble } }
     set { state.withLock { $0.trouble = newValue } }
   }
 
-  /// How often values have been put where they wait.
+  /// The number of times that values have been moved to `joining/`, that is, of calls to `begin`.
   package var beginnings: Int { state.withLock { $0.beginnings } }
 
   private func change(_ change: (inout State) -> Void) {
@@ -54,7 +55,7 @@ package final class JoiningRecord: Sendable {
     }
   }
 
-  /// So many values wait from now on.
+  /// Records that values have been moved to `joining/`, and that `count` are now waiting.
   package func begin(count: Int) {
     change { state in
       state.beginnings += 1
@@ -62,13 +63,14 @@ package final class JoiningRecord: Sendable {
     }
   }
 
-  /// They have been counted. No count ends the waiting: `end` does.
+  /// Updates the number of waiting values after they have been counted. The number stays at least 1 until `end` is
+  /// called.
   package func counted(_ count: Int) { change { $0.waitingCount = max(count, 1) } }
 
-  /// One waits no more.
+  /// Records that one value is no longer waiting. The number stays at least 1 until `end` is called.
   package func countDone() { change { $0.waitingCount = max($0.waitingCount - 1, 1) } }
 
-  /// No value is left, unless further ones were added after `beginnings` was read.
+  /// Records that no value is waiting, unless more were added after the caller read `beginnings`.
   package func end(since beginnings: Int) {
     change { state in
       if state.beginnings == beginnings { (state.waitingCount, state.trouble) = (0, nil) }
@@ -78,13 +80,14 @@ package final class JoiningRecord: Sendable {
   /// Sets the function that stores a requested value ahead of the others.
   package func setTaker(_ taker: Taker?) { state.withLock { $0.taker = taker } }
 
-  /// Whether what a client asks for may wait here. Then it is taken first, before the client is answered that there is no
-  /// such key, or stores another value.
+  /// Returns whether the requested key may have a value waiting here. If so, that value must be imported before the
+  /// client is answered that the key does not exist, or stores another value.
   package func mayHave(_ request: ValueRequest) -> Bool {
     hasWaiting.load(ordering: .relaxed) && request.relayed == nil && !Self.isTaking
   }
 
-  /// Has the cluster take the value of a key now, if one waits. False if it still waits afterwards.
+  /// Imports the key's value into the cluster now, if one is waiting. Returns false if the value is still waiting
+  /// afterwards.
   package func takeFirst(_ key: Key) async -> Bool {
     guard let taker = state.withLock({ $0.taker }) else { return true }
     state.withLock { $0.awaited[key, default: 0] += 1 }
@@ -96,10 +99,10 @@ package final class JoiningRecord: Sendable {
     return isTaken
   }
 
-  /// Whether a client waits for a key's value, so that it is taken as fast as possible.
+  /// Returns whether a client is waiting for the key's value, which is then imported as fast as possible.
   package func isAwaited(_ key: Key) -> Bool { state.withLock { $0.awaited[key] != nil } }
 
-  /// The values that still wait, and those that the cluster has not taken.
+  /// The problems that report waiting values and values that the cluster has refused.
   package var problems: [Problem] {
     let state = state.withLock { $0 }
     var problems: [Problem] = []

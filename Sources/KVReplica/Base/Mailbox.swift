@@ -2,18 +2,20 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What others tell one task, which waits for that no longer than it wants to. They may go on when it waits no more.
+/// A queue of messages for one receiving task, which waits with a deadline. Senders may continue after the receiver has
+/// stopped waiting.
 ///
-/// Nothing bounds it but how many are asked to tell something.
+/// The queue is unbounded, so callers must limit the number of senders.
 package final class Mailbox<Message: Sendable>: Sendable {
-  /// What came of waiting.
+  /// The result of waiting for a message.
   package enum News {
     case message(Message)
     case timedOut
-    /// The task was cancelled: the node stops.
+    /// The task was cancelled because the node is stopping.
     case cancelled
   }
 
+  /// The queued messages and the waiting receiver.
   private struct State {
     var messages: [Message] = []
     /// Ends the wait of the waiting task.
@@ -22,10 +24,9 @@ package final class Mailbox<Message: Sendable>: Sendable {
 
   private let state = Mutex(State())
 
-  /// Nothing was told yet.
   package init() {}
 
-  /// Tells something.
+  /// Appends a message and wakes the receiver.
   package func put(_ message: Message) {
     let waiter = state.withLock { state in
       state.messages.append(message)
@@ -34,7 +35,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
     waiter?.interrupt()
   }
 
-  /// What was told next.
+  /// Returns the next message, waiting for one until the deadline.
   package nonisolated(nonsending) func next(until deadline: Instant) async -> News {
     while true {
       let waiter = Interrupter()

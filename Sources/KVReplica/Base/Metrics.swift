@@ -1,7 +1,7 @@
 import KVCore
 import Synchronization
 
-/// Counts what this node does. Each request is counted once, when it is over.
+/// The counters that this node exports as metrics. Each request is counted once, when it ends.
 package final class Metrics: Sendable {
   private struct RequestLabels: Hashable {
     let dialect: String
@@ -9,13 +9,13 @@ package final class Metrics: Sendable {
     let outcome: String
   }
 
-  /// Why a connection was turned away.
+  /// The reason why a connection was refused.
   package enum ConnectionRefusal: String, Sendable, CaseIterable {
-    /// Past `MaxConnections=`.
+    /// The number of connections exceeds `MaxConnections=`.
     case tooMany = "too_many"
-    /// From an address that `AllowedClients=` leaves out.
+    /// The client's address is not in `AllowedClients=`.
     case notAllowed = "not_allowed"
-    /// Its TLS handshake failed.
+    /// The TLS handshake failed.
     case failedHandshake = "failed_handshake"
   }
 
@@ -27,19 +27,19 @@ package final class Metrics: Sendable {
     var receivedBytes = 0
     var sentBytes = 0
     var inFlightCount = 0
-    /// Those of them that a client waits for.
+    /// The number of in-flight requests that a client is waiting for.
     var foregroundCount = 0
-    /// When another node last asked for what such are waiting for there.
+    /// The last time that another node sent a request on behalf of a waiting client.
     var foregroundSeenAt: Instant?
     var movedValues = 0
     var movedBytes = 0
     var expiredUploads = 0
     var expiredValues = 0
-    /// By whether an earlier session was taken up again.
+    /// The number of TLS handshakes, by whether a session was resumed.
     var handshakes: [Bool: Int] = [:]
     var refusedConnections: [ConnectionRefusal: Int] = [:]
     var refusals: [Failure.Kind: Int] = [:]
-    /// Whether another node has answered the last request, or look.
+    /// Whether each peer answered the last request or probe.
     var answeringPeers: [String: Bool] = [:]
     var lagSeconds: [String: Double] = [:]
   }
@@ -47,10 +47,9 @@ package final class Metrics: Sendable {
   private let state = Mutex(State())
   package let load = ClientLoad()
 
-  /// Nothing has happened yet.
   package init() {}
 
-  /// A request begins.
+  /// Records the start of a request.
   package func begin(isForeground: Bool) {
     state.withLock { state in
       state.inFlightCount += 1
@@ -58,31 +57,31 @@ package final class Metrics: Sendable {
     }
   }
 
-  /// Another node asks for what its clients wait for.
+  /// Records that another node has sent a request on behalf of a waiting client.
   func noteForeground() { state.withLock { $0.foregroundSeenAt = .now } }
 
-  /// Whether requests are being served that came from clients, here or at another node.
+  /// Whether this node is serving requests of clients, either its own or those of another node.
   var servesClients: Bool {
     let (count, seenAt) = state.withLock { ($0.foregroundCount, $0.foregroundSeenAt) }
     return count > 0 || seenAt.map { Instant.now.since($0) < Self.foregroundSpan } ?? false
   }
 
-  /// For how long it counts that a node has asked, which takes it but a moment.
+  /// The time for which a peer's request counts as client activity. The request itself is too short to be observed.
   private static let foregroundSpan = Duration.milliseconds(10)
 
-  /// Bytes of a value came here that moves.
+  /// Counts bytes that were received for a move.
   func countMoved(byteCount: Int) { state.withLock { $0.movedBytes += byteCount } }
 
-  /// A value has arrived.
+  /// Counts a value that was received for a move.
   func countMovedValue() { state.withLock { $0.movedValues += 1 } }
 
-  /// An upload in parts was given up that no client has ended.
+  /// Counts a multipart upload that was aborted because no client completed it.
   package func countExpiredUpload() { state.withLock { $0.expiredUploads += 1 } }
 
-  /// This host has deleted a value by a rule.
+  /// Counts a value that this host deleted because of a rule.
   package func countExpiredValue() { state.withLock { $0.expiredValues += 1 } }
 
-  /// A request is over.
+  /// Records the end of a request.
   package func end(_ record: RequestRecord) {
     let labels = RequestLabels(
       dialect: record.dialect == .classic ? "classic" : "http", operation: record.operation,
@@ -100,7 +99,7 @@ package final class Metrics: Sendable {
     }
   }
 
-  /// Another node failed a request.
+  /// Counts a failed request to another node.
   func countFailure(of peer: String, _ failure: PeerFailure) {
     state.withLock { state in
       state.peerFailures[MemberName.host(of: peer), default: [:]][failure, default: 0] += 1
@@ -108,24 +107,24 @@ package final class Metrics: Sendable {
     }
   }
 
-  /// Another node was asked how it fares.
+  /// Records whether a peer answered a health check.
   package func recordAnswer(of peer: String, _ answers: Bool) { state.withLock { $0.answeringPeers[peer] = answers } }
 
-  /// A client encrypts a connection, and perhaps goes on with an earlier session.
+  /// Counts a client's TLS handshake.
   package func countHandshake(isResumed: Bool) { state.withLock { $0.handshakes[isResumed, default: 0] += 1 } }
 
-  /// A connection was turned away.
+  /// Counts a refused connection.
   package func refuseConnection(_ reason: ConnectionRefusal) {
     state.withLock { $0.refusedConnections[reason, default: 0] += 1 }
   }
 
-  /// A request was answered with an error.
+  /// Counts a request that was answered with an error.
   package func countRefusal(_ kind: Failure.Kind) { state.withLock { $0.refusals[kind, default: 0] += 1 } }
 
-  /// How long a task had to wait for a thread of an executor.
+  /// Records how long a task had to wait for a thread of an executor.
   package func recordLag(seconds: Double, executor: String) { state.withLock { $0.lagSeconds[executor] = seconds } }
 
-  /// What has come of requests about values and keys since the start, and how long tasks last waited.
+  /// The totals of all requests for values and keys since the start, and the latest executor lags.
   package var totals: RequestTotals {
     let state = state.withLock { $0 }
     var totals = RequestTotals()
@@ -142,7 +141,7 @@ package final class Metrics: Sendable {
 
   private static let foregroundOperations = Set(Operation.allCases.map(\.rawValue) + ["LIST"])
 
-  /// Writes what was counted; of other nodes, only those that are still in the list.
+  /// Writes all metrics. `kvnode_peer_up` is written only for the nodes in `peers`.
   package func write(to text: inout PrometheusText, peers: Set<String>) {
     let state = state.withLock { $0 }
     writeRequests(state, to: &text)

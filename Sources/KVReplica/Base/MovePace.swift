@@ -2,8 +2,11 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// How fast values come here because they move, or were missed: at `MoveRate=` less what clients move on this disk, who go first,
-/// and at a quarter of it at least. Unless that is set, missing copies only take turns with clients.
+/// Throttles the values that this disk receives for moves and repairs.
+///
+/// Clients have priority: the rate is `MoveRate=` minus the clients' traffic on this disk, but at least a quarter of
+/// `MoveRate=`. If `MoveRate=` is not set, a rebuild of missing copies has no rate limit and only alternates with
+/// clients.
 package final class MovePace: Sendable {
   private let current: CurrentCluster
   private let metrics: Metrics
@@ -13,14 +16,14 @@ package final class MovePace: Sendable {
   private let turns = Mutex(RefillTurns())
   let makesMissingCopies = Atomic(false)
 
-  /// A pace of its own; `count` takes note of what comes.
+  /// Creates an independent throttle. `count` is called with the size of each received piece.
   package init(_ current: CurrentCluster, _ metrics: Metrics, count: @escaping @Sendable (Int) -> Void) {
     (self.current, self.metrics, self.count) = (current, metrics, count)
   }
 
   var totalBytes: Int { total.load(ordering: .relaxed) }
 
-  /// Takes note of bytes that have come, and waits until the next may.
+  /// Records received bytes, and waits until more may be received.
   package func moved(_ byteCount: Int) async {
     count(byteCount)
     total.wrappingAdd(byteCount, ordering: .relaxed)
@@ -43,9 +46,10 @@ package final class MovePace: Sendable {
   }
 }
 
-/// How many bytes clients have moved on each disk of this host.
+/// Counts the bytes that clients have read and written on each disk of this host.
 package final class ClientLoad: Sendable {
-  /// A rotating disk moves more than this in the time of a seek, which the smallest request costs.
+  /// The minimum number of bytes charged for a request. Even the smallest request costs a seek, and a rotating disk
+  /// transfers more than this in that time.
   private static let requestBytesMin = 512 << 10
 
   private let totals = Mutex([Int](repeating: 0, count: MemberName.diskNumbers.upperBound + 1))
@@ -59,8 +63,8 @@ package final class ClientLoad: Sendable {
   func bytes(ofDisk number: Int) -> Int { totals.withLock { $0[number] } }
 }
 
-/// The turns of a refill without a rate: while the host has clients, they get a part of each second to themselves. The wall clock sets it,
-/// so that all receivers leave their sources alone at the same time.
+/// Schedules a rebuild that has no rate limit. While the host has clients, the rebuild pauses for a part of each
+/// second. The pauses follow the wall clock, so that all receivers stop loading their sources at the same time.
 struct RefillTurns {
   private static let periodNanoseconds: Int64 = 1_000_000_000
   private static let clientNanoseconds = periodNanoseconds / 3
@@ -68,7 +72,8 @@ struct RefillTurns {
   private var clientBytes = 0
   private var servedAtNanoseconds: Int64?
 
-  /// How long the refill is to wait. `clientBytes` count since the start.
+  /// Returns how long the rebuild must pause, or nil if it may continue. `clientBytes` is the clients' total since the
+  /// start.
   mutating func pause(clientBytes: Int, isServing: Bool, wallNanoseconds now: Int64) -> Duration? {
     if exchange(&self.clientBytes, with: clientBytes) != clientBytes || isServing { servedAtNanoseconds = now }
     guard let servedAtNanoseconds, abs(now - servedAtNanoseconds) < Self.periodNanoseconds else { return nil }
@@ -77,20 +82,22 @@ struct RefillTurns {
   }
 }
 
-/// When the next bytes may come, so that the sum keeps to a rate.
+/// A rate limiter, which computes when the next bytes may be transferred.
 struct Pace {
-  /// What was not used is not saved for longer than this.
+  /// The longest time for which unused capacity is saved up.
   static let burst = Duration.milliseconds(100)
 
-  /// A request counts when it is over, so its bytes are made up for afterwards: those of so many seconds at most.
+  /// The limit on the client traffic that is owed, in seconds at the full rate. A request is counted when it ends, so
+  /// its bytes are charged afterwards.
   private static let debtSeconds = 10
   private static let clientFactorMax = 3
 
   private var free: Instant?
-  /// How many of the clients' bytes have been made up for.
+  /// The number of client bytes that have already been charged.
   private var settledBytes = 0
 
-  /// The same if the bytes of clients, so many since the start, count too.
+  /// Records `byteCount` bytes, and returns when the next transfer may start, also charging for client traffic.
+  /// `clientBytes` is the clients' total since the start.
   mutating func due(after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant)
     -> Instant
   {
@@ -101,7 +108,7 @@ struct Pace {
     return due(after: byteCount + paid, bytesPerSecond: bytesPerSecond, at: now)
   }
 
-  /// So many bytes have come by then.
+  /// Records that `byteCount` bytes were transferred, and returns when the next transfer may start.
   package mutating func due(after byteCount: Int, bytesPerSecond: Int, at now: Instant) -> Instant {
     let earliest = now.advanced(by: .zero - Self.burst)
     let begin = free.map { max($0, earliest) } ?? now

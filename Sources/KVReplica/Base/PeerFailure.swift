@@ -1,18 +1,18 @@
-/// How another node failed a request, in the few words that metrics are divided by.
+/// The way in which a request to another node failed. The raw values are metric labels.
 package enum PeerFailure: String, Sendable, CaseIterable {
-  /// No connection came about.
+  /// No connection could be established.
   case unreachable
-  /// It was not asked, because it had kept earlier requests waiting in vain.
+  /// The request was not sent, because earlier requests to the peer had timed out.
   case suspect
-  /// It did not answer in time, or stopped in the middle.
+  /// The peer did not respond in time, or stalled in the middle of its response.
   case silent
-  /// The connection ended or was reset before the answer was whole.
+  /// The connection was closed or reset before the response was complete.
   case broken
-  /// What it said is not the protocol.
+  /// The response violated the protocol.
   case malformed
-  /// It answered that it cannot.
+  /// The peer responded with an error.
   case refused
 
-  /// Whether the node has answered all the same.
+  /// Whether the peer responded, despite the failure.
   var isAnswer: Bool { self == .refused }
 }

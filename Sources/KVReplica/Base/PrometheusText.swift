@@ -1,7 +1,7 @@
 /// Writes metrics in the text format of Prometheus
 /// (https://prometheus.io/docs/instrumenting/exposition_formats/, version 0.0.4).
 package struct PrometheusText {
-  /// The kinds of metrics in use.
+  /// The Prometheus metric types that the node uses.
   package enum Kind: String {
     case counter
     case gauge
@@ -10,7 +10,6 @@ package struct PrometheusText {
 
   package private(set) var text = ""
 
-  /// A text without metrics.
   package init() {}
 
   /// Begins a metric; its samples follow.
@@ -18,14 +17,14 @@ package struct PrometheusText {
     text += "# HELP \(name) \(help)\n# TYPE \(name) \(kind.rawValue)\n"
   }
 
-  /// A sample of the metric begun last.
+  /// Writes a sample of the metric that was begun last.
   package mutating func sample(_ name: String, _ labels: [(String, String)] = [], _ value: Double) {
     let written = labels.map { "\($0.0)=\"\(Self.escaped($0.1))\"" }.joined(separator: ",")
     text += written.isEmpty ? "\(name) " : "\(name){\(written)} "
     text += value == value.rounded() && abs(value) < 1e15 ? "\(Int(value))\n" : "\(value)\n"
   }
 
-  /// A metric with one sample.
+  /// Writes a metric that has a single sample.
   package mutating func single(_ name: String, _ kind: Kind, _ help: String, _ value: Double) {
     begin(name, kind, help)
     sample(name, [], value)
@@ -45,7 +44,7 @@ package struct PrometheusText {
   }
 }
 
-/// Counts durations by size, as Prometheus wants its histograms.
+/// A Prometheus histogram of durations.
 package struct Histogram: Sendable {
   /// The upper bounds of the buckets in seconds, from a small value in the page cache to a gigabyte over a slow link.
   static let boundsSeconds = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300]
@@ -60,13 +59,13 @@ package struct Histogram: Sendable {
     sumSeconds += seconds
   }
 
-  /// Takes in what another one has counted.
+  /// Adds the counts of another histogram.
   package mutating func add(_ other: Histogram) {
     for index in counts.indices { counts[index] += other.counts[index] }
     sumSeconds += other.sumSeconds
   }
 
-  /// What was counted since an earlier state of the same histogram.
+  /// Returns the difference between this histogram and an earlier snapshot of it.
   package func since(_ earlier: Histogram) -> Histogram {
     var difference = self
     for index in counts.indices { difference.counts[index] -= earlier.counts[index] }
@@ -74,7 +73,8 @@ package struct Histogram: Sendable {
     return difference
   }
 
-  /// How long this part of the durations took at most, as far as the buckets tell; nil if there are none.
+  /// Returns the quantile `part` (0 to 1) of the durations, interpolated within its bucket. Returns nil if the
+  /// histogram is empty.
   package func quantileSeconds(_ part: Double) -> Double? {
     let total = counts.reduce(0, +)
     guard total > 0 else { return nil }

@@ -3,12 +3,13 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The keys that repair looks at first: an owner is known to be behind, or their tombstones can be removed. Anti-entropy finds
-/// all of them too, so the queue drops keys if it is full.
+/// The keys that repair checks first, because an owner is known to be behind or a tombstone can be purged. The queue
+/// drops keys when it is full, since anti-entropy also finds all of them.
 package final class RepairQueue: Sendable {
-  /// How old a deletion gets: written over soon, it need not be forgotten. It is there to save work and keeps nothing safe.
+  /// The age at which a tombstone is purged. A key that is rewritten sooner needs no purge. The delay only saves work,
+  /// and is not needed for safety.
   static let deletionAge = Geometry.period(seconds: 30)
-  /// An owner that seems to be behind mostly has the write in flight.
+  /// The delay before a repair. An owner that seems to be behind usually has the write still in flight.
   private static let grace = Duration.milliseconds(250)
 
   private struct State {
@@ -16,15 +17,16 @@ package final class RepairQueue: Sendable {
     var silent: Set<Member> = []
   }
 
-  /// A key has been added, or is due at another time.
+  /// Signalled when a key is added or rescheduled.
   let changes = Event()
   private let state = Mutex(State())
   private let hasCopies: @Sendable () -> Bool
 
-  /// An empty queue. It takes no keys while values have one copy: there is nothing to repair them from.
+  /// Creates an empty queue. The queue ignores keys while values have only one copy, because there is nothing to repair
+  /// them from.
   package init(hasCopies: @escaping @Sendable () -> Bool) { self.hasCopies = hasCopies }
 
-  /// Adds a key of which that owner, or this host, may hold less than the others.
+  /// Adds a key for which `member`, or this host if it is nil, may be behind the other owners.
   package func note(_ key: Key, at member: Member? = nil) { add(key, .behind, after: Self.grace, member) }
 
   /// Adds a key that was deleted.
@@ -40,7 +42,8 @@ package final class RepairQueue: Sendable {
     changes.signal()
   }
 
-  /// A key that is due and waits for none of the silent members. Keys that waited for a member which is back are due at once.
+  /// Removes and returns a key that is due and does not wait for a silent member. Keys that waited for a member that
+  /// responds again become due at once.
   func take(silent: Set<Member>) -> Key? {
     let now = Instant.now
     return state.withLock { state in

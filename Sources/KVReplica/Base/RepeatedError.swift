@@ -1,21 +1,21 @@
 import KVCore
 
-/// An error that comes again and again as long as its cause lasts. It is logged when it is new or says something else, and
-/// then once an hour.
+/// Limits the logging of an error that recurs for as long as its cause lasts. Each distinct text is logged when it
+/// first occurs, and then once an hour.
 package struct RepeatedError: Sendable {
   private static let silence = Duration.seconds(3600)
-  /// Each host of a large cluster may cause a text of its own.
+  /// The maximum number of texts that are remembered. Each host of a large cluster may cause a different text.
   private static let textsMax = 256
 
-  /// What it says; nil while all is well.
+  /// The text of the current error, or nil if there is none.
   package private(set) var text: String?
-  /// What has been logged since all was well. It may be about several files in turn.
+  /// When each text was last logged, since the error last cleared. Several texts may alternate, for example about
+  /// different files.
   private var loggedAt: [String: Instant] = [:]
 
-  /// Nothing is wrong yet.
   package init() {}
 
-  /// Takes note of the error, or with nil of its end; whether that is to be logged.
+  /// Records the error, or clears it if `text` is nil. Returns whether the caller should log it.
   package mutating func note(_ text: String?, at now: Instant) -> Bool {
     self.text = text
     guard let text else {

@@ -2,14 +2,14 @@ import KVCore
 import KVDialect
 import Logging
 
-/// What is remembered of a request once it is over.
+/// The summary of a finished request, for the metrics and the access log.
 package struct RequestRecord: Sendable {
-  /// How it ended, in the few words that metrics are divided by.
+  /// How a request ended. The raw values are metric labels.
   package enum Outcome: String, Sendable, CaseIterable {
     case ok
-    /// The client asked for what is not there or not allowed.
+    /// The client requested something that does not exist or is not allowed.
     case clientError = "client_error"
-    /// This node, or the owner, could not.
+    /// This node, or the owner, failed to serve the request.
     case serverError = "server_error"
     /// The connection was reset midway.
     case reset
@@ -19,14 +19,13 @@ package struct RequestRecord: Sendable {
   package let operation: String
   package let dialect: Dialect
   package let outcome: Outcome
-  /// Where it was relayed to, if it was.
+  /// The peer that the request was relayed to, if any.
   package let peer: String?
-  /// How many bytes of a value came in and went out.
+  /// The number of value bytes that were received and sent.
   package let traffic: Traffic
   package let seconds: Double
   package let isForeground: Bool
 
-  /// A request that is over.
   package init(
     operation: String, dialect: Dialect, outcome: Outcome, peer: String?, traffic: Traffic, seconds: Double,
     isForeground: Bool
@@ -35,7 +34,7 @@ package struct RequestRecord: Sendable {
     (self.traffic, self.seconds, self.isForeground) = (traffic, seconds, isForeground)
   }
 
-  /// How the request ended, for the access log.
+  /// The fields of the request's entry in the access log.
   package var fields: Logger.Metadata {
     [
       "outcome": "\(outcome.rawValue)", "dialect": "\(dialect)", "seconds": "\(seconds)",
@@ -44,12 +43,11 @@ package struct RequestRecord: Sendable {
   }
 }
 
-/// Bytes of values that a request moved.
+/// The number of value bytes that a request received and sent.
 package struct Traffic: Sendable, Equatable {
   package var receivedBytes = 0
   package var sentBytes = 0
 
-  /// So many bytes each way.
   package init(receivedBytes: Int = 0, sentBytes: Int = 0) {
     (self.receivedBytes, self.sentBytes) = (receivedBytes, sentBytes)
   }

@@ -1,8 +1,8 @@
-/// What has come of requests about values and keys since the start of a node, at some moment.
+/// A snapshot of the totals of all requests for values and keys since the node started.
 package struct RequestTotals: Sendable {
   package var receivedBytes = 0
   package var sentBytes = 0
-  /// By the outcome.
+  /// The number of requests, by outcome.
   package var requests: [String: Int] = [:]
   package var durations = Histogram()
   /// How long a task last had to wait for a thread, by executor.

@@ -1,15 +1,16 @@
 import KVCore
 import KVLinux
 
-/// The error of an attempt that met another layout than its own, and has changed nothing.
+/// The error of an attempt that encountered a layout other than its own, and has changed nothing.
 ///
-/// That passes once the newer layout has reached all hosts, which takes milliseconds, or seconds if a disk is slow.
+/// The condition ends once the newer layout has reached all hosts, which takes milliseconds, or seconds if a disk is
+/// slow.
 package struct StaleLayout: Error {
   package init() {}
 }
 
 extension ExchangeError {
-  /// `StaleLayout` for a request about which nothing more is known.
+  /// Returns a `.staleLayout` error with a generic message about `subject`.
   package static func staleLayout(about subject: String) -> ExchangeError {
     .staleLayout(Failure(.unavailable, "\(subject): the layout is changing; try again"))
   }
@@ -18,10 +19,11 @@ extension ExchangeError {
 extension CurrentCluster {
   private static let retryPause = Duration.milliseconds(20)
 
-  /// Runs an attempt with a snapshot of the cluster, and again with the current one each time it throws `.staleLayout`.
+  /// Runs an attempt with a snapshot of the cluster, and retries it with the current snapshot each time it throws
+  /// `.staleLayout`.
   ///
-  /// The time counts from the first failure, since the attempt may have waited long for something else. When it is over, or the
-  /// node stops, the last failure is thrown as `.refused`.
+  /// The timeout starts at the first failure, since the attempt may have waited long for something else. When the
+  /// timeout expires or the node stops, the last failure is thrown as `.refused`.
   nonisolated(nonsending) package func retryingIfStale<Outcome>(
     _ snapshot: Cluster, for timeout: Duration = .seconds(10),
     _ attempt: nonisolated(nonsending) (Cluster) async throws(ExchangeError) -> Outcome
@@ -31,7 +33,7 @@ extension CurrentCluster {
     while true {
       do throws(ExchangeError) { return try await attempt(snapshot) } catch {
         guard case .staleLayout(let failure) = error else { throw error }
-        // The first retry does not wait: the newer layout is mostly here by then.
+        // The first retry is immediate, because the newer layout has usually arrived by then.
         if let deadline, await !Self.pause(before: deadline) { throw .refused(failure) }
       }
       deadline = deadline ?? .after(timeout)

@@ -1,9 +1,8 @@
-/// Why a store is not served until an administrator has said what is right, in one line.
+/// An error that prevents a store from being served until an administrator resolves it.
 package struct StoreRefusal: Error, CustomStringConvertible {
-  /// The line.
+  /// The reason, in one line.
   package let description: String
 
-  /// A refusal with that line.
   package init(description: String) {
     self.description = description
   }

@@ -1,21 +1,20 @@
 import KVStore
 import Synchronization
 
-/// What was found of values that belong to other nodes.
+/// Holds the latest count of stranded values, which are stored here but belong to other nodes.
 package final class StrandedValues: Sendable {
   private let found = Mutex<Stranded?>(nil)
   private let outdatings = Atomic(0)
 
-  /// Nothing has happened yet.
   package init() {}
 
-  /// Says that values were removed since they were counted.
+  /// Marks the last count as stale, because values have been removed since.
   func countAgain() { outdatings.add(1, ordering: .relaxed) }
 
-  /// Changes whenever the last count is outdated so.
+  /// A counter that increases with each call to `countAgain`.
   package var generation: Int { outdatings.load(ordering: .relaxed) }
 
-  /// The last count; nil before the first, and for a node on its own.
+  /// The latest count. Nil before the first count, and for a standalone node.
   package var last: Stranded? {
     get { found.withLock { $0 } }
     set { found.withLock { $0 = newValue } }

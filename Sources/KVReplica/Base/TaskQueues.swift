@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Background tasks of which only a few with the same key run at a time. The others wait in order.
+/// Runs background jobs with limited concurrency for each key. Further jobs with the same key wait in order.
 final class TaskQueues<Key: Hashable & Sendable>: Sendable {
   private struct Queue {
     var runningCount = 0
@@ -16,7 +16,7 @@ final class TaskQueues<Key: Hashable & Sendable>: Sendable {
     (self.runningMax, self.waitingMax, self.backgroundTasks) = (runningMax, waitingMax, backgroundTasks)
   }
 
-  /// False if too many wait, or the node is stopping.
+  /// Starts or queues a job. Returns false if the key's queue is full or the node is stopping.
   func add(to key: Key, _ errand: @escaping BackgroundTasks.Errand) -> Bool {
     let (isTaken, startsNow) = queues.withLock { queues in
       if queues[key]?.runningCount ?? 0 < runningMax {

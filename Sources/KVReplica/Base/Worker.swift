@@ -1,21 +1,21 @@
 import KVCore
 import KVLinux
 
-/// Background work of a node, done in steps. A step follows an event, or the end of the pause that the worker asks for.
+/// Background work of a node, done in steps. A step runs after one of the worker's events, or when its pause ends.
 package protocol Worker: Sendable {
   /// The longest pause before the next step. It is read after each step.
   var pace: Duration { get }
 
-  /// What ends the pause early. An event during a step causes another step.
+  /// The events that end the pause early. An event during a step causes another step.
   var events: [Event] { get }
 
-  /// How long after an event the step follows, so that one step serves a burst of them.
+  /// The delay between an event and the step, which lets one step handle a burst of events.
   var delay: Duration { get }
 
-  /// What is done at the start.
+  /// Runs once, before the first pause.
   mutating func begin() async
 
-  /// Does what is due. It must find that out from the state: it is not told why it runs.
+  /// Does the work that is due. The worker must derive that from the state, because it is not told which event woke it.
   mutating func step() async
 }
 
@@ -23,14 +23,14 @@ package protocol Worker: Sendable {
 package typealias PlacedWorker = (threads: IOExecutor, worker: any Worker)
 
 extension Worker {
-  /// The pace of a worker that only waits for events. If an event is ever missing, the work is late and still done.
+  /// The pause of a worker that only waits for events. If a signal is ever missed, the work is delayed but still done.
   package static var idlePace: Duration { .seconds(10) }
 
   package var events: [Event] { [] }
   package var delay: Duration { .zero }
   package mutating func begin() async {}
 
-  /// Works until the task is cancelled.
+  /// Runs steps until the task is cancelled.
   package mutating func run() async {
     var subscription = Event.Subscription(to: events)
     await begin()
@@ -40,7 +40,7 @@ extension Worker {
     }
   }
 
-  /// False if the task was cancelled.
+  /// Waits until the next step is due. Returns false if the task was cancelled.
   private func pause(_ subscription: Event.Subscription) async -> Bool {
     let due = Instant.after(pace)
     let wakeup = await subscription.wait(until: due)

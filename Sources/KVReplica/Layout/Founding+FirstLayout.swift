@@ -3,17 +3,18 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The first layout that a host learns of: what its disk has by then was stored while no other host knew of it.
+/// Adopting the first layout that a host learns. Any values on its disk at that point were stored without the knowledge
+/// of other hosts.
 extension Founding {
-  /// Moves the values to `joining/` that this host does not simply keep as the one owner of their slots. False if that
-  /// fails; then everything is as before.
+  /// Moves this host's values to `joining/`, except in the slots of which it is the sole owner in the first layout.
+  /// Returns false, and moves the values back, if that fails.
   func leaveForCluster(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
     let agreed = record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     let first = layout.version == 1 ? layout : agreed
     let own = first?.member(of: layouts.ownDisk)
-    // Rules that were made for this host's values must not delete, or publish, those that another host brings.
+    // Rules that were made for this host's values must not delete or publish the values that another host brings.
     let isOnlyFounder = own != nil && first?.members.allSatisfy { $0.host == current.value.topology.hostName } == true
-    // Settings that were not made alone come from the cluster that this data directory was copied from.
+    // If the host was not standalone, its settings come from the cluster that this data directory was copied from.
     let isCopy = !current.value.topology.isAlone && own != nil
     let dropsSettings = !layouts.isFurtherDisk && !isOnlyFounder && !isCopy
     let droppedSlot = dropsSettings && layouts.settings.copy.version != .none ? SettingsVersion.key.slot : nil
@@ -21,7 +22,7 @@ extension Founding {
       guard let first, let own, slot != droppedSlot else { return false }
       return first.view(of: slot).owners == [own]
     }
-    // Nothing is committed alone any more that would be left behind.
+    // Block standalone commits, which would otherwise be left behind.
     store.hold(true)
     do throws(SystemError) {
       let countBefore = store.usage.total.count.values
@@ -30,7 +31,7 @@ extension Founding {
         layouts.logger.notice(
           "values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
-      // A new cluster has no record, unless it is made of copies.
+      // A new cluster has no settings record, unless it is made of copied data directories.
       if own != nil, !layouts.isFurtherDisk, !layouts.settings.copy.hasSeenVersions {
         layouts.settings.copy.noteKnown()
       }
@@ -47,10 +48,10 @@ extension Founding {
     }
   }
 
-  /// The layout has not come into force after all.
+  /// Moves the values back from `joining/`, because the layout has not come into force after all.
   func stayAlone() {
     do throws(SystemError) { try store.joining.returnFromJoining() } catch {
-      // The next attempt, or start, finds them there.
+      // The next attempt, or the next start, finds the values in `joining/`.
       layouts.logger.error("values cannot be moved back from joining/: \(error)")
     }
     layouts.joining.end(since: layouts.joining.beginnings)

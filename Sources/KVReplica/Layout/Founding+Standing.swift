@@ -3,20 +3,20 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// How this host serves before there is a layout.
+/// How this host serves requests before there is a layout.
 ///
-/// A host that has stored values on its own goes on serving them until a layout has its disk. Any other host that lists others
-/// answers for no key.
+/// A host that has stored values on its own keeps serving them until a layout includes its disk. Any other host that
+/// has peers in its list serves no key.
 extension Founding {
-  /// Whether this host has stored values on its own. It then goes on doing so until a layout has its disk, whether or not
-  /// the other listed hosts answer: no other host can know of its keys. A disk without values may be a new one of a host
-  /// that had many, so it proves nothing.
+  /// Whether this host has stored values on its own. If so, it keeps doing that until a layout includes its disk, even
+  /// if the other listed hosts do not respond, because no other host can know of its keys. An empty disk proves
+  /// nothing: it may be the replacement disk of a host that had many values.
   var servesAlone: Bool {
     guard current.value.topology.isAlone else { return false }
     return layouts.foundingState.withLock { $0.isMarkedAlone } || !layouts.isFresh || store.usage.total.count.values > 0
   }
 
-  /// Whether there is something to settle about it.
+  /// Whether `settleStanding` has work to do: the host must either become standalone or record on disk that it is.
   var isStandingOpen: Bool {
     let topology = current.value.topology
     guard topology.layout == nil else { return false }
@@ -24,55 +24,56 @@ extension Founding {
     return servesAlone && layouts.foundingState.withLock { !$0.isMarkedAlone }
   }
 
-  /// Takes note of how this host serves.
+  /// Calls `takeStanding` under the layout lock, and signals the change.
   func settleStanding() async {
     await store.changingLayout { takeStanding() }
     layouts.changes.signal()
   }
 
-  /// The same within a change of the layout, or before any.
+  /// Makes a host without peers standalone, and records on disk that it serves alone. The caller must hold the layout
+  /// lock, unless no layout change can run yet.
   func takeStanding() {
     guard known == nil else { return }
     if isLone { current.standAlone() }
     guard servesAlone, layouts.foundingState.withLock({ !$0.isMarkedAlone }) else { return }
-    // Tried again if it fails.
+    // After a failure, `isStandingOpen` stays true, so the write is retried.
     do throws(SystemError) { try store.joining.markAlone() } catch { return }
     layouts.foundingState.withLock { $0.isMarkedAlone = true }
   }
 
-  /// The host has a layout from now on. Called while the layout is changed.
+  /// Removes the standalone marker, because the host now has a layout. The caller must hold the layout lock.
   func endStandingAlone() {
     guard layouts.foundingState.withLock({ $0.isMarkedAlone }) else { return }
-    // The file `layout` counts where both are there.
+    // A failure is harmless: the file `layout` takes precedence over the marker.
     do throws(SystemError) { try store.joining.unmarkAlone() } catch { return }
     layouts.foundingState.withLock { $0.isMarkedAlone = false }
   }
 
-  /// Whether the list names no other host, and the data directory is the place for values.
+  /// Whether the peer list names no other host, and values are stored in the data directory.
   var isLone: Bool {
     let configuration = current.value.configuration
     return configuration.peers.count <= 1 && !layouts.isFurtherDisk
       && (configuration.diskPatterns.isEmpty || !layouts.isFresh)
   }
 
-  /// Whether a host with disks and without `[Peers]` holds its first layout back. Until it is used it can still join others, which
-  /// it cannot once it is a cluster of its own.
+  /// Whether a host with disks and without `[Peers]` postpones its first layout. An unused host can still join other
+  /// hosts, which is impossible once it is a cluster of its own.
   var defersFounding: Bool {
     current.value.configuration.isListImplied && store.usage.total.count.values == 0
       && layouts.foundingState.withLock { !$0.isLayoutWanted } && layouts.record.layout == nil && known == nil
   }
 
-  /// Ends that, and waits a moment for the layout. Returns the cluster as it is then.
+  /// Stops postponing the first layout, and waits briefly for it. Returns the resulting cluster snapshot.
   package func foundAlone() async -> Cluster {
     store.usage.total.count.values == 0 ? await awaitOwnLayout() : current.value
   }
 
-  /// Versions are changed by rounds, which need a layout. So a host without `[Peers]` becomes a cluster of its own. False if there is
-  /// no layout yet.
+  /// Makes a host without `[Peers]` a cluster of its own, because versions are changed by rounds, which need a layout.
+  /// Returns false if there is no layout yet.
   package func prepareForVersions() async -> Bool {
     guard known == nil else { return true }
     if current.value.configuration.peers.isEmpty {
-      // The format tells the next start to list this host again.
+      // The store's format number makes the next start list this host again.
       guard await store.changingLayout({ (try? store.features.allowVersions()) != nil }) else { return false }
       _ = current.replace(by: current.value.configuration.listingItself)
     }

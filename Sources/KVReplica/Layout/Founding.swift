@@ -3,12 +3,14 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// A host's way to its first layout. While the hosts decide on that, it holds changes back, as `FoundingHold` says.
+/// Manages a host's transition to its first layout. While the hosts decide that layout, writes are blocked as
+/// `FoundingHold` specifies.
 package struct Founding: Sendable {
   struct State {
-    /// Whether the disk says that its values were stored by a host on its own.
+    /// Whether the disk has the marker that its values were stored by a standalone host.
     var isMarkedAlone: Bool
-    /// Whether changes wait for the first layout, since when, and when they last went on without one.
+    /// Whether writes are blocked for the first layout. `heldAt` is when the block began, and `revokedAt` when it was
+    /// last lifted without a layout.
     var hold = FoundingHold()
     var heldAt = Instant.now
     var revokedAt: Instant?
@@ -16,11 +18,11 @@ package struct Founding: Sendable {
     var isLayoutWanted = false
   }
 
-  /// For how long a promise alone holds changes back. The host that asked for it has given up by then.
+  /// The longest time that a promise alone blocks writes. The proposing host has given up by then.
   private static let promiseMax = Duration.seconds(5)
-  /// For how long this host then lets its clients go on, and promises nothing.
+  /// The time after a revoked promise during which this host serves its clients and makes no new promise.
   private static let respite = Duration.seconds(15)
-  /// For how long a client waits for the first layout.
+  /// The longest time that a client waits for the first layout.
   private static let patience = Duration.seconds(10)
   /// How often a waiting client checks whether the promise has expired.
   private static let expiryPace = Duration.milliseconds(250)
@@ -31,14 +33,14 @@ package struct Founding: Sendable {
   var current: CurrentCluster { layouts.current }
   var known: Layout? { layouts.known }
 
-  /// Whether a round about the first layout may hold this host's changes back now. Rounds that fail again and again must not
-  /// keep it from serving.
+  /// Whether a round for the first layout may block this host's writes now. Rounds that fail repeatedly must not keep
+  /// the host from serving.
   var mayHoldChanges: Bool {
     layouts.foundingState.withLock { state in state.revokedAt.map { Instant.now.since($0) > Self.respite } ?? true }
   }
 
-  /// The disk has promised a ballot for the first layout. When this returns, nothing is under way that would be stored
-  /// without one. Called while the vote is changed.
+  /// Blocks writes after the disk has promised a ballot for the first layout. On return, no write without a layout is
+  /// in flight. The caller must hold the layout lock.
   func holdChanges() {
     layouts.foundingState.withLock { state in
       if !state.hold.isOn { state.heldAt = .now }
@@ -47,14 +49,16 @@ package struct Founding: Sendable {
     updateHold()
   }
 
-  /// The disk has accepted a layout without knowing of any. Called while the vote is changed.
+  /// Updates the block on writes after the disk has accepted a layout while it knows no decided one. The caller must
+  /// hold the layout lock.
   func holdChanges(until layout: Layout) {
     let hasValues = store.usage.isCounted ? store.usage.total.count.values > 0 : !layouts.isFresh
     layouts.foundingState.withLock { $0.hold.accept(layout, at: layouts.ownDisk, hasValues: hasValues) }
     updateHold()
   }
 
-  /// Waits until this host may store again, by a layout or without one. False if that takes too long, or the node stops.
+  /// Waits until this host may write again, with or without a layout. Returns false if the wait times out or the node
+  /// stops.
   package func awaitFounding() async -> Bool {
     let deadline = Instant.after(Self.patience)
     while store.isHeld {
@@ -74,7 +78,7 @@ package struct Founding: Sendable {
     layouts.foundingState.withLock { $0.hold.isRevocable && Instant.now.since($0.heldAt) > Self.promiseMax }
   }
 
-  /// Votes for nothing any more that this host has promised, and stores again.
+  /// Revokes this host's promise, so that it no longer votes for the promised ballot, and unblocks writes.
   private func revokePromise() async {
     await store.changingLayout {
       guard isPromiseOld else { return }

@@ -2,10 +2,11 @@ import KVCluster
 import KVCore
 import Synchronization
 
-/// This host's data directory, and those of its further disks that work. The host greets for all of them, and passes on what it
-/// hears. Nothing here waits for a disk.
+/// The members that this host runs: its data directory and its working additional disks. The host sends heartbeats for
+/// all of them, and forwards to them what it learns. No method waits for a disk, except for the caller's own in
+/// `learn`.
 package final class HostMembers: Sendable {
-  /// What the host needs of each of them.
+  /// The parts of one member that the host uses.
   package struct Entry: Sendable {
     let layouts: LayoutStore
     let backgroundTasks: BackgroundTasks
@@ -14,11 +15,11 @@ package final class HostMembers: Sendable {
 
   private struct State {
     var disks: [Entry] = []
-    /// For each host, the disks in its last greeting.
+    /// The disks that each host reported in its last heartbeat.
     var reported: [String: Set<String>] = [:]
-    /// The hosts that know no `HostGreeting`, and the process that did not.
+    /// The hosts that do not understand `HostGreeting`, each with the id of the process that did not.
     var earlier: [String: UInt64] = [:]
-    /// The disks that are writing a layout that the host has passed on.
+    /// The disks that are still writing a layout that the host has forwarded.
     var learning: Set<ObjectIdentifier> = []
   }
 
@@ -33,32 +34,35 @@ package final class HostMembers: Sendable {
     (self.first, self.current, self.reports, self.settings) = (first, current, reports, settings)
   }
 
-  /// That of the data directory.
+  /// The layout store of the data directory.
   package var layouts: LayoutStore { first.layouts }
 
   private var all: [Entry] { [first] + state.withLock { $0.disks } }
 
   var diskCount: Int { state.withLock { $0.disks.count } }
 
-  /// The median of the disks that have the values. Beside them the data directory is idle, and often on a faster device.
+  /// The median of the usual sync times of the disks that store values. If the host has additional disks, the data
+  /// directory is excluded: it is idle, and often on a faster device.
   var usualSyncMicroseconds: Int {
     let disks = state.withLock { $0.disks }
     let times = (disks.isEmpty ? [first] : disks).map(\.layouts.store.syncs.usualMicroseconds).sorted()
     return times[times.count / 2]
   }
 
-  /// The latest layout that one of them has.
+  /// The newest layout that any member of this host knows.
   package var newest: Layout? {
     let known = all.compactMap(\.layouts.known)
     return known.filter { $0.cluster == known[0].cluster }.max { $0.version < $1.version }
   }
 
-  /// How many keys wait to be repaired, on all of them, for no other reason than their turn or these slow members.
+  /// Returns the number of keys, on all members of this host, whose repair waits only for its turn or for the `slow`
+  /// members.
   func pendingRepairCount(besideSlow slow: Set<Member>) -> Int {
     all.reduce(0) { $0 + $1.missed.withBacklog { $0.pendingCount(besideSlow: slow) } }
   }
 
-  /// Says which further disks work, and what is to become of some. The numbers are as in a `Hello`.
+  /// Sets the working additional disks, and the numbers of the disks that are leaving or overdue, as a `Hello` reports
+  /// them.
   package func set(_ disks: [Entry], leaving: Set<Int>, overdue: Set<Int>) {
     layouts.state.withLock { ($0.leaving, $0.overdue) = (leaving, overdue) }
     state.withLock { $0.disks = disks }
@@ -69,7 +73,8 @@ package final class HostMembers: Sendable {
       layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: settings.note)
   }
 
-  /// Has the disks hear of each other, as hosts do by greetings. Returns what they have told.
+  /// Exchanges state among this host's own members, as heartbeats do among hosts. Returns the heartbeat with their
+  /// state.
   @discardableResult
   package func exchange() -> HostGreeting {
     let greeting = greeting
@@ -80,11 +85,12 @@ package final class HostMembers: Sendable {
     return greeting
   }
 
-  /// Takes note of what another host has told. Returns what is remembered of each disk that has gone back since.
+  /// Records another host's heartbeat. Returns, for each of its members, the remembered progress if that disk has since
+  /// been rolled back, and otherwise nil.
   func take(_ greeting: HostGreeting, by way: PeerReports.Way) -> [DiskHistory?] {
     noteDisks(of: greeting)
     let own = all.map { (disk: $0.layouts.ownDisk, layouts: $0.layouts) }
-    // A disk must learn of its twin itself.
+    // A report with the id of a local disk comes from a clone, and must go to that disk's own layout store.
     return greeting.all.map { hello in (own.first { $0.disk == hello.disk }?.layouts ?? layouts).take(hello, by: way) }
   }
 
@@ -93,7 +99,8 @@ package final class HostMembers: Sendable {
     state.withLock { $0.reported[greeting.host.name] = greeting.disks.isEmpty ? nil : Set(greeting.disks.map(\.name)) }
   }
 
-  /// Takes the votes of those disks of this host's greeting that another remembers as they were later.
+  /// Withholds the votes of each disk in this host's heartbeat that a peer remembers in a later state, which means that
+  /// it was restored.
   func notePutBack(_ greeting: HostGreeting, _ remembered: [DiskHistory?]) {
     for case (let hello, let history?) in zip(greeting.all, remembered) {
       guard let entry = all.first(where: { $0.layouts.ownDisk == hello.disk }), entry.layouts.notePutBack(history)
@@ -102,10 +109,10 @@ package final class HostMembers: Sendable {
     }
   }
 
-  /// Has all of them adopt a decided layout, and waits for the caller's disk alone.
+  /// Makes all members of this host adopt a decided layout. Waits only for the caller's disk.
   func learn(_ layout: Layout, at caller: LayoutStore) async {
     guard all.count > 1 else { return await caller.learn(layout) }
-    // They share one table of owners.
+    // The members share one table of owners.
     let layout = layout.tabulated(like: newest)
     passOn(layout, but: caller)
     await caller.learn(layout)
@@ -113,7 +120,7 @@ package final class HostMembers: Sendable {
 
   private func passOn(_ layout: Layout, but caller: LayoutStore? = nil) {
     for entry in all where entry.layouts !== caller && entry.layouts.known?.version ?? 0 < layout.version {
-      // A disk that is still at an earlier one gets this with the next exchange.
+      // A disk that is still writing an earlier layout gets this one with the next exchange.
       let id = ObjectIdentifier(entry.layouts)
       guard state.withLock({ $0.learning.insert(id).inserted }) else { continue }
       let end: @Sendable () -> Void = { self.state.withLock { _ = $0.learning.remove(id) } }
@@ -125,8 +132,8 @@ package final class HostMembers: Sendable {
     }
   }
 
-  /// Takes note that all hosts were sent this greeting or a later one, and which gave no answer. A disk is silent if its host is, or
-  /// has not reported it.
+  /// Records that all hosts were sent this heartbeat or a later one, and which hosts did not respond. A disk counts as
+  /// silent if its host is silent or has not reported the disk.
   func asked(with greeting: HostGreeting, _ cluster: Cluster, silent: [String], outdated: [String]) {
     let reported = state.withLock { $0.reported }
     let disks = (layouts.known?.members ?? []).filter {
@@ -140,7 +147,7 @@ package final class HostMembers: Sendable {
     }
   }
 
-  /// The process that has answered for a host, if it knows only the plain `Hello`.
+  /// The id of the host's process, if that process understands only the plain `Hello`.
   subscript(earlierProcessOf host: String) -> UInt64? {
     get { state.withLock { $0.earlier[host] } }
     set { state.withLock { $0.earlier[host] = newValue } }

@@ -14,10 +14,10 @@ package struct LayoutStatus: Sendable {
   var known: Layout? { layouts.known }
   var heard: PeerReports { layouts.heard }
 
-  /// Whether the disk has failed at the last attempt to record a layout.
+  /// Whether the disk's last attempt to record a layout failed.
   package var failsToFollow: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
 
-  /// What is told of the layout.
+  /// The layout and the hosts' latest reports, as shown to administrators.
   package var report: LayoutReport {
     let now = Instant.now
     let (known, book) = layouts.state.withLock { ($0.file.record.known, $0.file.addresses) }
@@ -30,7 +30,7 @@ package struct LayoutStatus: Sendable {
       hosts: [LayoutReport.Host(layouts.hello, ageSeconds: 0)] + others, progress: progress?.text)
   }
 
-  /// What goes on, or is waited for; nil if all is as wished.
+  /// The change in progress, or what it is waiting for. Nil if the layout matches the configuration.
   package var progress: LayoutProgress? {
     switch layouts.reasonNotVoting {
     case .twin(let name):
@@ -77,15 +77,16 @@ package struct LayoutStatus: Sendable {
     return LayoutProgress(text: "\(progress.text); group \(ValuePath.shards[group]): \(reason)", cause: .moveBlocked)
   }
 
-  /// The same if it is about this very disk. Of the rest, one disk of a host says as much as any.
+  /// The value of `progress` if it concerns this particular disk, and otherwise nil. All disks of a host report the
+  /// same about everything else.
   package var ownProgress: LayoutProgress? {
     let hasTrouble = layouts.state.withLock { $0.obstacle.text != nil } || layouts.moves.firstTrouble != nil
     return hasTrouble || layouts.reasonNotVoting != nil || needsComparison ? progress : nil
   }
 
-  /// The members that answer this host, and those of them that take values.
+  /// Returns the members that respond to this host, and those among them that accept writes.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
-    // A host that hangs delays the greetings to all others.
+    // A host that hangs delays the heartbeats to all others.
     let hellos = heard.lately(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [layouts.hello]
     let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, layouts.silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
@@ -93,14 +94,14 @@ package struct LayoutStatus: Sendable {
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
   }
 
-  /// The members that answer, but were restored from a backup and have no vote yet.
+  /// Returns the members that respond, but were restored from a backup and cannot vote yet.
   package func restoredMembers(of layout: Layout) -> Set<Member> {
     Set(
       layout.members.filter { $0.disk == layouts.ownDisk ? layouts.isRestored : heard.hasForgotten($0.disk) }.map(
         \.member))
   }
 
-  /// The members that are silent, or under whose names a replacement answers.
+  /// Returns the members that are silent, or under whose name a replacement disk responds.
   package func absentMembers(of layout: Layout) -> Set<Member> {
     let disks = Dictionary(grouping: layouts.hellos, by: \.name).mapValues { $0.map(\.disk) }
     let replaced = layout.members.filter { member in
@@ -111,7 +112,7 @@ package struct LayoutStatus: Sendable {
     return layouts.silentMembers(of: layout).union(replaced.map(\.member))
   }
 
-  /// Whether some values would lack a quorum of working disks without the disk of that name.
+  /// Returns whether some values would lack a quorum of working disks without the named disk.
   package func dependsOnDisk(named name: String) -> Bool {
     guard let known else { return false }
     if known.current.copies == 1 { return true }
@@ -119,7 +120,7 @@ package struct LayoutStatus: Sendable {
     return known.members.contains { $0.name == name && !known.canSpare($0.member, along: others) }
   }
 
-  /// Nil unless writes succeed with all their copies on this host, or in its zone.
+  /// The problem to report if writes succeed with all their copies on this host or in its zone, and otherwise nil.
   package var spreadProblem: Problem? {
     guard let known, known.current.hasMajorityInOnePlace, isCompared else { return nil }
     let hosts = known.hostsWithoutNewCopies(
@@ -129,19 +130,20 @@ package struct LayoutStatus: Sendable {
     return Problem(.copiesInOnePlace, "new values are acknowledged before \(host) has stored its copy")
   }
 
-  /// Has the status report for a while that a host has answered, but not stored its copy of a write in time.
+  /// Records that a host responded but did not store its copy of a write in time. The status reports this for ten
+  /// seconds.
   func noteMissedSpread(to name: String) {
     (layouts.host ?? layouts).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
   }
 
-  /// What to say of the listed hosts that run 0.1.0; nil if there is none.
+  /// The report about the listed hosts that run release 0.1.0, or nil if there are none.
   private var outdatedHosts: LayoutProgress? {
     guard let names = layouts.state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
     let text = PeerWatch.outdated(names)
     return known == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
   }
 
-  /// The silent hosts without whose answers a restored disk does not get its vote.
+  /// The silent hosts that must respond before a restored disk can vote again.
   var missingAfterRestore: [String] {
     guard let known else { return [] }
     let (lostVotes, hellos) = (heard.lostVotes, layouts.hellos)
@@ -151,7 +153,7 @@ package struct LayoutStatus: Sendable {
     return Set(missing.map(\.name)).sorted()
   }
 
-  /// What a restored disk waits for, and what to do about it.
+  /// A text that names the hosts that a restored disk is waiting for, and the remedy.
   private var awaitedAfterRestore: String {
     let names = missingAfterRestore
     guard !names.isEmpty else { return "the answers of the other hosts" }
@@ -166,14 +168,14 @@ package struct LayoutStatus: Sendable {
       && known.map { $0.hasCopies && $0.member(of: layouts.ownDisk) != nil } == true
   }
 
-  /// Whether the other hosts have been asked since this one started or its list changed. Until then their lists only seem to
-  /// differ.
+  /// Whether the other hosts have been contacted since this host started or its list changed. Until then, their lists
+  /// may only appear to differ.
   private var isCompared: Bool {
     let wish = current.value.desiredMembers
     return layouts.state.withLock { $0.compared == wish }
   }
 
-  /// Why this node does not know the owners of keys yet, although it has a peer list; nil if it does.
+  /// The reason why this node does not know the owners of keys yet, although it has a peer list. Nil if it knows them.
   package var reasonNotServing: String? {
     if let twin = heard.twinName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"

@@ -8,9 +8,10 @@ import Synchronization
 
 /// Putting a decided layout in force.
 extension LayoutStore {
-  /// Adopts a layout that was decided, if it is newer. What was missed under the present one is put aside before.
+  /// Adopts a decided layout if it is newer than the present one. Copies in slots whose writes this disk has missed are
+  /// first moved to `aside/`.
   func learn(_ layout: Layout) async {
-    // Before others wait for this change.
+    // Prepare before taking the layout lock, so that other tasks do not wait for the preparation.
     if layout.groups.indices.contains(where: layout.isShared) { await store.prepareToVote() }
     await store.changingLayout {
       var (acceptor, before) = state.withLock { ($0.acceptor, $0.file.record) }
@@ -36,13 +37,14 @@ extension LayoutStore {
     }
   }
 
-  /// Adopts the host's layout. A disk that was read-only may have handed its copies over without a record of that.
+  /// Adopts the layout of the host's data directory. A disk that was read-only may have handed over its copies without
+  /// recording that.
   package func catchUpWithHost() async {
     if known != nil, let layout = host?.known { await learn(layout) }
   }
 
-  /// Whether the node may follow a layout that its disk cannot record. A data directory without values only relays by it. A disk
-  /// learns it from the data directory again before it next serves.
+  /// Returns whether the node may follow a layout that its disk cannot record. A data directory without values uses the
+  /// layout only for relaying. An additional disk learns it again from the data directory before it next serves.
   private func mayForget(_ layout: Layout) -> Bool {
     if let host { return store.isOpenedReadOnly && host.known?.version ?? 0 >= layout.version && !host.isUnwritable }
     let lists = layout.lists + (known?.lists ?? [])
@@ -50,8 +52,9 @@ extension LayoutStore {
       && !lists.contains { $0.members.contains { $0.disk == ownDisk && $0.storesValues } }
   }
 
-  /// Whether this host's own list names one of the layout's: a cluster that lists it by mistake must not get hold of it.
-  /// Values that it has stored on its own stay within reach until the layout has its disk too, unless it never will.
+  /// Returns whether this host may adopt `layout` as its first. Its own peer list must name a member of the layout, so
+  /// that a cluster that lists this host by mistake cannot take it over. A host with standalone values keeps serving
+  /// them until the layout includes its disk, unless it only relays and so will never be included.
   private func mayJoin(_ layout: Layout) -> Bool {
     let configuration = current.value.configuration
     let names = configuration.peers.map(\.name)
@@ -60,7 +63,7 @@ extension LayoutStore {
       || configuration.onlyRelays(configuration.nodeName)
   }
 
-  /// A new configuration may have new addresses.
+  /// Applies a reloaded configuration, which may contain new addresses.
   package func reloaded() async {
     await store.changingLayout {
       founding.takeStanding()
@@ -71,14 +74,16 @@ extension LayoutStore {
     changes.signal()
   }
 
-  /// Whether values have copies, and other disks have come further than the file says; or the file could not be written.
+  /// Whether the file `layout` must be written again: either the last write failed, or values have copies and other
+  /// disks have progressed beyond what the file records.
   var hasUnsavedHistories: Bool {
     if state.withLock({ $0.unwritable.text != nil }) { return true }
     guard known?.hasCopies == true else { return false }
     return heard.remembered != state.withLock { $0.file.remembered }
   }
 
-  /// Writes how far the other disks have come, so that the next process recognizes one that was restored from a backup.
+  /// Saves the progress of the other disks, so that the next process can recognize a disk that was restored from a
+  /// backup.
   package func saveHistories() async {
     await store.changingLayout {
       let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
@@ -86,8 +91,8 @@ extension LayoutStore {
     }
   }
 
-  /// Keeps the lists so far for the next process, which may have to finish the sweep. A full disk must not keep the next layout from
-  /// coming into force, since that may free it.
+  /// Saves the former lists for the next process, which may have to finish the sweep. A failure is only logged: a full
+  /// disk must not block the next layout, which may free its space.
   private func saveFormerLists(upTo layout: Layout) {
     let file = FormerListsFile(sweeps.formerLists.lists, upTo: layout)
     do {
@@ -98,8 +103,9 @@ extension LayoutStore {
     }
   }
 
-  /// Leaves the values of given-up disks to the administrator, since they may be wanted, or outdated: all of them if this is such a
-  /// disk, or else those that had arrived here by a move that has ended early. False after an error.
+  /// Moves values of given-up disks to `refused/` for the administrator, since they may be either needed or stale. This
+  /// affects all values if this disk was given up and held the only copies, and otherwise the values that arrived by a
+  /// move that ended early. Returns false if an error must block the layout.
   private func keepLastCopies(_ layout: Layout, since earlier: Layout?) -> Bool {
     guard let earlier, let member = earlier.member(of: ownDisk) else { return true }
     let isGivenUp =
@@ -109,7 +115,7 @@ extension LayoutStore {
       ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)
     if slots.isEmpty { return true }
     do throws(SystemError) { try store.groupFiles.refuseValues(of: slots) } catch {
-      // A full disk must still adopt the layout. What it does not vote on stays, and counts as stranded.
+      // A full disk must still adopt the layout. Values that it does not vote on stay in place, and count as stranded.
       guard isGivenUp || slots.contains(where: { layout.view(of: $0).hasVoter(member) }) else { return true }
       note("cannot switch to layout \(layout.version): moving values to refused/ failed: \(error)", as: \.obstacle)
       return false
@@ -119,7 +125,7 @@ extension LayoutStore {
 
   private func setAsideMissed(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
     guard let member = layout.member(of: ownDisk) else { return true }
-    // A host that agreed to the first layout was there from the beginning.
+    // A host that accepted the first layout has been a member from the beginning.
     let earlier = record.known ?? record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     if layout.version == 1 { return true }
     for group in 0..<Slot.groupCount {
@@ -148,19 +154,20 @@ extension LayoutStore {
     logger.warning("outdated values were moved to aside/", metadata: ["values": "\(valueCount)"])
   }
 
-  /// Takes note of what fails each time that another host asks or tells something, as long as its cause lasts; nil if it has
-  /// succeeded.
+  /// Records a recurring error in the given field, and logs it at a limited rate. Such an error recurs with every
+  /// message from another host while its cause lasts. Pass nil after a success.
   package func note(_ text: String?, as error: WritableKeyPath<State, RepeatedError>) {
     guard state.withLock({ $0[keyPath: error].note(text, at: .now) }), let text else { return }
     logger.error("\(text)")
   }
 
-  /// Adopts a layout that is on the disk. First no write begins alone in a group that now has other owners; then what
-  /// is asked under the one before is refused; and when nothing of that is under way any more, others are answered by it.
+  /// Puts a recorded layout in force, in three steps. First, single-copy writes stop in the groups that now have other
+  /// owners. Next, requests under the previous layout are refused. Finally, once none of those is in flight, peers are
+  /// answered under the new layout.
   func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
     store.groupFiles.prepareAside()
     store.votes.become(layout.member(of: ownDisk) ?? Member(0))
-    // A host that is given up stores nothing alone any more.
+    // A host that is given up no longer commits any write on its own.
     let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false
     store.set(
       layout.groups.indices.map { group in
@@ -171,7 +178,7 @@ extension LayoutStore {
     current.take(layout, disk: ownDisk, known: file.addresses)
     state.withLock { state in
       (state.acceptor, state.file) = (acceptor, file)
-      // Under the lock, so that no greeting has this layout beside the progress of the one before.
+      // Update under the lock, so that no heartbeat combines this layout with the progress of the previous one.
       moves.follow(layout)
       sweeps.follow(layout)
     }

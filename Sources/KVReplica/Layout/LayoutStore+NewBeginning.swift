@@ -9,8 +9,8 @@ import Logging
 /// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins as a
 /// new, empty disk, and gets the current values from them.
 extension LayoutStore {
-  /// Moves all values to `aside/` and gives the disk a new id. If that fails midway, or the process ends, it is repeated;
-  /// the disk has no vote until then.
+  /// Moves all values to `aside/` and gives the disk a new id. If the operation fails midway or the process ends, it is
+  /// repeated, and the disk has no vote until then.
   func beginAnew() async {
     await store.changingLayout {
       guard let known else { return }

@@ -11,10 +11,11 @@ package struct SettingsGate: Sendable {
   /// Whether a layout is in force on this disk.
   let hasLayout: @Sendable () -> Bool
 
-  /// Before its first layout, a host has only the settings that it has made itself.
+  /// Whether the host does not know the cluster's settings. False before its first layout, when a host has only the
+  /// settings that it made itself.
   package var lacksSettings: Bool { copy.isUnknown && hasLayout() }
 
-  /// Waits a moment until the host knows the settings. False if it still does not.
+  /// Waits briefly until the host knows the settings. Returns false if it still does not.
   nonisolated(nonsending) package func awaitSettings() async -> Bool {
     guard lacksSettings else { return true }
     let deadline = Instant.after(Self.settingsPatience)
@@ -28,7 +29,8 @@ package struct SettingsGate: Sendable {
     }
   }
 
-  /// The same before a key is changed. No rule holds for the record itself.
+  /// Waits briefly for the settings before a key is changed, and returns whether the change may proceed. The settings
+  /// record itself is exempt, since no rule applies to it.
   nonisolated(nonsending) package func mayChange(_ key: Key) async -> Bool {
     key == SettingsVersion.key ? true : await awaitSettings()
   }

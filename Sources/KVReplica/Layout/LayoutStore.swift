@@ -6,16 +6,16 @@ import KVStore
 import Logging
 import Synchronization
 
-/// What this node knows of the cluster's layout: what is in force, how its disk has voted, and what the other hosts have
-/// told lately.
+/// One disk's knowledge of the cluster's layout: the layout in force, the disk's votes on the next one, and the recent
+/// reports of the other hosts.
 package final class LayoutStore: Sendable {
   package struct State {
     package var file: LayoutFile.Contents { didSet { writtenAddresses = nil } }
-    /// The file's addresses as greetings have them, once one has needed them.
+    /// The file's addresses in the form that heartbeats use, computed on first use.
     var writtenAddresses: [HostAddress]?
     var acceptor: LayoutAcceptor
-    /// The layout by which others are answered. It is the last to change: nothing is under way any more by then that began
-    /// under the one before.
+    /// The layout under which peers are answered. It is updated last, when no operation that began under the previous
+    /// layout is in flight.
     var answering: Layout?
     /// Why this host cannot switch to the newest layout.
     var obstacle = RepeatedError()
@@ -23,19 +23,20 @@ package final class LayoutStore: Sendable {
     var unwritable = RepeatedError()
     /// Why the file `former` cannot be written.
     var unsavedLists = RepeatedError()
-    /// Why others cannot be told what the disk holds of a group.
+    /// Why the contents of a group cannot be reported to peers.
     package var unreadable = RepeatedError()
-    /// The last host that a write has waited for in vain, and until when that is reported.
+    /// The last host whose copy a write waited for in vain, and the time until which that is reported.
     var missedSpread: (host: String, end: Instant)?
-    /// The peer list whose nodes have all been asked, those of them that gave no answer, and which of these run 0.1.0.
+    /// The peer list whose nodes have all been contacted, the nodes that did not respond, and those among them that run
+    /// 0.1.0.
     package var asked: (peers: [Peer], silent: [String], outdated: [String])?
-    /// What this host's list asked for when all other hosts were asked for theirs.
+    /// This host's desired members at the time when all other hosts were last asked for theirs.
     var compared: DesiredMembers?
     /// Whether the disk has kept the values of a backup, and has not compared them with the other owners' yet.
     var needsComparison = false
-    /// What greetings say of the disk's size, and of the host's other disks.
+    /// The disk's size and free space, as heartbeats report them.
     package var space = DiskSpace(mebibytes: 1)
-    /// Whether the last self-check has met an error.
+    /// Whether the last self-check failed.
     package var isFailing = false
     var leaving: Set<Int> = []
     var overdue: Set<Int> = []
@@ -43,32 +44,35 @@ package final class LayoutStore: Sendable {
 
   let current: CurrentCluster
   let store: Store
-  /// What the cluster knows the disk here by.
+  /// The id by which the cluster knows this disk.
   var ownDisk: DiskID { store.disk }
   private let stranded: StrandedValues
   private let watch: PeerWatch
-  /// That of the data directory, if this is a further disk.
+  /// The layout store of the host's data directory, if this is an additional disk.
   let host: LayoutStore?
-  /// What of the values from before the first layout the cluster does not have yet.
+  /// The values from before the first layout that have not been imported into the cluster yet.
   let joining: JoiningRecord
   /// The host's access keys and rules.
   let settings: SettingsExchange
   let logger: Logger
-  /// Whether there was nothing on the disk at the start.
+  /// Whether the disk had no values when the node started.
   package let isFresh: Bool
   package let state: Mutex<State>
   let foundingState: Mutex<Founding.State>
   package let moves: MoveTracker
   package let sweeps: SweepQueue
-  /// Others that hang do not keep it from voting for longer.
+  /// The time after which this disk no longer waits to hear from other hosts before it votes, so that hung peers cannot
+  /// block it.
   let introductionEnd = Instant.after(.seconds(10))
   let heard: PeerReports
-  /// Another layout or configuration is in force, other hosts are silent, or the disk has lost or regained its vote.
+  /// Signalled when the layout, the configuration or the set of silent hosts changes, and when the disk loses or
+  /// regains its vote.
   package let changes = Event()
-  /// The store may take writes again after a vote about the first layout.
+  /// Signalled when the store may be able to accept writes again after a vote on the first layout.
   let holdChanged = Event()
 
-  /// Reads what the disk has of it, and has the node use that. `host` is that of the data directory, if this is a further disk.
+  /// Reads the disk's file `layout`, and puts the recorded layout in force. For an additional disk, `host` is the
+  /// layout store of the data directory.
   init(
     _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
     _ settings: SettingsExchange, _ watch: PeerWatch, logger: Logger, beside host: LayoutStore?
@@ -86,13 +90,13 @@ package final class LayoutStore: Sendable {
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
     self.logger = logger
     if store.features.mayHaveVersions { settings.copy.noteVersions() }
-    // The disks may be older than the data directory, as after a new system.
+    // The disks may be older than the data directory, for example after the system was reinstalled.
     if host == nil, file.record.known == nil, !current.value.configuration.diskPatterns.isEmpty {
       settings.copy.doubtIfEmpty()
     }
-    // A first layout that did not come into force before the process ended.
+    // Undo the move to `joining/` for a first layout that did not come into force before the process ended.
     if file.record.known == nil { try store.joining.returnFromJoining() }
-    // How many there are is found out later.
+    // The waiting values are counted later.
     if try !store.shelves.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
     isFresh = try !store.groupFiles.hasValues()
     heard = PeerReports(
@@ -117,13 +121,13 @@ package final class LayoutStore: Sendable {
   /// The layout in force.
   package var known: Layout? { state.withLock { $0.file.record.known } }
 
-  /// What this disk knows of the layout, decided or not.
+  /// This disk's record of the decided layout and of the latest layout that it has accepted.
   package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
 
   /// Whether this is one of the disks of `Disks=`.
   var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 
-  /// The epoch of a group; nil while that changes.
+  /// Returns the epoch of a group, or nil while the epoch is changing.
   package func epoch(of group: Int) -> UInt64? {
     state.withLock { state in
       let epoch = state.file.record.known?.groups[group].epoch
@@ -131,7 +135,7 @@ package final class LayoutStore: Sendable {
     }
   }
 
-  /// What this node tells the others.
+  /// This disk's state, as heartbeats report it to the other nodes.
   var hello: Hello {
     let cluster = current.value
     let (record, synced, addresses) = state.withLock { state in
@@ -148,9 +152,9 @@ package final class LayoutStore: Sendable {
       name: cluster.configuration.nodeName, disk: ownDisk, process: heard.process,
       history: store.votes.history(accepted: record.accepted),
       cluster: known?.cluster, version: known?.version ?? 0, wish: cluster.desiredMembers,
-      // By its list, a first layout must wait for the count of those that lie elsewhere.
+      // A first layout must wait until the values that belong to other hosts under the peer list have been counted.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
-      // What a host has stored on its own may belong to any.
+      // Values that a host has stored on its own may belong to any host.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: sweeps.isEmpty, addresses: addresses)
     hello.withoutRoom = moves.withoutRoom.subtracting(synced).sorted { $0.group < $1.group }
@@ -161,7 +165,7 @@ package final class LayoutStore: Sendable {
 
   var isUnwritable: Bool { state.withLock { $0.isFailing || $0.unwritable.text != nil } }
 
-  /// What should be decided next, from all that is known now.
+  /// The plan for the next layout, derived from the current state and the latest reports.
   var plan: LayoutPlan {
     let known = known
     var plan = LayoutPlan(
@@ -171,7 +175,8 @@ package final class LayoutStore: Sendable {
     return plan
   }
 
-  /// A host that stays must have shown its release.
+  /// Returns the hosts that prevent a running change from taking a new goal. A host that stays must have shown that its
+  /// release supports this; any other host counts only if it is known not to.
   private func hostsWithoutNewGoals(_ layout: Layout) -> [String] {
     let staying = Set((layout.next ?? layout.current).hosts.filter { !layout.lost.contains($0.member) }.map(\.name))
     let peers = current.value.topology.otherPeers.filter {
@@ -180,13 +185,13 @@ package final class LayoutStore: Sendable {
     return peers.map(\.name)
   }
 
-  /// The hosts that gave no answer when all were asked last.
+  /// The hosts that did not respond when all hosts were last contacted.
   var silent: Set<String> { watch.silentNames }
 
-  /// A host that was heard of within this time is not given up.
+  /// A host that has been heard from within this time cannot be given up.
   static let signOfLife = Duration.seconds(LayoutReport.signOfLifeSeconds)
 
-  /// Whether others have told where a host of the layout is to be found that this one knows no address of.
+  /// Whether peers have reported an address for a host of the layout whose address this node does not know.
   var lacksAddress: Bool {
     let topology = current.value.topology
     let lacking = (topology.layout?.members ?? []).filter { $0.diskNumber == 0 }.map(\.name).filter {
@@ -195,7 +200,8 @@ package final class LayoutStore: Sendable {
     return !toldAddresses(of: Set(lacking)).isEmpty
   }
 
-  /// Takes note that all nodes of the list have been asked, and which gave no answer. Those that run 0.1.0 are among these.
+  /// Records that all nodes of the peer list have been contacted, and which did not respond. `silent` includes the
+  /// `outdated` nodes, which run 0.1.0.
   package func asked(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
     watch.silentNames = Set(silent)
     let hasChanged = state.withLock { state in
@@ -206,7 +212,7 @@ package final class LayoutStore: Sendable {
     if hasChanged { changes.signal() }
   }
 
-  /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since.
+  /// Records a member's report. Returns the remembered progress of its disk if that disk has since been rolled back.
   package func take(_ hello: Hello, by way: PeerReports.Way) -> DiskHistory? {
     heard.take(hello, isMember: isMember(hello), by: way)
   }
@@ -218,14 +224,15 @@ package final class LayoutStore: Sendable {
     }
   }
 
-  /// Takes note that another host remembers this one's disk as it was later. If that is news, `withholdVotes` must follow.
+  /// Records that another host remembers this disk in a later state. Returns true if that newly reveals a restore; the
+  /// caller must then call `withholdVotes`.
   func notePutBack(_ remembered: DiskHistory) -> Bool {
-    // An answer may be late: then the disk has come further since.
+    // The response may be late, in which case the disk has progressed further since.
     let history = store.votes.history(accepted: record.accepted)
     return remembered.isPossible && !history.follows(remembered) && heard.notePutBack(remembered)
   }
 
-  /// Has the disk record it, for the next process.
+  /// Records on the disk that its votes are withheld, so that the next process withholds them too.
   func withholdVotes() async {
     logger.warning(
       "the data directory is older than other hosts remember it, so its votes do not count until all have been asked")
@@ -233,8 +240,8 @@ package final class LayoutStore: Sendable {
     changes.signal()
   }
 
-  /// Why this disk's word does not count. Before it knows of a layout it has helped to decide nothing that the others need
-  /// not all agree to once more.
+  /// The reason why this disk must not vote, or nil. A restore does not count before the disk knows a layout, because
+  /// all other hosts must agree again to anything that it has helped to decide.
   package var reasonNotVoting: PeerReports.Doubt? {
     let reasonNotVoting = heard.doubt
     if case .putBack? = reasonNotVoting, known == nil { return nil }
@@ -244,10 +251,10 @@ package final class LayoutStore: Sendable {
   /// Whether the disk was restored from a backup, and has no vote yet.
   var isRestored: Bool { if case .putBack? = reasonNotVoting { true } else { false } }
 
-  /// What all hosts have reported lately, this one included.
+  /// The recent reports of all members, including this one.
   var hellos: [Hello] { heard.lately() + [hello] }
 
-  /// Whether the others have been asked, and not all were silent.
+  /// Whether the other hosts have been contacted, and not all of them were silent.
   private var hasHeard: Bool {
     guard let asked = state.withLock({ $0.asked }) else { return false }
     if asked.silent.allSatisfy({ MemberName.disk(of: $0) > 0 }) { return true }
@@ -255,14 +262,14 @@ package final class LayoutStore: Sendable {
     return heard.hasReportedLately { $0.host != host }
   }
 
-  /// Whether this disk's word counts when nodes vote: not before the others could say whether it has gone back, and not on a
-  /// copy of the data directory.
+  /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, or if it is a
+  /// copy of another data directory.
   package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > introductionEnd || hasHeard) && isFound }
 
-  /// Whether this process is where the others look for this host.
+  /// Whether the other hosts reach this process at the address that they have for this host.
   var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }
 
-  /// The addresses that the others have told of some hosts, the latest word first.
+  /// Returns the addresses that peers have reported for the named hosts, the latest report first.
   func toldAddresses(of names: Set<String>) -> [Peer] {
     guard !names.isEmpty else { return [] }
     return heard.all.flatMap(\.hello.addresses).filter { names.contains($0.name) }.compactMap { host in

@@ -23,7 +23,7 @@ package struct LayoutVoter: Sendable {
     }
   }
 
-  /// A restored disk's promise to another one; nil from any other disk.
+  /// Handles a restored disk's PREPARE on this disk, if it was also restored. Returns nil on any other disk.
   func prepare(for question: RenewalQuestion) async -> LayoutAnswer? {
     await store.changingLayout {
       guard layouts.isRestored, layouts.isFound, heard.withLostVotes({ $0.take(question) }), reach(question.ballot)
@@ -37,7 +37,7 @@ package struct LayoutVoter: Sendable {
       guard layouts.mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
         !givesUpTheLiving(layout)
       else { return nil }
-      // Nothing counts before it is on the disk.
+      // The vote counts only once it is durable.
       var acceptor = layouts.state.withLock { $0.acceptor }
       let answer = acceptor.accept(ballot, layout)
       guard answer == .done else { return answer }
@@ -48,8 +48,9 @@ package struct LayoutVoter: Sendable {
     }
   }
 
-  /// The disk votes again, with the values of its backup: others have promised the ballot and said what it may have accepted.
-  /// If it has promised a higher ballot meanwhile, or cannot write, it does not, and asks again.
+  /// Restores the disk's vote, keeping the values of its backup. The other disks must have promised `ballot` and
+  /// reported what this disk may have accepted. Has no effect if the disk has promised a higher ballot meanwhile or
+  /// cannot write; the renewal is then retried.
   func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
     await store.changingLayout {
       var acceptor = layouts.state.withLock { $0.acceptor }
@@ -83,10 +84,10 @@ package struct LayoutVoter: Sendable {
     }
   }
 
-  /// Writes what the disk has voted and knows; nil if that fails.
+  /// Writes the acceptor's record to the file `layout`. Returns the contents, or nil if the write fails.
   package func write(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents? {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
-    // A further disk may be behind the others of its host.
+    // An additional disk may be behind the other members of its host.
     if !layouts.isFurtherDisk { heard.forgetAll(but: Set(disks)) }
     let contents = contents(acceptor)
     do throws(SystemError) {
@@ -101,13 +102,14 @@ package struct LayoutVoter: Sendable {
   }
 
   func contents(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents {
-    // A file with more could not be read again.
+    // A file with more than `hostsMax` entries could not be read back.
     LayoutFile.Contents(
       record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
       remembered: Array(heard.remembered.prefix(LayoutFile.hostsMax)))
   }
 
-  /// Where the hosts of the layout are to be found: the peer list decides, and what it does not name stays as it was.
+  /// Returns the addresses of the layout's hosts. The peer list takes precedence; other hosts keep their recorded
+  /// address, or get one that a peer has reported.
   private func addresses(_ record: LayoutAcceptor.Record) -> [Peer] {
     let listed = layouts.current.value.configuration.peers
     let earlier = layouts.state.withLock { $0.file.addresses }

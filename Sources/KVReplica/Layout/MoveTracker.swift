@@ -11,20 +11,20 @@ package final class MoveTracker: Sendable {
     var layout: Layout?
     var synced: Set<SyncedGroup> = []
     var shortage = RoomShortage()
-    /// Why a group cannot be moved here now.
+    /// For each blocked group, the reason why it cannot be moved here now.
     var troubles: [Int: String] = [:]
     var stalls: [String] = []
     var estimate: MoveEstimate?
   }
 
   private let state = Mutex(State())
-  /// The other hosts are to be told something.
+  /// Signalled when there is progress to report to the other hosts.
   private let news: Event
   private let logger: Logger
 
   init(news: Event, logger: Logger) { (self.news, self.logger) = (news, logger) }
 
-  /// Forgets what a layout that comes into force makes obsolete.
+  /// Discards the state that a new layout makes obsolete.
   func follow(_ layout: Layout) {
     state.withLock { state in
       state.troubles = state.troubles.filter { layout.groups[$0.key].phase == .moving }
@@ -36,7 +36,7 @@ package final class MoveTracker: Sendable {
     }
   }
 
-  /// The disk has been emptied.
+  /// Resets the progress after the disk has been emptied.
   func forgetArrivals() { state.withLock { ($0.synced, $0.shortage) = ([], RoomShortage()) } }
 
   /// Records that this disk has all of a group.
@@ -51,13 +51,13 @@ package final class MoveTracker: Sendable {
   var synced: Set<SyncedGroup> { state.withLock { $0.synced } }
   var withoutRoom: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
   var lacksRoom: Bool { !withoutRoom.isEmpty }
-  /// Nil unless a change is under way.
+  /// The estimate of the remaining time, or nil unless a change is in progress.
   var estimate: MoveEstimate? { state.withLock { $0.estimate } }
   var firstTrouble: (group: Int, reason: String)? {
     state.withLock { $0.troubles.min { $0.key < $1.key }.map { ($0, $1) } }
   }
 
-  /// The groups that move and have not arrived here.
+  /// Returns the moving groups that have not arrived here yet.
   func awaitedGroups(_ layout: Layout) -> [SyncedGroup] {
     let synced = synced
     return layout.groups.indices.filter { layout.groups[$0].phase == .moving }
@@ -69,13 +69,14 @@ package final class MoveTracker: Sendable {
 
   func note(stalls: [String]) { state.withLock { $0.stalls = stalls } }
 
-  /// Records why a group cannot be moved here now, or that it can.
+  /// Records why a group cannot be moved here now, or clears the reason if `trouble` is nil.
   func note(trouble: String?, group: Int) {
     let earlier = state.withLock { exchange(&$0.troubles[group], with: trouble) }
     if let trouble, trouble != earlier { log(trouble, group: group) }
   }
 
-  /// Records that a group does not fit. The plan moves others first, and reports it if that does not help.
+  /// Records that a group does not fit on this disk. The plan then moves other groups first, and reports a problem if
+  /// that does not help.
   func noteLackOfRoom(_ reason: String, for goal: SyncedGroup, roomBytes: Int, began: Instant) {
     let group = Int(goal.group)
     let isFirst = state.withLock { state in
@@ -88,7 +89,8 @@ package final class MoveTracker: Sendable {
     news.signal()
   }
 
-  /// Lets groups move here again if they may fit. True if the other hosts are to be told so.
+  /// Allows the groups that did not fit to be retried if they may fit now. Returns true if the other hosts must be
+  /// notified.
   func reviewShortage(roomBytes: Int) -> Bool {
     guard state.withLock({ $0.shortage.review(roomBytes: roomBytes, at: .now) }) else { return false }
     news.signal()
