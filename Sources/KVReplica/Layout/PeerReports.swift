@@ -3,57 +3,60 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What the other hosts have told of themselves, and what that says of this host's own disk.
+/// The latest reports that other members have sent in heartbeats, and what they reveal about this disk: that it was
+/// restored from a backup, or has a clone.
 package final class PeerReports: Sendable {
-  /// For how long what a host has told of itself counts.
+  /// The time for which a report is considered current.
   static let freshness = Duration.seconds(5)
   private static let heardMax = 2 * Layout.membersMax
   private static let doubtMemory = Duration.seconds(30)
-  /// For how long a host that is not there is waited for to get its copies.
+  /// How long a move waits for an absent host to receive its copies.
   package static let patience = Duration.seconds(600)
 
+  /// A member's report, with the time at which it was received.
   package struct Heard {
     let hello: Hello
     package let at: Instant
-    /// Whether this process has answered at the address at which the host is to be found.
+    /// Whether the reporting process has responded at the host's known address.
     var isFound: Bool
 
-    /// Whether it says more than an earlier report that still counts.
+    /// Returns whether this report has new information, or the previous report has expired.
     fileprivate func isNews(after last: Heard) -> Bool {
       hello.isNews(after: last.hello) || at.since(last.at) >= PeerReports.freshness
     }
   }
 
-  /// How a host's word came here.
+  /// How a report reached this host.
   package enum Way {
-    /// It answered at the address at which the host is to be found.
+    /// In a response from the host's known address.
     case answer
-    /// It came by itself, from wherever the process runs: perhaps on a copy of the host's data directory.
+    /// In a request, which can come from anywhere, including a process that runs on a copy of the host's data
+    /// directory.
     case call
   }
 
-  /// Why this disk's word does not count now.
+  /// The reason why this disk must not vote now.
   package enum Doubt {
-    /// Another host has a copy of the data directory: which of the two is right no node can tell.
+    /// The named host runs on a copy of this data directory, and no node can determine which is the original.
     case twin(String)
-    /// Others remember the disk as it was later, so it has forgotten votes.
+    /// Other hosts remember the disk in a later state, so it was restored and has forgotten votes.
     case putBack(DiskHistory)
   }
 
   private let shared: Shared
-  /// A host, this one included, has something new to report that a change of the layout may wait for.
+  /// Signalled when any host, including this one, reports something that a layout change may be waiting for.
   package var news: Event { shared.news }
   private let ownDisk: Mutex<DiskID>
-  /// Tells this process from any other on the same disk.
+  /// A random id that distinguishes this process from any other on the same disk.
   let process = UInt64.random(in: 1...(.max))
   private let foundFlag = Atomic(false)
-  /// Every request asks for it, so it has a lock of its own.
+  /// The last report from a clone of this disk. It has its own lock because every request reads it.
   private let twin = Mutex<Heard?>(nil)
   private let ownPutBack: Mutex<DiskHistory?>
   private let otherLostVotes = Mutex(LostVotes())
 
-  /// `isWithheld` says that an earlier process has been told already that the disk was put back. `host` is that of the data
-  /// directory, if this is a further disk.
+  /// `isWithheld` is true if an earlier process has already learned that the disk was restored. For an additional disk,
+  /// `host` is the instance of the data directory.
   init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool, beside host: PeerReports? = nil) {
     self.ownDisk = Mutex(ownDisk)
     shared = host?.shared ?? Shared()
@@ -63,20 +66,21 @@ package final class PeerReports: Sendable {
     ownPutBack = Mutex(isWithheld ? DiskHistory.none : nil)
   }
 
-  /// Takes note of what a host has told. What is remembered of its disk, where that has gone back since; `isMember` says
-  /// whether the layout knows the disk by that name.
+  /// Records a member's report. Returns the remembered progress of its disk if that disk has since been rolled back.
+  /// `isMember` is whether the layout knows the disk by the reported name.
   ///
-  /// While a process answers where the host is to be found, no other one speaks for the disk.
+  /// While a process responds at the host's known address, reports from other processes for the same disk do not
+  /// replace its report.
   package func take(_ hello: Hello, isMember: Bool, by way: Way = .answer) -> DiskHistory? {
     if hello.disk == ownDisk.withLock({ $0 }) {
-      // A list may lead a node to itself.
+      // A peer list may make a node contact itself.
       if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: .now, isFound: way == .answer) } }
       return nil
     }
     return record(hello, isMember: isMember, by: way)
   }
 
-  /// The same without a look for twins: what this host's own disks tell.
+  /// Records a report as `take` does, but without checking for a clone. Used directly for this host's own disks.
   func record(_ hello: Hello, isMember: Bool, by way: Way) -> DiskHistory? {
     let now = Instant.now
     var isNews = false
@@ -106,14 +110,15 @@ package final class PeerReports: Sendable {
     }
   }
 
-  /// Whether `isFound` has been so because of what another host said: it stays so. Every vote asks for it.
+  /// Whether another host has ever reached this process, as detected by `isFound`. This is an atomic because every vote
+  /// reads it.
   var hasBeenFound: Bool { foundFlag.load(ordering: .relaxed) }
 
   /// Whether the other hosts reach this process at its host's address: one of them has sent it a message, or none has ever
   /// answered. A copy of the data directory that runs elsewhere gets no messages.
   func isFound(in layout: Layout) -> Bool {
     let own = ownDisk.withLock { $0 }
-    // What has left the layout is not looked for.
+    // A disk that has left the layout is not expected to be contacted.
     guard let host = layout.members.first(where: { $0.disk == own })?.host else { return true }
     let others = layout.members.filter { $0.host != host }.map(\.disk)
     let (isFound, hasAnswer) = shared.state.withLock { state in
@@ -123,13 +128,13 @@ package final class PeerReports: Sendable {
     return isFound || !hasAnswer
   }
 
-  /// The disk has begun anew, and is another one for the cluster.
+  /// Records that the disk has been emptied and has a new id.
   package func begin(as disk: DiskID) {
     ownDisk.withLock { $0 = disk }
     noteRenewed()
   }
 
-  /// Forgets disks that no layout has any more.
+  /// Forgets the remembered progress of all other disks, which are no longer in any layout.
   func forgetAll(but disks: Set<DiskID>) {
     shared.state.withLock { state in
       state.remembered = state.remembered.filter { disks.contains($0.key) }
@@ -137,10 +142,10 @@ package final class PeerReports: Sendable {
     }
   }
 
-  /// What outlasts this process.
+  /// The remembered progress of the disks, which is saved across restarts.
   var remembered: [RememberedDisk] { shared.state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
 
-  /// What hosts have told of themselves not longer ago.
+  /// Returns the reports of other members that are younger than `age`.
   func lately(within age: Duration = freshness) -> [Hello] {
     let now = Instant.now
     return shared.state.withLock {
@@ -155,13 +160,14 @@ package final class PeerReports: Sendable {
     shared.state.withLock { $0.heard[disk]?.at }.map { Instant.now.since($0) < Self.freshness } ?? false
   }
 
-  /// Whether such a report has come in the last few seconds.
+  /// Returns whether a matching report was received in the last few seconds.
   func hasReportedLately(where matches: (Hello) -> Bool) -> Bool {
     let now = Instant.now
     return shared.state.withLock { $0.heard.values.contains { now.since($0.at) < Self.freshness && matches($0.hello) } }
   }
 
-  /// Which of these disks no move waits for any more. Those that have said nothing yet are waited for from the start on.
+  /// Returns those of `disks` that have been silent for so long that moves no longer wait for them. For a disk that has
+  /// never reported, the time counts from the start of this process.
   package func gone(of disks: [DiskID]) -> Set<DiskID> {
     let now = Instant.now
     let own = ownDisk.withLock { $0 }
@@ -170,28 +176,28 @@ package final class PeerReports: Sendable {
     }
   }
 
-  /// All that was ever heard, the latest word first.
+  /// The last report of each other member, the most recent first.
   package var all: [Heard] {
     shared.state.withLock { $0.heard.values.filter { $0.hello.process != process }.sorted { $0.at > $1.at } }
   }
 
-  /// How many disks were ever heard of.
+  /// The number of disks from which a report is stored.
   var diskCount: Int { shared.state.withLock { $0.heard.count } }
 
-  /// The processes that were heard of last. They change if a host restarts.
+  /// The process ids in the latest reports. The set changes when a host restarts.
   package var processes: Set<UInt64> { shared.state.withLock { Set($0.heard.values.map(\.hello.process)) } }
 
-  /// Hosts that were heard of lately and have forgotten votes.
+  /// The names of the members that have reported recently and were restored from a backup.
   var putBackNames: [String] {
     let now = Instant.now
     return shared.state.withLock { $0.putBack.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }
       .sorted()
   }
 
-  /// Whether a disk has told last of a time before what is remembered of it.
+  /// Returns whether a disk's last report was older than its remembered progress, so that it has forgotten votes.
   func hasForgotten(_ disk: DiskID) -> Bool { shared.state.withLock { $0.putBack[disk] != nil } }
 
-  /// Why this host's word does not count; nil if it does.
+  /// The reason why this disk must not vote, or nil if it may.
   package var doubt: Doubt? {
     if let twinName { return .twin(twinName) }
     return ownPutBack.withLock { $0.map(Doubt.putBack) }
@@ -203,7 +209,7 @@ package final class PeerReports: Sendable {
     return twin.hello.name
   }
 
-  /// Another host remembers this one's disk as it was later. True if that is news.
+  /// Records that another host remembers this disk in a later state. Returns true if the restore was not known before.
   func notePutBack(_ remembered: DiskHistory) -> Bool {
     ownPutBack.withLock { known in
       defer { known = known?.joined(with: remembered) ?? remembered }
@@ -211,13 +217,13 @@ package final class PeerReports: Sendable {
     }
   }
 
-  /// The disk has its votes again.
+  /// Records that the disk may vote again.
   func noteRenewed() {
     ownPutBack.withLock { $0 = nil }
     withLostVotes { $0 = LostVotes() }
   }
 
-  /// The other disks that have lost their votes, as far as this one has found out since it lost its own.
+  /// The other disks that have lost their votes, as far as this disk has learned since it lost its own.
   var lostVotes: LostVotes { withLostVotes { $0 } }
 
   func withLostVotes<Result: Sendable>(_ change: (inout LostVotes) -> Result) -> Result {

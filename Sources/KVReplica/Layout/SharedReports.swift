@@ -4,16 +4,17 @@ import KVLinux
 import Synchronization
 
 extension PeerReports {
+  /// The reports and the remembered progress of all disks, by disk id.
   struct State {
     var heard: [DiskID: Heard] = [:]
     var remembered: [DiskID: RememberedDisk] = [:]
-    /// Those whose disks are older than what is remembered of them.
+    /// The reports of the disks that are older than their remembered progress.
     var putBack: [DiskID: Heard] = [:]
-    /// The process that last said something by itself, for each disk.
+    /// For each disk, the process that last sent a request.
     var callers: [DiskID: UInt64] = [:]
 
-    /// Records how far a disk has come, if its process answers at the host's address. Returns the record of before if that
-    /// is further: then the disk was restored from a backup.
+    /// Records a disk's progress, if its process responds at the host's address. Returns the previous record if that is
+    /// further ahead, which means that the disk was restored from a backup.
     mutating func remember(_ heard: Heard) -> DiskHistory? {
       let hello = heard.hello
       var disk = remembered[hello.disk] ?? RememberedDisk(hello)
@@ -29,7 +30,7 @@ extension PeerReports {
     }
   }
 
-  /// What the disks of one host know together.
+  /// The state that all disks of one host share.
   final class Shared: Sendable {
     let news = Event()
     let state = Mutex(State())

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import Synchronization
 
-/// The groups whose files may have become other disks', which `GroupSweeper` has to look at.
+/// The groups that `GroupSweeper` must check, because their files may now belong to other disks.
 package final class SweepQueue: Sendable {
   private struct State {
     var formerLists: FormerLists
@@ -17,10 +17,10 @@ package final class SweepQueue: Sendable {
 
   var formerLists: FormerLists { state.withLock { $0.formerLists } }
 
-  /// Whether all groups have been looked at. Without a layout, no file is another disk's.
+  /// Whether all groups have been swept. Always true without a layout, when no file can belong to another disk.
   package var isEmpty: Bool { state.withLock { $0.unswept.isEmpty && $0.sweeping.isEmpty || $0.layout == nil } }
 
-  /// Adds the groups that a layout, which comes into force, may have taken from this disk.
+  /// Adds the groups that a new layout may have taken from this disk.
   func follow(_ layout: Layout) {
     state.withLock { state in
       let earlier = exchange(&state.layout, with: layout)
@@ -28,7 +28,7 @@ package final class SweepQueue: Sendable {
       state.unswept.formUnion(
         layout.groups.indices.filter { group in
           let phase = layout.groups[group].phase
-          // What has arrived of a group that is set back takes the room that others need.
+          // The partial copy of a group whose move is reverted occupies space that other groups need.
           let isSetBack = earlier?.groups[group].phase == .moving && phase == .old
           return isSetBack || phase == .new || layout.next == nil || layout.isAtSupersededGoal(group)
         })
@@ -37,7 +37,7 @@ package final class SweepQueue: Sendable {
 
   func add(_ group: Int) { state.withLock { _ = $0.unswept.insert(group) } }
 
-  /// Takes all groups. They count as waiting until `end`.
+  /// Removes and returns all queued groups. They still count as unswept until `end` is called.
   func begin() -> Set<Int> {
     state.withLock { state in
       (state.sweeping, state.unswept) = (state.unswept, [])

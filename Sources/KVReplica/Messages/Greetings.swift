@@ -2,25 +2,27 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// How hosts tell each other of themselves and their disks, and of the layout.
+/// Heartbeats, by which hosts exchange their own state, that of their disks, and the layout.
 extension PeerRequestHandler {
-  /// What came of telling a node how this one does.
+  /// The result of sending a heartbeat to a node.
   package enum Exchanged: Sendable {
     case heard
-    /// It runs 0.1.0, which knows no layout.
+    /// The node runs release 0.1.0, which has no layouts.
     case outdated
     case silence
   }
 
-  /// Takes note of another host's call. Returns what is remembered of each of its disks that has gone back.
+  /// Records an incoming heartbeat. Returns, for each of the sender's members, the remembered progress if that disk has
+  /// been rolled back.
   func takeCall(_ greeting: HostGreeting) -> [DiskHistory?] {
     let cluster = current.value
     if let peer = cluster.topology.peer(named: greeting.host.name) {
       for hello in greeting.all { acceptors.peers.watch.spoke(peer.disk(hello.diskNumber)) }
-      // Any release sends a plain hello to a host that it takes for an old one.
+      // A plain hello does not show the sender's level: any release sends one to a host that it believes to be old.
       if greeting.level != .withPlainHello { acceptors.peers.watch.note(greeting.level, of: peer) }
       hearSettings(in: greeting, of: peer, askedAt: nil)
-      // It has no vote before it has been found, and counts for nothing here until it is.
+      // Contact a new process at once: it cannot vote, and does not count here, until it has been reached at its
+      // address.
       if greeting.all.count(where: reports.noteCall) > 0, greeting.host.disk != layouts.ownDisk {
         _ = backgroundTasks.take(about: nil) { await self.exchange(with: peer, cluster) }
       }
@@ -28,7 +30,7 @@ extension PeerRequestHandler {
     return host.take(greeting, by: .call)
   }
 
-  /// The answer to a greeting, in the form that it came in.
+  /// Returns the response to a heartbeat, in the same format as the request.
   func answer(to question: NodeQuestion, from hello: Hello, remembered: [DiskHistory?] = []) -> NodeAnswer {
     let layout = host.newest.flatMap {
       hello.version < $0.version && hello.cluster ?? $0.cluster == $0.cluster ? $0 : nil
@@ -37,7 +39,7 @@ extension PeerRequestHandler {
     return .greeting(host.greeting, layout, remembered)
   }
 
-  /// Asks a node for its layout, where that is later than this one's.
+  /// Exchanges heartbeats with the named member's host, and adopts its layout if that is newer.
   package func catchUp(with name: String, _ cluster: Cluster) async {
     if MemberName.host(of: name) == cluster.topology.hostName {
       host.exchange()
@@ -47,7 +49,7 @@ extension PeerRequestHandler {
     if let newest = host.newest, newest.version > layouts.known?.version ?? 0 { await layouts.learn(newest) }
   }
 
-  /// Tells a host how this one does and hears how it does.
+  /// Sends a heartbeat to a host, and records the state in its response.
   @discardableResult
   package func exchange(with peer: Peer, _ cluster: Cluster) async -> Exchanged {
     let (own, askedAt) = (host.greeting, Instant.now)
@@ -72,7 +74,8 @@ extension PeerRequestHandler {
     settings.hear(greeting.settings, of: peer.name, askedAt: askedAt)
   }
 
-  /// A host of an earlier release is told of the data directory alone, until another process answers there.
+  /// Sends the heartbeat and returns the reply. A host of an earlier release is sent only the data directory's `Hello`,
+  /// until a different process responds at its address.
   private func reply(to own: HostGreeting, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
     let earlier = host[earlierProcessOf: peer.name]
     if earlier == nil {
@@ -85,12 +88,13 @@ extension PeerRequestHandler {
     return .answer(.greeting(HostGreeting(hello, level: .withPlainHello), layout, [remembered]))
   }
 
-  /// The same with the host that decides how a change goes on.
+  /// Exchanges heartbeats with the host that proposes the next step of a layout change.
   func exchangeWithProposer() async {
     if let name = layouts.plan.otherProposer { await catchUp(with: name, current.value) }
   }
 
-  /// The same with all other nodes at once. Hosts that only relay ask by themselves: they may be many, and often off.
+  /// Exchanges heartbeats concurrently with all other hosts that store values. Hosts that only relay send their own
+  /// heartbeats, because they may be numerous and often offline.
   @discardableResult
   func exchangeWithAll(_ cluster: Cluster) async -> [(name: String, Exchanged)] {
     await cluster.topology.otherStoringPeers.concurrentMap(on: network) { peer in
@@ -100,7 +104,7 @@ extension PeerRequestHandler {
 }
 
 extension NodeQuestion {
-  /// What the caller tells of its data directory, if this is a greeting in either form.
+  /// The sender's report about its data directory, if this message is a heartbeat in either format.
   var hello: Hello? {
     switch self {
     case .hello(let hello): hello

@@ -2,13 +2,15 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// Tells the other hosts again and again how this one does, and hears how they do: so a layout reaches every host, and a wish
-/// every host that has to agree to it.
+/// The worker that periodically exchanges heartbeats with the other hosts. Heartbeats carry a decided layout to every
+/// host, and each host's desired members to every host that must agree to them.
 struct Heartbeat: Worker {
-  /// How long between two rounds; and before the first layout, or between two looks for news while values move.
+  /// The interval between rounds. `quickPace` applies before the first layout, and between checks for news while values
+  /// move.
   private static let steadyPace = Duration.seconds(1)
   private static let quickPace = Duration.milliseconds(100)
-  /// A power cut takes what was heard of other disks within this time.
+  /// The interval at which the progress of other disks is saved. A power failure loses what was learned since the last
+  /// save.
   private static let savingInterval = Duration.seconds(30)
 
   private typealias Reply = (name: String, PeerRequestHandler.Exchanged)
@@ -20,9 +22,9 @@ struct Heartbeat: Worker {
   var nextSaving = Instant.after(Self.savingInterval)
 
   var nextRound = Instant.now
-  /// What the proposer was told last, between two rounds.
+  /// The state at the last check between two rounds. The proposer is contacted only if there is news since then.
   var told: HostGreeting?
-  /// What the last round has told, and by which list.
+  /// The heartbeat that the last round sent, and the peer list that it used.
   var lastRound: (greeting: HostGreeting, peers: [Peer])?
   var turns = GreetingTurns(position: .random(in: 0..<Layout.membersMax))
 
@@ -30,15 +32,15 @@ struct Heartbeat: Worker {
     let hostCount = current.value.configuration.peers.count
     guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
     if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
-    // Before the first layout most rounds have news for all.
+    // Before the first layout, most rounds have news for all hosts.
     return min(Self.quickPace * max(hostCount / Geometry.greetingsPerRound, 1), Self.steadyPace)
   }
 
   mutating func begin() async { await step() }
 
   mutating func step() async {
-    // While values move, only the proposer waits for news. Were all told each time, a change would cost each host more the more
-    // hosts there are.
+    // While values move, only the proposer waits for news. If all hosts were notified each time, the cost of a change
+    // for each host would grow with the number of hosts.
     guard layouts.known?.next == nil || Instant.now >= nextRound else {
       let greeting = peerRequests.host.exchange()
       if told.map(greeting.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
@@ -54,7 +56,7 @@ struct Heartbeat: Worker {
     if layouts.lacksAddress { await layouts.reloaded() }
   }
 
-  /// Leaves out hosts that are known to be well, unless there is news for all.
+  /// Runs one round of heartbeats. Hosts that are known to be healthy may be skipped, unless there is news for all.
   private mutating func tellInTurn() async {
     let (cluster, greeting) = (current.value, peerRequests.host.exchange())
     let peers = cluster.configuration.peers
@@ -71,7 +73,8 @@ struct Heartbeat: Worker {
     note(await tell(due, orAlso: spared, cluster), to: greeting, cluster)
   }
 
-  /// If a host that hangs holds the round up, the spared ones are greeted after all: their reports would expire meanwhile.
+  /// Sends heartbeats to the `due` hosts. If a hung host delays the round, also sends them to the `spared` hosts, whose
+  /// reports would otherwise expire meanwhile.
   private func tell(_ due: [Peer], orAlso spared: [Peer], _ cluster: Cluster) async -> [Reply] {
     await withTaskGroup(of: Reply?.self) { [peerRequests] group in
       var (replies, greetedCount) = ([Reply](), 0)
@@ -96,7 +99,7 @@ struct Heartbeat: Worker {
     }
   }
 
-  /// Tells all other hosts how this one does, and hears how they do.
+  /// Exchanges heartbeats with all other hosts that store values.
   func tellAll() async { await tellAll(peerRequests.host.exchange()) }
 
   private func tellAll(_ greeting: HostGreeting) async {

@@ -2,9 +2,9 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// Takes an administrator's orders about the layout.
+/// Executes an administrator's commands that override a layout change.
 package struct LayoutOrders: Sendable {
-  /// How the two of them are called, at the end of a path.
+  /// The names of the commands, as they appear at the end of the request path.
   package enum Name: String, Sendable {
     case cancel
     case force
@@ -15,7 +15,7 @@ package struct LayoutOrders: Sendable {
   let reports: PeerReports
   let proposer: LayoutProposer
 
-  /// Carries an order out, and says what came of it. `lost` are the hosts that are given up.
+  /// Executes a command, and returns a description of the result. `names` are the hosts to give up.
   package func take(_ name: Name, lost names: [String]) async throws(Failure) -> String {
     guard let layout = layouts.known else { throw Failure(.badRequest, "LAYOUT: this node knows of none") }
     guard current.value.topology.ownMember != nil else {

@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The runner of rounds about the layout: the first one, the next one, and an administrator's orders.
+/// Runs the consensus rounds that decide layouts: the first layout, each following one, and those that an administrator
+/// commands.
 struct LayoutProposer: Sendable {
   package let layouts: LayoutStore
   let current: CurrentCluster
@@ -15,11 +16,11 @@ struct LayoutProposer: Sendable {
 
   private static let orderTimeout = Duration.seconds(20)
 
-  /// How long a round may take. Each disk writes a file that names all others.
+  /// The timeout of a round. It grows with the number of disks, because each disk writes a file that lists all others.
   private var roundTimeout: Duration { .seconds(5 + reports.diskCount / 50) }
 
-  /// Has the nodes decide what an administrator orders, whether or not it is this node's turn. False if too few of them
-  /// agree in time.
+  /// Runs rounds until the administrator's command is decided, whether or not this node is the regular proposer.
+  /// Returns false if too few nodes agree in time.
   func carryOut(_ order: LayoutOrder) async -> Bool {
     let deadline = Instant.after(Self.orderTimeout)
     var highest = Ballot.none
@@ -27,7 +28,7 @@ struct LayoutProposer: Sendable {
       guard Instant.now < deadline,
         await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 1...50)))) == .timedOut
       else { return false }
-      // The round would outbid the one by which this disk gets its vote.
+      // A round now would outbid the round by which this restored disk regains its vote.
       if layouts.isRestored { continue }
       highest = max(
         highest,
@@ -42,7 +43,7 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  /// Returns the highest ballot that is known of.
+  /// Runs one round for the layout that `following` derives. Returns the highest known ballot.
   private func decide(
     _ known: Layout, above highest: Ballot, without lost: Set<Member>,
     _ following: @escaping @Sendable (Layout, Ballot) -> Layout?
@@ -89,8 +90,8 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  /// Asks all hosts again what they hold. The layout that follows from that; nil if one of them does not answer, or another
-  /// is in its place.
+  /// Asks all hosts again what they store, and returns the resulting first layout. Returns nil if a host does not
+  /// respond or has been replaced.
   private func count(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
     let replies = await peerRequests.exchangeWithAll(current.value)
     let plan = layouts.plan
@@ -100,8 +101,8 @@ struct LayoutProposer: Sendable {
     return Layout(first: list, of: cluster, proposal: ballot)
   }
 
-  /// Carries a round at a ballot to its end: does what it says, which may ask others, and tells it what they answer.
-  /// Returns the highest ballot that is known of, which is what `perform` returns at the end.
+  /// Drives a round to its end. `perform` executes each effect, which may send requests, and `step` receives each
+  /// response. Returns the highest known ballot, which `perform` returns to end the round.
   func carry<Effect>(
     _ ballot: Ballot, _ begin: (inout TaskGroup<LayoutRound.Event>) -> [Effect],
     _ step: (LayoutRound.Event) -> [Effect],
@@ -129,7 +130,7 @@ struct LayoutProposer: Sendable {
     var seen: Set<String> = []
     for name in names where seen.insert(name).inserted {
       group.addTask(executorPreference: network) {
-        // A host that has not been heard of may have to be told first that it has gone back.
+        // A host without a recent report may first have to learn that it was restored.
         if name != cluster.configuration.nodeName, !heard.contains(name) {
           await peerRequests.catchUp(with: name, cluster)
         }
@@ -141,7 +142,7 @@ struct LayoutProposer: Sendable {
           given = answer
         }
         if given == .late { given = DiskAnswer.Vote(await answer(to: vote.alone, of: name, cluster)) }
-        // What a disk says that has forgotten votes, and may not know it yet, does not count.
+        // Ignore the vote of a disk that has forgotten votes, and may not know that yet.
         guard case .layout(let answer, let disk) = given, !reports.hasForgotten(disk)
         else { return await silence() }
         return .answer(answer, from: disk)
@@ -169,7 +170,8 @@ struct LayoutProposer: Sendable {
     return mailboxes
   }
 
-  /// A silent host is waited for as long as the rest: the others may be enough.
+  /// Waits for the round's timeout. A silent host does not fail the round earlier, because the other hosts may form a
+  /// quorum.
   private func silence() async -> LayoutRound.Event {
     _ = await IOExecutor.current.wait(until: .after(roundTimeout))
     return .timedOut
@@ -181,7 +183,7 @@ struct LayoutProposer: Sendable {
     return await peers.ask(question, of: peer, cluster)
   }
 
-  /// All hosts are told at once; one that is not reached hears of it later.
+  /// Announces a decided layout to all hosts concurrently. A host that is not reached learns it from a later heartbeat.
   private func tell(_ layout: Layout) async {
     _ = await peerRequests.take(.learnLayout(layout))
     let cluster = current.value

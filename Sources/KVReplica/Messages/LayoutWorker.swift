@@ -2,10 +2,11 @@ import KVCluster
 import KVCore
 import KVStore
 
-/// The worker that proposes a layout if one is due and it is this host's turn, and gets a restored disk its vote back.
+/// The worker that proposes a layout when one is due and this host is the proposer, and that renews the vote of a
+/// restored disk.
 ///
-/// The plan also changes without an event: reports expire, absent hosts are no longer waited for, values get counted. So the worker
-/// looks often while something is pending, and slowly otherwise.
+/// The plan can also change without an event: reports expire, the wait for absent hosts ends, or values are counted.
+/// The worker therefore polls often while a change is pending, and slowly otherwise.
 struct LayoutWorker: Worker {
   private static let pendingPace = Duration.milliseconds(200)
   /// If the proposer fails before a change has begun, the next host takes over this long after its last report has expired.
@@ -27,7 +28,7 @@ struct LayoutWorker: Worker {
 
   var pace: Duration { isSpare ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
   var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, reports.news] }
-  /// Before the first layout every host has news, and each step reads the reports of all.
+  /// Longer before the first layout, when every host has news and each step reads the reports of all hosts.
   var delay: Duration {
     .milliseconds(10) * (layouts.known == nil ? max(current.value.configuration.peers.count, 1) : 1)
   }
@@ -39,7 +40,8 @@ struct LayoutWorker: Worker {
     if case .putBack(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
-    // A further disk proposes only while its host's data directory cannot: it fails, or is no member, as after a new system.
+    // An additional disk proposes only while its host's data directory cannot, because that is failing or is not a
+    // member, for example after a reinstallation.
     if let host = layouts.host {
       isSpare = layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
     }

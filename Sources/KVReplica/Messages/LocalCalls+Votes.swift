@@ -3,7 +3,7 @@ import KVCore
 import KVLinux
 
 extension LocalCalls {
-  /// The votes of several disks of this host. A disk that hangs holds up the others only for a moment.
+  /// Collects the votes of several disks of this host. A disk that hangs delays the others only briefly.
   nonisolated(nonsending) func votes(on questions: [DiskQuestion], _ limits: Limits) async -> [DiskAnswer] {
     let (began, found) = (Instant.now, Mailbox<(Int, DiskAnswer)>())
     let patience = questions.first?.vote.patience(limits) ?? .zero
@@ -41,7 +41,7 @@ extension DiskQuestion.Vote {
     switch self {
     case .read: Acceptors.promisePatience
     case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
-    // The first layout needs all disks, so none holds up the others. Its round has a limit of its own.
+    // The first layout needs all disks, so returning early would gain nothing. The round has its own timeout.
     case .acceptLayout(_, let layout) where layout.version == 1: limits.idleTimeout
     case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
     }

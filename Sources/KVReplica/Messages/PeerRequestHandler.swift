@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// Answers what only nodes ask each other.
+/// Handles the messages that only nodes send to each other.
 package final class PeerRequestHandler: LocalMember {
   let layouts: LayoutStore
   let current: CurrentCluster
@@ -30,8 +30,8 @@ package final class PeerRequestHandler: LocalMember {
     sharedDigests = SharedDigests(coordinator.store)
   }
 
-  /// The answer to a message of the node of that mark. A host that was a node and is none any more is told the layout, and what
-  /// it says of itself counts for nothing. `delete` deletes keys as clients do.
+  /// Decodes a message from the node that `mark` identifies, and returns the encoded response. A former node of the
+  /// cluster is sent the layout, but its own report is ignored. `delete` deletes keys as a client's request would.
   nonisolated(nonsending) package func answer(
     _ message: [UInt8], to mark: RelayMark, _ cluster: Cluster, delete: ([Key]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) -> [UInt8] {
@@ -59,14 +59,15 @@ package final class PeerRequestHandler: LocalMember {
     return reply.bytes
   }
 
-  /// Nil for other questions. A host that is still on its own may have settings of its own, which must not spread.
+  /// Handles a message about the settings, and returns nil for any other message. Refuses a sender that is not in this
+  /// cluster: a standalone host may have its own settings, which must not spread.
   private func answerAboutSettings(_ question: NodeQuestion, to mark: RelayMark, _ cluster: Cluster)
     async throws(ExchangeError) -> NodeAnswer?
   {
     guard question.isAboutSettings else { return nil }
     guard let name = mark.layout?.cluster, name == cluster.topology.relayMark.layout?.cluster else {
       var failure = Failure(.unavailable, "MESSAGE: \(mark.node) and this host are not in one cluster yet")
-      // It is so for a moment whenever a host joins. If it lasts, the greetings report it.
+      // This happens briefly whenever a host joins, so it is not logged. If it persists, the heartbeats report it.
       failure.isLogged = true
       throw .refused(failure)
     }
@@ -77,7 +78,7 @@ package final class PeerRequestHandler: LocalMember {
     return .settings(answer)
   }
 
-  /// The same for a question that can be read already: this node's own too.
+  /// Handles a decoded message from a peer or from this node itself. Returns nil if this disk cannot answer it.
   nonisolated(nonsending) package func take(_ question: NodeQuestion) async -> NodeAnswer? {
     switch question {
     case .greeting(let greeting): return answer(to: question, from: greeting.host, remembered: takeCall(greeting))
@@ -134,12 +135,12 @@ package final class PeerRequestHandler: LocalMember {
       let own = Set([current.value.topology.ownMember].compactMap(\.self))
       return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount(besideSlow: own) }))
     case .delete, .settings, .tokenUses:
-      // They are no votes: the caller has the means for them.
+      // These messages are handled by the caller, which has what they need.
       return nil
     }
   }
 
-  /// What is to be said of a group, to a peer that has the same layout and means this disk.
+  /// Answers a request about a group by calling `look`, if the peer has the same epoch and addresses this disk.
   nonisolated(nonsending) private func answer(
     _ question: GroupQuestion, _ look: @Sendable () async throws(StoreError) -> NodeAnswer
   ) async -> NodeAnswer? {
@@ -158,7 +159,8 @@ package final class PeerRequestHandler: LocalMember {
     return await sharedDigests.numbers(of: member, with: partner, layout).map(NodeAnswer.sharedDigests)
   }
 
-  /// The layout is checked last, since this disk removes the values that a later one gives to others.
+  /// Returns this disk's usage of the requested prefixes. The layout is checked again at the end, since the disk
+  /// removes the values that a later layout assigns to others.
   private func sums(_ question: SizeQuestion) async -> NodeAnswer {
     let topology = current.value.topology
     guard topology.layoutVersion == question.layoutVersion, topology.ownMember == question.member,
@@ -172,7 +174,7 @@ package final class PeerRequestHandler: LocalMember {
 
   private func held(_ question: HeldQuestion) async -> NodeAnswer? {
     let group = Int(question.group)
-    // A host that has another disk by now has nothing to say of what is on the one that is asked.
+    // A host whose disk has been replaced must not answer for the disk that the request names.
     guard let layout = layouts.known, layouts.epoch(of: group) == question.epoch, layouts.mayVote,
       current.value.topology.ownMember == question.source
     else {
@@ -186,7 +188,7 @@ package final class PeerRequestHandler: LocalMember {
       ) { layout.view(of: $0).nextOwners?.contains(question.member) ?? false }
       return .held(page, isLast: isLast)
     } catch {
-      // Anything else passes by itself.
+      // All other errors are transient.
       if case .failed = error {
         layouts.note("values cannot move to other hosts, as not all can be read: \(error.reason)", as: \.unreadable)
       }

@@ -3,15 +3,16 @@ import KVCore
 import KVStore
 import Synchronization
 
-/// What this disk holds of the slots that it shares with each other member, in one number for each group.
+/// Computes, for each group and each other member, one digest of the slots that this disk shares with that member.
 ///
-/// With many disks, each shares a few slots of every group with dozens of others. One message with these numbers spares a comparison
-/// one for each group, and the index is read once for all who ask.
+/// In a large cluster, each disk shares a few slots of every group with dozens of others. With these digests, a
+/// comparison needs one message instead of one for each group, and the index is read once for all partners.
 final class SharedDigests: Sendable {
+  /// The cached digests of one group, valid for one layout version and change stamp.
   private struct Kept {
     let version: UInt64
     let stamp: StoreUsage.ChangeStamp
-    /// Without those that are 0.
+    /// The digest for each partner. Partners that share only empty slots are omitted.
     let numbers: [Member: UInt64]
   }
 
@@ -20,7 +21,7 @@ final class SharedDigests: Sendable {
 
   init(_ store: Store) { self.store = store }
 
-  /// For each group; nil if the disk cannot tell.
+  /// Returns, for each group, the digest of the slots shared with `partner`. Returns nil if the index cannot be read.
   func numbers(of own: Member, with partner: Member, _ layout: Layout) async -> [UInt64]? {
     var all: [UInt64] = []
     for group in 0..<Slot.groupCount {
@@ -34,7 +35,7 @@ final class SharedDigests: Sendable {
     return all
   }
 
-  /// Those of one group, from the index: it also knows what a check has changed.
+  /// Computes and caches the digests of one group from the index, which also reflects changes made by a scrub.
   func read(_ group: Int, of own: Member, _ layout: Layout) async -> [Member: UInt64]? {
     let stamp = store.usage.changeStamp(shard: group)
     guard let digest = try? await store.groupFiles.summary(of: group).digest else { return nil }

@@ -3,11 +3,12 @@ import KVCore
 import KVStore
 
 extension PeerRequestHandler {
-  /// The requested values that are in memory here, if this node is their only owner and the asking node has the same layout.
+  /// Returns the requested values that are in memory here, if this node is their only owner and the sender has the same
+  /// layout.
   func smallValues(_ questions: [ReadQuestion]) -> [ValueAnswer] {
     let topology = current.value.topology
     guard reports.twinName == nil else { return questions.map { _ in .alone } }
-    // Clients wait for them, though a node asks.
+    // The request comes from a node, but clients are waiting for these values.
     acceptors.peers.metrics.noteForeground()
     acceptors.peers.metrics.load.add(
       Traffic(), toDisk: MemberName.disk(of: current.value.configuration.nodeName))
@@ -22,14 +23,14 @@ extension PeerRequestHandler {
     }
   }
 
-  /// The checksums and fields of the copies on this disk, whether they are current or not.
+  /// Returns the checksums and fields of this disk's copies of the keys, whether or not the copies are current.
   func fields(of keys: [Key]) async -> [ValueAnswer] {
     await acceptors.store.files.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .alone }
   }
 }
 
 extension NodeQuestion {
-  /// Whether it reads or deletes what clients stored, which no node of another cluster may.
+  /// Whether the message reads or deletes clients' data, which a node of another cluster must not do.
   var isAboutValues: Bool {
     switch self {
     case .values, .fields, .delete, .sizes: true

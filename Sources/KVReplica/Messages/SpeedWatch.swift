@@ -5,11 +5,11 @@ import KVStore
 import Logging
 import Synchronization
 
-/// The worker that judges each second which hosts are slow, and tells them so. While this host is told so, it also measures whether
-/// the process stalls.
+/// The worker that determines every second which hosts are slow, and notifies them. While peers report this host as
+/// slow, the worker also measures whether the process stalls.
 struct SpeedWatch: Worker {
   private static let stallPace = Duration.milliseconds(50)
-  /// For how long a host is probed after it has kept a request waiting, and how often in each period.
+  /// How long a host is probed after it has delayed a request. `probeCount` is the number of probes in each period.
   private static let probingSpan = Duration.seconds(2)
   private static let probeCount = 3
 
@@ -44,7 +44,7 @@ struct SpeedWatch: Worker {
 
   private func judge(isOwnSlow: Bool, at now: Instant) {
     let cluster = current.value
-    // A very slow host misses a greeting now and then, and must not count as healthy afterwards.
+    // A very slow host occasionally misses a heartbeat, and must not count as healthy afterwards.
     let answering = Set(reports.lately().map(\.name))
     let diskCount = host.diskCount
     let (before, names) = slow.state.withLock { state in
@@ -55,7 +55,8 @@ struct SpeedWatch: Worker {
       }
       state.speeds.judge(at: now, on: cluster.topology.hostName) { answering.contains($0) }
       let names = state.speeds.slowNames
-      // This host then leaves its rounds to the same owner as the others do, which it would otherwise outbid.
+      // A slow host includes itself, so that it delegates its rounds to the same owner as the other hosts do. It would
+      // otherwise outbid that owner.
       state.names = names.union(isOwnSlow ? [cluster.configuration.nodeName] : []).union(
         state.own.slowDiskNames(at: now))
       state.names.formUnion(cluster.topology.layout?.diskNames(ofHostsAmong: state.names) ?? [])
@@ -73,8 +74,8 @@ struct SpeedWatch: Worker {
     }
   }
 
-  /// A single client meets each stall once, and at another disk each time: too seldom for a judgement. Probes need no disk, and so time
-  /// the host itself.
+  /// Probes the hosts that have recently delayed a request. A single client meets each stall only once, and at a
+  /// different disk each time, which gives too few samples. Probes need no disk, so they measure the host itself.
   private func probeStalledHosts(at now: Instant) {
     let cluster = current.value
     let names = slow.state.withLock { state in
@@ -92,7 +93,8 @@ struct SpeedWatch: Worker {
     }
   }
 
-  /// What the host lacks is known partly there, and partly here.
+  /// Notifies a peer that it is slow, and records its backlog of missed writes, which is known partly there and partly
+  /// here.
   private func tell(_ peer: Peer, _ cluster: Cluster) async {
     let note = SlownessNote(
       isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
@@ -110,7 +112,8 @@ struct SpeedWatch: Worker {
 }
 
 extension Layout {
-  /// The disks that are slow because their host is. If a data directory has values, its name may stand for that disk alone.
+  /// Returns the members that are slow because their host is. A data directory that stores values is not treated as a
+  /// host, since its name may refer to that disk alone.
   fileprivate func diskNames(ofHostsAmong names: Set<String>) -> [String] {
     if names.isEmpty { return [] }
     let hosts = Set(members.filter { !$0.storesValues && names.contains($0.name) }.map(\.name))

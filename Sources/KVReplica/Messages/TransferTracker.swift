@@ -4,21 +4,23 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// An owner's side of the caches: it tells hosts whether to keep a version, and where to read it (`FanOut`).
+/// The owner's side of caching: answers other hosts whether to cache a version, and from which host to read it
+/// (`FanOut`).
 final class TransferTracker: Sendable {
   private static let keysMax = 16 << 10
 
   private let layouts: LayoutStore
   private let current: CurrentCluster
   private let store: Store
-  /// Of each key the version that was wanted last.
+  /// For each key, the version that was requested last.
   private let versions = Mutex(RecentlyUsed<(upload: VersionID, fanOut: FanOut)>(countMax: keysMax))
 
   init(layouts: LayoutStore, current: CurrentCluster, store: Store) {
     (self.layouts, self.current, self.store) = (layouts, current, store)
   }
 
-  /// Nil if this host does not have the version: then the next owner is asked.
+  /// Handles a host's notification about a transfer. Returns nil if this host does not have the version; the sender
+  /// then asks the next owner.
   func take(_ note: TransferNote) async -> NodeAnswer? {
     let topology = current.value.topology
     if note.event == .damaged { store.cache.distrust(note.key) }

@@ -7,10 +7,11 @@ import KVStore
 extension LayoutProposer {
   private static let renewalPauseMillisecondsMax = 1000
 
-  /// Asks all others for what the disk may have forgotten, once. Returns the highest ballot that is known of.
+  /// Runs one round that asks all other disks for the votes that this disk may have forgotten. Returns the highest
+  /// known ballot.
   func renew(above highest: Ballot) async -> Ballot {
     let record = layouts.record
-    // A disk that knows of no layout has nothing to vote about.
+    // A disk that knows no layout has nothing to vote on.
     guard let known = record.known, layouts.status.missingAfterRestore.isEmpty,
       let ballot = await store.ballot(above: highest)
     else {
@@ -42,21 +43,22 @@ extension LayoutProposer {
     }
   }
 
-  /// Waits after a round that has not renewed the vote, so that restored disks do not outbid each other in step.
+  /// Backs off for a random time after a round that has not renewed the vote, so that restored disks do not keep
+  /// outbidding each other.
   func backOffFromRenewal() async {
     guard layouts.isRestored else { return }
     _ = await IOExecutor.current.wait(
       until: .after(.milliseconds(Int.random(in: 0...Self.renewalPauseMillisecondsMax))))
   }
 
-  /// Asks a host for its promise. The ordinary question comes first, since earlier releases know no other; a host that refuses
-  /// it may have been restored too.
+  /// Requests a host's promise. An ordinary PREPARE is sent first, since earlier releases understand nothing else. A
+  /// host that refuses it may also have been restored, and is then sent the renewal request.
   private func promise(for question: RenewalQuestion, of name: String) async -> LayoutRound.Event {
     let cluster = current.value
     // The host may know a later layout than any backup has accepted.
     await peerRequests.catchUp(with: name, cluster)
     if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(question.ballot), of: name, cluster) {
-      // A restored disk that does not know it yet would pass for one that has kept its votes.
+      // A restored disk that does not yet know of its restore would otherwise count as one that has kept its votes.
       return reports.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
     }
     guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(question), of: name, cluster) else {

@@ -3,22 +3,23 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Which groups are being brought here, and when those that could not be are tried again.
+/// Tracks which groups are being moved to this disk, and when failed moves are retried.
 final class GroupClaims: Sendable {
-  /// What came of trying to bring a group.
+  /// The result of an attempt to move a group to this disk.
   enum Attempt: Sendable {
     case arrived
-    /// Only its last copies were asked for.
+    /// Only the values that may be last copies were requested.
     case rescued
     case staleLayout
     case obstructed
   }
 
-  /// How long after an obstacle a group is tried again. After one that passes by itself it is less the first time, and twice
-  /// as long each further time.
+  /// The delay before a group is retried after an obstacle. After a transient obstacle, the delay starts at
+  /// `quickRetryPause` and doubles each time, up to this value.
   private static let retryPause = Duration.seconds(1)
   private static let quickRetryPause = Duration.milliseconds(20)
 
+  /// The scheduled retry of a group whose move has failed.
   private struct Retry {
     let goal: SyncedGroup
     let due: Instant
@@ -35,7 +36,8 @@ final class GroupClaims: Sendable {
 
   private let state = Mutex(State())
 
-  /// The first of them that no task brings and that need not wait. It is to be finished.
+  /// Claims the first of `goals` that no other task is moving and that is not backing off. The caller must call
+  /// `finish` afterwards.
   package func take(from goals: [SyncedGroup], at now: Instant) -> SyncedGroup? {
     state.withLock { state in
       let goal = goals.first { goal in
@@ -52,7 +54,7 @@ final class GroupClaims: Sendable {
 
   func isRescued(_ goal: SyncedGroup) -> Bool { state.withLock { $0.rescuedEpochs[goal.group] == goal.epoch } }
 
-  /// When the next group that was still waiting at that time may be tried again.
+  /// Returns the earliest retry that is scheduled after `time`.
   func nextRetry(after time: Instant) -> Instant? {
     state.withLock { $0.retries.values.map(\.due).filter { $0 > time }.min() }
   }

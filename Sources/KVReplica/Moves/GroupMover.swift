@@ -4,13 +4,14 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// Brings the groups that move to this node up to what their present owners hold, key by key.
+/// The worker that copies the groups that move to this disk from their present owners, key by key.
 struct GroupMover: Worker {
-  /// How many groups come at a time, so that one is asked about while the values of another come, and how many values of
-  /// each: small ones wait for the disk most of the time, and it makes several durable at once.
+  /// The number of groups that move concurrently, so that one is listed while the values of another are transferred.
+  /// `width` is the number of concurrent values in each group: small values mostly wait for the disk, which can sync
+  /// several at once.
   static let groupWidth = 2
   private static let width = 4
-  /// How often a full disk is asked for its room.
+  /// The interval at which a full disk's free space is checked.
   private static let shortagePace = Duration.seconds(1)
 
   private let layouts: LayoutStore
@@ -33,13 +34,13 @@ struct GroupMover: Worker {
   }
 
   var events: [Event] { [layouts.changes] }
-  /// Counts that change while groups are on their way.
+  /// Counters that change while moves make progress.
   var progress: [Int] { [keys.pace.totalBytes, claims.rescuedCount] }
 
   mutating func begin() async { await step() }
 
-  /// Brings one group after another, of those that move by the layout of the moment: a large value in one of them does not
-  /// keep the nodes from letting further ones move.
+  /// Moves one group after another, reading the current layout each time, so that a large value in one group does not
+  /// keep the nodes from starting further groups.
   mutating func step() async {
     var (hasNews, now) = (await reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
@@ -51,7 +52,7 @@ struct GroupMover: Worker {
       claims.finish(goal, attempt, at: now)
       hasNews = hasNews || attempt == .arrived || moves.lacksRoom
     }
-    // The host that decides what follows need not wait until every host is told anyway.
+    // Notify the proposer now, so that it need not wait for the next regular heartbeat.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
     if moves.lacksRoom { pace = min(pace, Self.shortagePace) }
@@ -59,12 +60,12 @@ struct GroupMover: Worker {
 
   private func reviewShortage() async -> Bool {
     guard moves.lacksRoom else { return false }
-    // What is left of a group when it moves again would go to aside/, and take room there.
+    // Wait for the sweep: the leftovers of a group that moves again would go to aside/, and occupy space there.
     let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await store.freeSpace.roomBytes() ?? 0 : 0
     return moves.reviewShortage(roomBytes: roomBytes)
   }
 
-  /// The last copies of all groups come before any other value.
+  /// Returns the groups to move, ordered so that the last copies of all groups are fetched before any other value.
   private func goals(_ layout: Layout) -> [SyncedGroup] {
     let awaited = moves.awaitedGroups(layout)
     return awaited.filter { !claims.isRescued($0) } + awaited.filter(claims.isRescued)
@@ -89,7 +90,8 @@ struct GroupMover: Worker {
     }
   }
 
-  /// Brings only the last copies of a group. An obstacle that lasts is left to the attempt at the whole group, which reports it.
+  /// Fetches only the last copies of a group. A persistent obstacle is left to the attempt at the whole group, which
+  /// reports it.
   private func rescue(_ group: Int, to member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
     do throws(MoveObstacle) { try await bring(group, to: member, layout, only: \.mayBeLastCopy) } catch {
       if case .staleLayout = error { return .staleLayout }
@@ -97,10 +99,11 @@ struct GroupMover: Worker {
     return .rescued
   }
 
-  /// Finds out what the present owners have decided, and takes that over. The floors of what they may have forgotten stay
-  /// theirs: who becomes an owner begins with nothing, under an epoch of which nothing that was asked earlier is a part, so
-  /// that no ACCEPT or LEARN from before a deletion that they have forgotten reaches it. What can reach it was asked under
-  /// this epoch, of owners who hold the deletion still, or whose floor is above it.
+  /// Determines the values that the present owners have chosen in a group, and copies them to this disk.
+  ///
+  /// The owners' floors for purged tombstones are not copied. A new owner starts empty and under a new epoch, which
+  /// excludes all earlier requests, so no ACCEPT or LEARN from before a purged deletion can reach it. Any request that
+  /// can reach it was made under this epoch, to owners that still hold the tombstone or whose floor is above it.
   private func bring(
     _ group: Int, to member: Member, _ layout: Layout, only isWanted: (GroupSurvey.Finding) -> Bool = { _ in true }
   ) async throws(MoveObstacle) {
@@ -117,7 +120,7 @@ struct GroupMover: Worker {
         for (source, answer) in await ask(questions, of: group, for: member, layout) {
           switch answer {
           case .held(let page, let isLast)?: survey.take(page, isLast: isLast, from: source)
-          // The disk that has replaced a source answers so for good.
+          // A disk that has replaced a source gives this response permanently.
           case .otherLayout? where !layouts.plan.departed(from: layout).contains(source):
             isOutdated = true
             survey.fall(silent: source)
@@ -139,7 +142,7 @@ struct GroupMover: Worker {
     layout.members.filter { members.contains($0.member) }.map(\.name).joined(separator: ", ")
   }
 
-  /// Asks all of them at once.
+  /// Sends all listing requests concurrently, and returns each source's response.
   private func ask(
     _ questions: [GroupSurvey.Question], of group: Int, for member: Member, _ layout: Layout
   ) async -> [(source: Member, NodeAnswer?)] {
@@ -157,7 +160,7 @@ struct GroupMover: Worker {
     return await keys.acceptors.peers.ask(.held(question), of: question.source, cluster)
   }
 
-  /// Takes over some keys, a few at a time. Begins no more once one cannot be had.
+  /// Copies the keys, a few at a time. Starts no further key after one has failed.
   private func take(_ findings: [GroupSurvey.Finding], _ layout: Layout) async throws(MoveObstacle) {
     var rest = findings[...]
     let obstacle = await withTaskGroup(of: MoveObstacle?.self) { group in

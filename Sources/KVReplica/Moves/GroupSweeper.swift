@@ -4,42 +4,43 @@ import KVLinux
 import KVStore
 import Logging
 
-/// Removes what has become others' once they have it.
+/// The worker that removes this disk's copies of keys that have moved away, once the new owners have them.
 struct GroupSweeper: Worker {
-  /// How long after a new layout the sweep begins: owners that do not have the layout yet would count as silent.
+  /// The delay between a new layout and the sweep. Owners that do not have the layout yet would count as silent.
   private static let layoutDelay = Duration.milliseconds(500)
-  /// How long after owners gave no answer they are asked again.
+  /// The delay before owners that did not respond are asked again.
   private static let retryPause = Duration.seconds(10)
-  /// After a disk error the pause is doubled up to this: the error may last, and each sweep may walk the group.
+  /// The limit of the pause, which doubles after each disk error. The error may persist, and each sweep may scan the
+  /// whole group.
   private static let failurePauseMax = Duration.seconds(300)
 
-  /// What its owners say of a key that lies here.
+  /// The owners' verdict on a key that is stored on this disk.
   private enum Word {
-    /// Most of them hold what lies here at that ballot, or something later.
+    /// A majority holds the local version, which has this ballot, or a later one.
     case taken(Ballot)
-    /// Most of them hold nothing, or something earlier.
+    /// A majority holds nothing, or an earlier version.
     case lacked(AcceptedVersion)
-    /// The same version is damaged here and there.
+    /// The version is damaged both here and on the owners.
     case lost(Ballot)
-    /// It is gone here, or its bytes are damaged there.
+    /// The local copy no longer exists, or the bytes are damaged on an owner.
     case doubtful
     case silence
   }
 
-  /// What came of sweeping a group.
+  /// The result of sweeping a group.
   private struct Outcome {
     var isAnswered = true
     /// The first error of this disk.
     var failure: StoreError?
 
-    /// Makes one change. If it fails, the others are still made.
+    /// Makes one change, and records its error instead of throwing, so that the remaining changes are still made.
     mutating func attempt(_ change: () async throws(StoreError) -> Void) async {
       do throws(StoreError) { try await change() } catch { failure = failure ?? error }
     }
   }
 
-  /// The groups in which the disk has failed. They do not count as unswept, or one bad file would keep a change of the list
-  /// from ending.
+  /// The groups in which the disk has failed. They do not count as unswept, because one bad file would then keep a
+  /// change of the member list from finishing.
   private struct Failures {
     var groups: Set<Int> = []
     var pause = GroupSweeper.retryPause
@@ -96,7 +97,7 @@ struct GroupSweeper: Worker {
   private mutating func note(_ failure: StoreError, in group: Int) {
     failures.groups.insert(group)
     failures.due = .after(failures.pause)
-    // The layout has changed, which is no fault.
+    // The layout has changed, which is not an error.
     if case .shared = failure { return }
     let text = "values that have moved to other hosts cannot be removed, which is tried again: \(failure.reason)"
     if failures.logged.note(text, at: .now) { logger.warning("\(text)") }
@@ -134,7 +135,7 @@ struct GroupSweeper: Worker {
             asideCount += 1
           }
         case .lost(let ballot): _ = try await store.acceptor.setAside(key, holding: ballot, if: isCurrent)
-        // It was left behind in another way than by a move, and is for a person to decide about.
+        // The copy was not left behind by a move, so an administrator must decide about it.
         case .lacked, .doubtful: break
         case .silence: isAnswered = false
         }
@@ -145,8 +146,8 @@ struct GroupSweeper: Worker {
     return outcome
   }
 
-  /// What the key's owners say of what lies here. Only that most of them hold the same, or something later, with its
-  /// bytes, says that this can be removed.
+  /// Asks the key's owners about this disk's copy. The result is `.taken`, which allows the removal, only if a majority
+  /// holds the same or a later version with its bytes.
   private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
     guard let held = try await acceptors.store.records.held(key) else { return .doubtful }
     var (taking, silent, unable, damaged) = (0, 0, 0, 0)
@@ -168,8 +169,8 @@ struct GroupSweeper: Worker {
     return damaged > 0 ? .doubtful : .lacked(held)
   }
 
-  /// Where a round about what was there already has come to no owner but this node, the others hold it at an earlier ballot:
-  /// the bytes are the same.
+  /// Returns whether an owner's version makes the local one redundant. A round that proposed an existing value again
+  /// may have reached only this node. The other owners then hold the same bytes at an earlier ballot.
   private static func isTaken(_ held: AcceptedVersion, by theirs: AcceptedVersion) -> Bool {
     theirs.ballot >= held.ballot
       || theirs.descriptor.upload == held.descriptor.upload && theirs.descriptor.checksum == held.descriptor.checksum

@@ -2,13 +2,14 @@ import KVCluster
 import KVCore
 import KVStore
 
-/// Keys that cannot move by the usual rules. One bad file must not hold up its group, and with it all later changes of the layout.
+/// Salvaging keys that cannot move by the usual rules. One bad file must not block its group, and with it all later
+/// layout changes.
 extension KeySync {
-  /// False if the key has to be tried again.
+  /// Records the best available version of a key for which no round succeeds. Returns false if the key must be retried.
   func salvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Bool {
     let key = finding.key
     do throws(StoreError) { _ = try await store.records.held(key) } catch {
-      // This disk has no vote about the key while its file is bad, and the status says so.
+      // This disk does not vote on the key while its file is bad, and the status reports that.
       return error.isDiskFault && store.files.readFailures.isBad(key)
         && layout.view(of: key.slot).nextOwners?.count != 1
     }

@@ -3,13 +3,13 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Why something that moves is not here yet.
+/// The reason why a moving key or group has not arrived yet.
 enum MoveObstacle: Error {
-  /// A `StaleLayout`, or something else that passes by itself.
+  /// A `StaleLayout`, or another transient condition.
   case staleLayout
-  /// Something that the administrator is told of.
+  /// An obstacle that is reported to the administrator.
   case blocked(String)
-  /// The same, if it is that this disk is full. Other groups may make room.
+  /// This disk is full. Moving other groups may free space.
   case noRoom(String)
 }
 
@@ -19,12 +19,12 @@ struct KeySync: Sendable {
   /// The result of `bring`.
   enum Bytes {
     case fetched(from: Member)
-    /// They are here already, or there are none.
+    /// The bytes are already on this disk, or the version has none.
     case present
     /// The disk holds this version with its bytes, or a later version.
     case current
     case missing
-    /// This disk cannot tell what it has.
+    /// This disk cannot read its own state of the key.
     case failed(StoreError)
 
     var source: Member? { if case .fetched(let source) = self { source } else { nil } }
@@ -56,8 +56,8 @@ struct KeySync: Sendable {
     return .missing
   }
 
-  /// Has this disk accept a chosen version, under the layout in which the owners were asked (`datesLessons`). Nil if the disk has no
-  /// vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
+  /// Makes this disk accept a chosen version, under the layout in which the owners were asked (`datesLessons`). Returns
+  /// nil if the disk has no vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
   func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil, mayLackBytes: Bool = false) async
     -> RegisterAnswer?
   {
@@ -69,18 +69,19 @@ struct KeySync: Sendable {
   }
 }
 
-/// Keys that move here. Unlike `KeyRepair`, a move needs only a quorum of the owners, and does not repair the others.
+/// Moving keys to this disk. Unlike `KeyRepair`, a move needs only a quorum of the owners, and does not repair the
+/// others.
 extension KeySync {
   private static let attemptsMax = 5
-  /// Several new owners may settle one key: they do not go on in step.
+  /// The base of the random backoff, which keeps several new owners that settle one key from retrying in lockstep.
   private static let pauseMilliseconds = 20
 
-  /// What is decided about a key, and the owners that may have its bytes.
+  /// The chosen version of a key, and the owners that may have its bytes.
   private typealias Chosen = (held: HeldKey, holders: [Member])
 
-  /// Does what a survey has found to be done.
+  /// Copies the key that a survey has found to this disk, and salvages it if that fails.
   func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
-    // Its rounds could take over a minute to fail.
+    // Salvage an unreadable key first, because its rounds could take over a minute to fail.
     if case .unreadable = finding, await salvage(finding, layout) { return }
     do throws(MoveObstacle) { try await takeChosen(finding, layout) } catch {
       if case .noRoom = error { throw error }
@@ -106,12 +107,13 @@ extension KeySync {
     throw .blocked("no intact copy of '\(key)' is available")
   }
 
-  /// False if a round is needed, or no holder sends the bytes.
+  /// Fetches and accepts a chosen version. Returns false if a round is needed, or no holder sends the bytes.
   private func take(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
-    // The owner that comes first is not asked for everything.
+    // Shuffle the holders, so that the first owner does not serve every fetch.
     let bytes = await bring(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
     if case .current = bytes {
-      // The old owners delete their copies on this word, and a file can be seen before its sync has succeeded.
+      // The old owners delete their copies once this disk reports the group, and a file is visible before its sync has
+      // succeeded.
       guard await isDurable(held.key) else { throw .blocked("this node's store does not take '\(held.key)'") }
       // A later version may be here without its bytes.
       return (try? await store.records.held(held.key))?.hasBytes ?? true
@@ -122,15 +124,16 @@ extension KeySync {
     case .done?:
       if case .fetched = bytes { acceptors.peers.metrics.countMovedValue() }
       return true
-    // It was written meanwhile, or so much was forgotten here that only a round can tell.
+    // The key was written meanwhile, or the ballot is below this disk's floor, so that only a round can decide.
     case .outbid?, .lacksBytes?: return false
     case .some: throw .blocked("this node's store does not take '\(held.key)'")
     case nil: throw .staleLayout
     }
   }
 
-  /// Records a version that this owner had missed before the move, and still has no room for. Otherwise a full host would block
-  /// the very groups that make room on it. Repair fetches the bytes later. False if a round is needed first.
+  /// Records, without its bytes, a version that this owner had missed before the move and still has no space for.
+  /// Otherwise a full host would block the very groups whose move frees its space. Repair fetches the bytes later.
+  /// Returns false if a round is needed first.
   private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
   {
     let view = layout.view(of: held.key.slot)
@@ -140,7 +143,7 @@ extension KeySync {
     var (holders, isAwaited) = ([Member](), false)
     for (member, reply) in await coordinator.answers(to: .read, held.key, of: next, layout) {
       if case .staleLayout = reply { throw .staleLayout }
-      // An owner that has not come as far as this layout will.
+      // An owner that does not have this layout yet will get it soon.
       if case .aside = reply { isAwaited = true }
       guard case .answer(.holds(let state), member) = reply else { continue }
       if state.ballot >= held.ballot, state.held?.hasBytes == true {
@@ -156,10 +159,11 @@ extension KeySync {
     return true
   }
 
-  /// Waits for a change of the key that is in progress. False if a sync has failed.
+  /// Waits for any change of the key that is in progress. Returns false if a sync has failed.
   private func isDurable(_ key: Key) async -> Bool { await acceptors.registers.heldBallot(of: key) != nil }
 
-  /// Makes certain what is decided, and reads that: the round's quorum may be without this node. Nil if there is nothing.
+  /// Runs a round so that the key's value is chosen, and then reads that value, because the round's quorum may not
+  /// include this node. Returns nil if the key has no value.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {
     for attempt in 1...Self.attemptsMax {
       // A disk that holds nothing of the key refuses to learn a ballot below its floor.

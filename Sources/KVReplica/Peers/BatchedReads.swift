@@ -5,7 +5,7 @@ import Synchronization
 
 /// Reads that share their messages with concurrent ones.
 extension PeerClient {
-  /// A small value from the memory of its only owner; nil if a relayed GET has to ask for it.
+  /// Reads a small value from the memory of its only owner. Returns nil if the caller must use a relayed GET instead.
   nonisolated(nonsending) package func smallValue(of key: Key, at owner: Peer, _ cluster: Cluster) async -> SmallValue?
   {
     guard forecast.expectsSmall(from: owner.name), let epoch = cluster.topology.epoch(ofOneOwned: key.slot)
@@ -27,15 +27,17 @@ extension PeerClient {
   }
 }
 
-/// A guess whether a peer's next value is small. Only the owner knows, and to ask for a large one in a batch wastes a round trip.
+/// Predicts whether a peer's next value is small. Only the owner knows the size, and requesting a large value in a
+/// batch wastes a round trip.
 package final class SizeForecast: Sendable {
-  /// A full batch of values of this size fits in an answer.
+  /// The size limit of a small value. A full batch of such values fits in one response.
   static let smallBytesMax = 16 << 10
-  /// How many values in a row must have been small; many more after a batch has failed.
+  /// The number of consecutive small values after which batching begins. Many more are required after a batch has
+  /// failed.
   static let streakMin = 8
   private static let streakMinAfterFailure = 10_000
 
-  /// By the name of the peer.
+  /// The number of consecutive small values, by peer name.
   private let streaks = Mutex<[String: Int]>([:])
 
   func expectsSmall(from peer: String) -> Bool { streaks.withLock { $0[peer, default: 0] >= Self.streakMin } }
@@ -45,10 +47,11 @@ package final class SizeForecast: Sendable {
     streaks.withLock { $0[peer] = byteCount <= Self.smallBytesMax ? min($0[peer, default: 0] + 1, Self.streakMin) : 0 }
   }
 
-  /// Records the answers to a batch; nil if there were none.
+  /// Records the responses to a batch. `answers` is nil if the batch failed.
   func note(_ answers: [ValueAnswer]?, from peer: String) {
     guard let answers else { return streaks.withLock { $0[peer] = Self.streakMin - Self.streakMinAfterFailure } }
-    // Most are asked for twice: there are no such values, or they are not in the owner's memory.
+    // Stop batching if most values had to be requested twice, because they do not exist or are not in the owner's
+    // memory.
     if answers.count(where: { $0 == .alone }) > answers.count / 2 { streaks.withLock { $0[peer] = 0 } }
   }
 

@@ -6,23 +6,25 @@ import Synchronization
 /// The batches in which all disks of this host ask other owners for their votes about different keys.
 final class VoteBatches: Sendable {
   typealias Votes = Batcher<DiskQuestion, DiskAnswer.Vote>
-  /// Called once, with nil if there is no answer.
+  /// Receives a vote. Called exactly once, with nil if there is no response.
   typealias Listener = @Sendable (ReadAnswer?) -> Void
 
-  /// A full batch of values of this size fits in a message.
+  /// The size limit of a value in a batch. A full batch of such values fits in one message.
   private static let contentBytesMax = 16 << 10
-  /// How many votes of one member may be in batches. The others make a majority without a slow one, so nothing else limits them.
+  /// The maximum number of batched votes that may be outstanding at one member. Nothing else limits them, because the
+  /// other owners form a majority without a slow member.
   private static let outstandingMax = 1024
 
-  /// Reads and promises mostly take no disk, and must not wait for the syncs of acceptances.
+  /// Reads and promises have their own batchers: they rarely need the disk, and must not wait for the syncs of
+  /// acceptances.
   fileprivate let reads: Votes
   private let promises: Votes
   private let acceptances: Votes
   private let outstanding = Mutex<[Member: Int]>([:])
-  /// For votes that go alone, each of which takes a connection.
+  /// The queues for unbatched votes, each of which occupies a connection.
   fileprivate let alone: TaskQueues<Lane>
 
-  /// The votes of one member that may wait for each other.
+  /// Identifies a queue of unbatched votes for one member. Votes that may fetch a value have a separate queue.
   fileprivate struct Lane: Hashable {
     let member: Member
     let mayFetch: Bool
@@ -34,7 +36,8 @@ final class VoteBatches: Sendable {
     alone = TaskQueues(runningMax: 32, waitingMax: 1024, backgroundTasks)
   }
 
-  /// Nil if the question goes alone. A batch waits for its slowest vote, so none in it may have to fetch a value.
+  /// Returns the batcher for a request, or nil if it must be sent alone. A batch waits for its slowest vote, so it must
+  /// not contain one that may have to fetch a value.
   fileprivate func batcher(for question: RegisterQuestion) -> Votes? {
     switch question.request {
     case .prepare: return promises
@@ -45,7 +48,7 @@ final class VoteBatches: Sendable {
     }
   }
 
-  /// False if too many are outstanding. Otherwise `end` must follow.
+  /// Counts a vote as outstanding. Returns false if too many are; otherwise the caller must call `end` later.
   fileprivate func begin(at member: Member) -> Bool {
     outstanding.withLock { counts in
       guard counts[member, default: 0] < Self.outstandingMax else { return false }
@@ -58,14 +61,14 @@ final class VoteBatches: Sendable {
 }
 
 extension PeerClient {
-  /// Asks another owner what it holds of a key.
+  /// Asks another owner which version of a key it holds.
   func read(_ question: ReadQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener)
   {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
     ask(.read(question), of: peer, in: votes.reads, cluster, listener)
   }
 
-  /// Asks another owner for its vote, if possible in one message with concurrent questions.
+  /// Requests another owner's vote, batched with concurrent requests if possible.
   func vote(
     _ question: RegisterQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener
   ) {
@@ -76,17 +79,18 @@ extension PeerClient {
     guard votes.begin(at: member) else { return listener(nil) }
     ask(.register(question), of: peer, in: batcher, cluster) { answer in
       self.votes.end(at: member)
-      // Any vote may be asked for twice.
+      // Votes are idempotent, so the request can be sent again.
       if answer == .busy { self.voteAlone(question, of: member, peer, cluster, listener) } else { listener(answer) }
     }
   }
 
-  /// Whether the disk's votes may be in one message with those of its host's other disks. An unhealthy one would hold them up.
+  /// Returns whether the disk's votes may share a message with those of its host's other disks. An unhealthy disk would
+  /// delay them.
   func sharesMessages(_ peer: Peer) -> Bool {
     watch.has(.hostBatches, peer) && !isLocal(peer) && health.state(of: peer) == .healthy && !watch.isSuspect(peer)
   }
 
-  /// Asks disks of one host in one message; nil if it gives no answer.
+  /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.
   func votes(on questions: [DiskQuestion], at host: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
     let began = Instant.now
     let reply = await reply(to: .disks(questions), of: host, cluster)
@@ -119,7 +123,7 @@ extension PeerClient {
     }
   }
 
-  /// The questions are all reads, or none is.
+  /// Requests a batch of votes from one disk. The batch must contain either only reads or no reads.
   private func votes(on votes: [DiskQuestion.Vote], ofOne disk: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
     if votes.count == 1 { return [DiskAnswer.Vote(await ask(votes[0].alone, of: disk, cluster))] }
     let reads = votes.compactMap { if case .read(let question) = $0 { question } else { nil } }
@@ -136,7 +140,7 @@ extension PeerClient {
     _ listener: @escaping VoteBatches.Listener
   ) {
     let send: BackgroundTasks.Errand = { listener(ReadAnswer(await self.ask(.register(question), of: peer, cluster))) }
-    // A request to a suspect fails at once, and must not wait behind those that hang.
+    // A request to a suspect peer fails at once, and must not queue behind requests that hang.
     let isTaken =
       watch.isSuspect(peer)
       ? backgroundTasks.take(about: member, send)
@@ -146,7 +150,7 @@ extension PeerClient {
 }
 
 extension ReadAnswer {
-  /// The answer to a single vote, as it stands in a batch; nil if it is none.
+  /// Converts the response to a single vote into the form that a batch uses. Fails if the response is not a vote.
   init?(_ answer: NodeAnswer?) {
     switch answer {
     case .register(let answer, let member)?: self = .register(answer, member)
@@ -157,7 +161,7 @@ extension ReadAnswer {
 }
 
 extension DiskAnswer.Vote {
-  /// The answer to a question that was asked alone.
+  /// Converts the response to a request that was sent alone.
   init(_ answer: NodeAnswer?) {
     switch answer {
     case .layout(let vote, let disk)?: self = .layout(vote, disk)

@@ -3,38 +3,40 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Batches of concurrent questions for one peer: a message costs more than many questions in it.
+/// Combines concurrent requests to one peer into batches, because a message costs more than many requests within it.
 ///
-/// A question is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never joins a message
-/// that has been sent, whose answer may predate an acknowledged write. A slow message stops counting, so that the file it waits for
-/// holds up no others.
+/// A request is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never
+/// joins a message that has already been sent, whose response may predate an acknowledged write. A slow message stops
+/// counting towards the limit, so that the file it waits for does not delay other requests.
 final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
-  /// Called once, with nil if there is no answer.
+  /// Receives a response. Called exactly once, with nil if there is no response.
   typealias Listener = @Sendable (Answer?) -> Void
-  /// Sends a message and returns an answer for each question; nil if the peer gave none.
+  /// Sends one message, and returns a response for each request, or nil if the peer did not respond.
   typealias Sender = @Sendable ([Question]) async -> [Answer]?
 
-  /// The questions that may share a message. Each executor has its own: to wake another thread costs more than a batch saves.
+  /// Identifies the requests that may share a message. Each executor has its own routes, because waking another thread
+  /// costs more than batching saves.
   struct Route: Hashable {
     private let name: String
     private let isOfAllDisks: Bool
     private let executor: ObjectIdentifier
 
-    /// The route to the disk of that name, or to all disks of that host.
+    /// Creates the route to the named disk, or to all disks of the named host.
     init(to name: String, isOfAllDisks: Bool = false, from executor: IOExecutor) {
       (self.name, self.isOfAllDisks, self.executor) = (name, isOfAllDisks, ObjectIdentifier(executor))
     }
   }
 
-  /// How many messages of a route may be in flight that are not slow yet, and how many in all.
+  /// The maximum number of a route's in-flight messages that are not slow yet. `inFlightMax` includes the slow ones.
   private static var promptMax: Int { 2 }
   private static var inFlightMax: Int { 16 }
-  /// How many questions of a route may wait. Further ones get no answer.
+  /// The maximum number of requests that may wait on a route. Further requests fail with nil.
   static var waitingMax: Int { 2048 }
 
+  /// The requests of one message, with their listeners.
   private struct Batch {
     let questions: [Question]
-    /// Those of each question.
+    /// The listeners of each request, in the order of `questions`.
     let listeners: [[Listener]]
     let send: Sender
 
@@ -46,23 +48,24 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
     }
   }
 
+  /// The waiting requests and in-flight messages of one route.
   private struct Queue {
-    /// In the order of their arrival, equal ones once.
+    /// The waiting requests in order of arrival, without duplicates.
     private var waiting: [Question] = []
     private var listeners: [Question: [Listener]] = [:]
     private var readerCount = 0
-    /// That of the latest question, which has the latest snapshot of the cluster.
+    /// The sender of the latest request, which has the newest snapshot of the cluster.
     private var send: Sender?
     /// When each task sent its message.
     var inFlight: [Int: Instant] = [:]
     private var lastTask = 0
-    /// The task that has yet to take its first batch, and so will find whatever comes until then.
+    /// The task that has not taken its first batch yet, and so will send all requests that arrive until then.
     var startingTask: Int?
 
-    /// Whether questions wait for a message in flight.
+    /// Whether requests are waiting for an in-flight message to finish.
     var isHeldUp: Bool { !waiting.isEmpty && startingTask == nil }
 
-    /// False if the queue is full.
+    /// Queues a request. Returns false if the queue is full.
     mutating func add(_ question: Question, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
       guard readerCount < waitingMax else { return false }
       if listeners[question] == nil { waiting.append(question) }
@@ -72,7 +75,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
       return true
     }
 
-    /// The number of a further task that sends messages; nil if there are enough.
+    /// Registers another sending task, and returns its id. Returns nil if there are enough tasks.
     mutating func beginTask(_ now: Instant, patience: Duration) -> Int? {
       guard startingTask == nil, inFlight.count < inFlightMax,
         inFlight.values.count(where: { now.since($0) < patience }) < promptMax
@@ -101,12 +104,13 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   private let queues = Mutex<[Route: Queue]>([:])
   private let watched = Mutex<Set<Route>>([])
 
-  /// A batch with fewer readers than `readersMin` is not sent, and a message is slow after `patience`.
+  /// A batch with fewer than `readersMin` listeners is not sent, and its listeners get nil. A message counts as slow
+  /// after `patience`.
   init(backgroundTasks: BackgroundTasks, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
     (self.backgroundTasks, self.readersMin, self.patience) = (backgroundTasks, readersMin, patience)
   }
 
-  /// Adds a question to the route's next batch.
+  /// Adds a request to the route's next batch.
   func ask(_ question: Question, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
     let (isQueued, task, isHeldUp) = queues.withLock { queues -> (Bool, Int?, Bool) in
       guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil, false) }
@@ -116,7 +120,8 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
     if let task { start(task, route) } else if isHeldUp { watch(route) }
   }
 
-  /// Sends what still waits once the messages before it have become slow. No further question may come to do that.
+  /// Starts a timer that sends the waiting requests once the messages ahead of them have become slow. Without it, they
+  /// would wait for a further request, which may never come.
   private func watch(_ route: Route) {
     guard watched.withLock({ $0.insert(route).inserted }) else { return }
     let isStarted = backgroundTasks.spawn { [self] in
@@ -134,17 +139,17 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
 
   private func start(_ task: Int, _ route: Route) {
     let isStarted = backgroundTasks.spawn {
-      // Requests that have arrived by now may add their questions.
+      // Yield, so that client requests that have already arrived can join the batch.
       await IOExecutor.yield()
       while let batch = self.next(route, for: task) {
         batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.questions))
       }
     }
-    // The node stops.
+    // The node is stopping.
     if !isStarted { while let batch = next(route, for: task) { batch.deliver(nil) } }
   }
 
-  /// The batch that a task sends next; nil ends the task.
+  /// Returns the batch that a task sends next, or nil if the task must end.
   private func next(_ route: Route, for task: Int) -> Batch? {
     queues.withLock { queues in
       guard var queue = queues.removeValue(forKey: route) else { return nil }

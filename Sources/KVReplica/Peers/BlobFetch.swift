@@ -5,14 +5,15 @@ import KVLinux
 import KVStore
 import KVWire
 
-/// The one way in which the bytes of a blob come from another member into a staged file, be it whole there or still arriving.
+/// Downloads a blob from another member into a staged file. All such downloads use this type, whether the member has
+/// the whole blob or is still receiving it.
 package struct BlobFetch: ~Copyable {
   private let request: ValueRequest
   private let link: PeerLink
   private let answer: HTTPResponseHead
   private var connection: PeerConnection
 
-  /// Asks the member, and waits for the head of its answer.
+  /// Sends the request to the member, and waits for the response head.
   package init(_ request: ValueRequest, over link: PeerLink, _ cluster: Cluster, within timeout: Duration? = nil)
     async throws(ExchangeError)
   {
@@ -24,14 +25,16 @@ package struct BlobFetch: ~Copyable {
     self.connection = connection
   }
 
-  /// What the member says of a whole blob.
+  /// Returns the member's response to a request for a complete blob.
   mutating func response() async throws(ExchangeError) -> Response {
     try await link.response(answer, to: request, isAllSent: true, &connection)
   }
 
-  /// Appends what the member sends, and returns whether it has sent all. Fails only if this disk does, or `isWanted`.
+  /// Appends the bytes that the member sends, and returns whether all of them arrived. Throws only if this disk fails
+  /// or `isWanted` throws.
   ///
-  /// `isWanted` is asked before each piece, and `moved` gets its length. `wait` returns false to give the member up.
+  /// `isWanted` is called before each piece, and `moved` afterwards with its length. `wait` returns false to abandon
+  /// the transfer.
   package consuming func run(
     into value: inout StagedValue, while isWanted: () throws(ExchangeError) -> Bool = { true },
     wait: (borrowing Stream) async -> Bool, moved: (Int) async -> Void
@@ -51,7 +54,7 @@ package struct BlobFetch: ~Copyable {
         if await !wait(connection.stream) { return false }
         continue
       }
-      // The next owner of a chain hears of the bytes before this task gives way.
+      // Notify the next owner in a chain of the new bytes before this task yields.
       await moved(count)
       await turn.moved(count)
     }

@@ -5,29 +5,29 @@ import Synchronization
 
 /// A disk of this host, as the target of messages.
 package protocol LocalMember: AnyObject, Sendable {
-  /// Nil if the disk cannot answer.
+  /// Handles a message. Returns nil if the disk cannot answer.
   nonisolated(nonsending) func take(_ question: NodeQuestion) async -> NodeAnswer?
-  /// Nil if the vote would have to wait for the disk.
+  /// Returns the vote if it is available without waiting for the disk, and otherwise nil.
   func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer?
 }
 
-/// The calls to this host's disks. A system call on a disk that hangs cannot be cancelled, so each call is a task of its own, and the
-/// caller waits for it only until a deadline.
+/// Runs calls to this host's own disks. A system call on a hung disk cannot be cancelled, so each call runs as a
+/// separate task, for which the caller waits only until a deadline.
 package final class LocalCalls: Sendable {
-  /// The handler of a disk's messages, by the disk's number; nil while it is out of service.
+  /// Returns the message handler of the disk with the given number, or nil while that disk is out of service.
   package typealias Handlers = @Sendable (Int) -> (any LocalMember)?
 
-  /// The host's: calls must outlive a disk that is taken out of service.
+  /// The host's tasks rather than a disk's, because calls must outlive a disk that is taken out of service.
   package let backgroundTasks: BackgroundTasks
   let handler: Handlers
-  /// By disk, with those that no caller waits for any more.
+  /// The number of running calls for each disk, including calls that no caller waits for any more.
   private let counts = Mutex([Int](repeating: 0, count: MemberName.diskNumbers.upperBound + 1))
 
   init(_ backgroundTasks: BackgroundTasks, handlers: @escaping Handlers) {
     (self.backgroundTasks, handler) = (backgroundTasks, handlers)
   }
 
-  /// Starts a call. False if the disk has too many, or the node is stopping.
+  /// Starts a call. Returns false if the disk has too many calls or the node is stopping.
   package func start(atDisk number: Int, _ limits: Limits, _ call: @escaping @Sendable () async -> Void) -> Bool {
     // A client's request may lead to a vote and to a listing at the same disk.
     let countMax = 3 * max(limits.connectionsMax, 256)
@@ -44,9 +44,9 @@ package final class LocalCalls: Sendable {
   }
 }
 
-/// A disk of this host is judged by its calls as another host is by its connections.
+/// Calls to a local disk. Their outcomes determine the disk's health, as connections do for another host.
 extension PeerLink {
-  /// Starts a call to the disk, unless it has kept earlier ones waiting.
+  /// Starts a call to the disk. Fails at once if the disk is suspect because earlier calls timed out.
   package func startCall(_ call: @escaping @Sendable () async -> Void) throws(ExchangeError) {
     try checkReacts()
     guard peers.calls.start(atDisk: peer.diskNumber, limits, call) else {
@@ -54,7 +54,7 @@ extension PeerLink {
     }
   }
 
-  /// The next message of a call, by default within `IdleTimeout=`.
+  /// Returns the next message of a call. The default timeout is `IdleTimeout=`.
   nonisolated(nonsending) package func next<Message>(of messages: Mailbox<Message>, within timeout: Duration? = nil)
     async throws(ExchangeError) -> Message
   {

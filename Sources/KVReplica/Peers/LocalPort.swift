@@ -2,10 +2,11 @@ import KVCore
 import KVLinux
 import KVWire
 
-/// The way for streams from one disk of this host to another: a pair of sockets inside the process, with no port, handshake or
-/// signature. Copies and moves use it, with the same timeouts and failover as between hosts. Other requests are `LocalCalls`.
+/// Carries streams between two disks of this host over a socket pair inside the process, with no port, handshake or
+/// signature. Copies and moves use it, with the same timeouts and failover as between hosts. Other requests use
+/// `LocalCalls`.
 package final class LocalPort: Sendable {
-  /// The other ends, to be served. Each has a task that waits for it, which bounds them.
+  /// The server ends of new connections. Their number is bounded, because each has a client task that waits for it.
   package let arrivals: AsyncStream<Handoff<Socket>>
   package let pool = PeerPool()
   private let entry: AsyncStream<Handoff<Socket>>.Continuation

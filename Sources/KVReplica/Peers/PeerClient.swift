@@ -12,15 +12,15 @@ package final class PeerClient: Sendable {
   package let calls: LocalCalls
   package let watch: PeerWatch
   package let slow: SlowPeers
-  /// The `MemberName` of the disk that asks.
+  /// Returns the `MemberName` of the disk that sends the requests.
   private let ownName: @Sendable () -> String
   package let names: PeerNames
   package let metrics: Metrics
-  /// What this node shows the others, where they have agreed on that.
+  /// Returns the cluster secret with which requests are signed, or nil if there is none.
   package let secret: @Sendable () -> ClusterSecret?
-  /// What connections to them are encrypted with; nil if they are not.
+  /// Returns the TLS context for connections to peers, or nil if they are not encrypted.
   package let tls: @Sendable () -> TLSContext?
-  /// Makes a connection. A simulation stands in for it.
+  /// Opens a connection. Simulations replace this function.
   let dial: Dialer
   /// Runs batches, and requests that outlive their callers.
   let backgroundTasks: BackgroundTasks
@@ -28,7 +28,8 @@ package final class PeerClient: Sendable {
   let votes: VoteBatches
   package let forecast = SizeForecast()
 
-  /// Connects to the first of the addresses that answers within a time, for a stream with that idle timeout.
+  /// Connects to the first of the addresses that responds within `timeout`, and returns a stream with the given idle
+  /// timeout.
   package typealias Dialer =
     @Sendable (_ addresses: [SocketAddress], _ timeout: Duration, _ idleTimeout: Duration) async throws(StreamError) ->
     Stream
@@ -50,11 +51,12 @@ package final class PeerClient: Sendable {
     self.metrics = metrics
     self.backgroundTasks = backgroundTasks
     votes = host?.votes ?? VoteBatches(backgroundTasks)
-    // For one client a relayed GET is as fast, and never asks in vain.
+    // For a single client, a relayed GET is just as fast and never wastes a round trip.
     valueReads = Batcher(backgroundTasks: backgroundTasks, readersMin: 2)
   }
 
-  /// The client of one of the host's further disks. It shares the connections, and what is known of other hosts.
+  /// Returns a client for one of the host's additional disks. It shares this client's connections and its knowledge of
+  /// other hosts.
   package func forDisk(_ name: @escaping @Sendable () -> String, backgroundTasks: BackgroundTasks) -> PeerClient {
     PeerClient(
       watch: watch, names: names, metrics: metrics, backgroundTasks: backgroundTasks, secret: secret, tls: tls,
@@ -64,10 +66,10 @@ package final class PeerClient: Sendable {
 
   package var health: PeerHealth { PeerHealth(watch: watch, slow: slow, ownName: ownName) }
 
-  /// Whether it is a disk of this host.
+  /// Returns whether the peer is a disk of this host.
   package func isLocal(_ peer: Peer) -> Bool { peer.host == MemberName.host(of: ownName()) }
 
-  /// Forgets everything, because the peer list has changed.
+  /// Discards the pooled connections and the recorded state of peers. Called when the peer list changes.
   package func clear() {
     pool.clear()
     watch.clear()
@@ -76,26 +78,25 @@ package final class PeerClient: Sendable {
   }
 }
 
-/// A question to another node whose answer is a text.
+/// A request to another node whose response is a text.
 package struct PeerQuestion: Sendable {
-  /// What it is about, for errors: `LIST`.
+  /// The subject that error messages name, such as `LIST`.
   package let subject: String
   package let head: HTTPRequestHead
   package let answerBytesMax: Int
 
-  /// A question with that head.
   package init(subject: String, head: HTTPRequestHead, answerBytesMax: Int) {
     (self.subject, self.head, self.answerBytesMax) = (subject, head, answerBytesMax)
   }
 }
 
-/// Asks other nodes questions. A test can stand in for it.
+/// Sends text requests to other nodes. This is a protocol so that tests can replace it.
 package protocol PeerQuestions: Sendable {
-  /// The text of the answer.
+  /// Sends the request, and returns the body of the response.
   func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8]
-  /// The error that an answer amounts to which is not the protocol.
+  /// Returns the error to throw for a response that violates the protocol.
   func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError
-  /// Whether that host is much slower than the others.
+  /// Returns whether the named host is much slower than the others.
   func isSlow(_ name: String) -> Bool
 }
 

@@ -6,21 +6,20 @@ import KVWire
 
 /// A connection to the owner of a key, which carries one exchange at a time.
 package struct PeerConnection: ~Copyable, Sendable {
-  /// The connection.
   package var stream: Stream
-  /// Whether it comes from the pool: the owner may have closed it meanwhile, which is no fault.
+  /// Whether the connection came from the pool. If so, the peer may have closed it meanwhile, which is not an error.
   package let isReused: Bool
   /// Whether another exchange may follow once this one is complete.
   private(set) var isReusable = true
 
-  /// Within what time an answer must have come; the idle timeout where nothing is said.
+  /// The time within which a response must arrive. If nil, the idle timeout applies.
   package var answerTimeout: Duration?
   private let acknowledgementTimeout: Duration
   private let signing: PeerSigning?
   private var isPatient = false
 
-  /// A node that has been cut off acknowledges nothing, and is to be given up as soon as one that cannot be connected
-  /// to: so what is sent must be acknowledged within that time.
+  /// Sent data must be acknowledged by TCP within `acknowledgementTimeout`. A node that has been cut off acknowledges
+  /// nothing, and should be detected as quickly as one that cannot be connected to.
   package init(_ stream: consuming Stream, isReused: Bool, acknowledgementTimeout: Duration, signing: PeerSigning?) {
     self.signing = signing
     if !isReused { stream.setAcknowledgementTimeout(acknowledgementTimeout) }
@@ -29,14 +28,15 @@ package struct PeerConnection: ~Copyable, Sendable {
     self.acknowledgementTimeout = acknowledgementTimeout
   }
 
-  /// Gives the other node time while a value is moved: it may be slow to take it, and its closed window counts as
-  /// silence too.
+  /// Extends the acknowledgement timeout to the idle timeout while a value is transferred. The peer may read slowly,
+  /// and a closed TCP window also counts as silence.
   package mutating func bePatient() {
     isPatient = true
     stream.setAcknowledgementTimeout(stream.idleTimeout)
   }
 
-  /// Sends a request's head and reads the answer's: for a value, 100 if the owner agrees to take it.
+  /// Sends a request head and reads the response head. For an upload, the status is 100 if the owner agrees to receive
+  /// the value.
   nonisolated(nonsending) package mutating func ask(_ head: HTTPRequestHead, _ body: [UInt8] = [])
     async throws(PeerError) -> HTTPResponseHead
   {
@@ -46,7 +46,7 @@ package struct PeerConnection: ~Copyable, Sendable {
     return try await receiveHead()
   }
 
-  /// Sends a body that the other node has asked for, and reads the text that it answers with.
+  /// Sends a body after the peer has responded with 100, and returns the body of the final response.
   nonisolated(nonsending) package mutating func exchange(
     _ body: [UInt8], _ head: HTTPRequestHead, bytesMax: Int
   ) async throws(PeerError) -> [UInt8] {
@@ -57,14 +57,14 @@ package struct PeerConnection: ~Copyable, Sendable {
     return text
   }
 
-  /// Reads a response's head, which must be there as soon as its first byte must: a node that sends it drop by drop is
-  /// no better than one that is silent.
+  /// Reads a response head. The timeout covers the whole head, because a node that sends it byte by byte is no better
+  /// than a silent one.
   nonisolated(nonsending) package mutating func receiveHead() async throws(PeerError) -> HTTPResponseHead {
     let answer: Result<HTTPResponseHead, HTTPSyntaxError>?
     do throws(StreamError) {
       answer = try await Messages().response(from: &stream, within: .whole(answerTimeout ?? stream.idleTimeout))
     } catch {
-      // A node that was killed has announced no end.
+      // A node that was killed closes the connection without a TLS close notification.
       if case .tls(let reason) = error, reason.isUnannouncedEnd, stream.unread.isEmpty { throw .closed }
       throw .stream(error)
     }
@@ -77,7 +77,8 @@ package struct PeerConnection: ~Copyable, Sendable {
     }
   }
 
-  /// What an answer's head, and the text of an error, amount to. A value's bytes are left to be read.
+  /// Converts a response head, and the body of an error, into a `Response`. The bytes of a value are left for the
+  /// caller to read.
   package mutating func response(
     _ head: HTTPResponseHead, to request: ValueRequest, _ owner: Peer
   ) async throws(PeerError) -> Response {
@@ -94,16 +95,16 @@ package struct PeerConnection: ~Copyable, Sendable {
       ?? .failure(PeerProtocol.failure(status: head.status, head.fields, text: text[...], from: owner))
   }
 
-  /// Rules out another exchange: the owner was not given all of a value.
+  /// Prevents the reuse of the connection, because the owner was not sent the whole value.
   package mutating func spoil() { isReusable = false }
 
-  /// Gives the connection up for another exchange.
+  /// Returns the stream for reuse by another exchange.
   package consuming func release() -> Stream {
     if isPatient { stream.setAcknowledgementTimeout(acknowledgementTimeout) }
     return stream
   }
 
-  /// Reads what follows a head; what is beyond so many bytes is left out, and the connection is not used again.
+  /// Reads a response body. A body longer than `bytesMax` is truncated, and the connection is then not reused.
   nonisolated(nonsending) package mutating func receiveText(
     _ head: HTTPResponseHead, requestMethod: String, bytesMax: Int
   ) async throws(PeerError) -> [UInt8] {

@@ -3,18 +3,19 @@ import KVDialect
 import KVHTTP
 import KVWire
 
-/// Why another node did not answer as it should.
+/// The reason why a request to another node got no valid response.
 package enum PeerError: Error {
-  /// It closed the connection before the first byte of an answer.
+  /// The peer closed the connection before the first byte of a response.
   case closed
-  /// The connection failed or stood still.
+  /// The connection failed or timed out.
   case stream(StreamError)
-  /// It took no request: the line of a node that has so many connections that it cannot even tell their dialect.
+  /// The peer refused the connection with an error line. A node does so if it has too many connections even to detect
+  /// their dialect.
   case turnedAway(reason: String)
-  /// What it says is not the protocol.
+  /// The response violates the protocol.
   case malformed(HTTPSyntaxError)
 
-  /// Tells from the bytes, which are no answer in HTTP.
+  /// Classifies received bytes that are not an HTTP response.
   init(notHTTP bytes: ArraySlice<UInt8>, _ error: HTTPSyntaxError) {
     let line = bytes.prefix { $0 != UInt8(ascii: "\n") }
     guard let reason = ClassicDialect.failureReason(line), line.count < bytes.count else {
@@ -33,7 +34,7 @@ package enum PeerError: Error {
     }
   }
 
-  /// Whether the other node did not react at all, which is worse than an answer that is wrong.
+  /// Whether the peer did not respond at all, which is worse than a wrong response.
   var isSilence: Bool {
     switch self {
     case .stream(.timedOut): true
@@ -42,8 +43,7 @@ package enum PeerError: Error {
     }
   }
 
-  /// Whether the other node has reacted, if only to say something else than what it should. A connection of the pool that
-  /// it closed earlier says nothing.
+  /// Whether the peer responded, even if wrongly. A pooled connection that the peer closed earlier does not count.
   var isReaction: Bool {
     switch self {
     case .turnedAway, .malformed: true
@@ -51,7 +51,7 @@ package enum PeerError: Error {
     }
   }
 
-  /// The error as it is counted.
+  /// The category under which the metrics count the error.
   package var kind: PeerFailure {
     switch self {
     case .malformed: .malformed
@@ -60,7 +60,7 @@ package enum PeerError: Error {
     }
   }
 
-  /// The error as it is told to the client that asked.
+  /// Returns the failure that is reported to the client.
   package func failure(_ subject: String, _ peer: Peer) -> Failure {
     let what =
       switch self {

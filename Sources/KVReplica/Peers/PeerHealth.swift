@@ -1,30 +1,30 @@
 import KVCluster
 import KVCore
 
-/// The judge of other hosts and of disks: how each is, and in which order the owners of a key are asked.
+/// Rates the health of other hosts and of disks, and decides in which order the owners of a key are asked.
 ///
-/// `PeerWatch` records their failures and greetings, and `SlowPeers` their times.
+/// `PeerWatch` records their failures and heartbeats, and `SlowPeers` their response times.
 package struct PeerHealth: Sendable {
-  /// From best to worst.
+  /// The health of a peer, ordered from best to worst.
   package enum State: Comparable, Sendable {
     case healthy
-    /// It answers, but much later than the others.
+    /// The peer responds, but much more slowly than the others.
     case slow
-    /// A recent request has had no answer.
+    /// A recent request to the peer got no response.
     case failing
-    /// Its host has not answered the last greeting, or has not reported this disk.
+    /// The peer's host did not respond to the last heartbeat, or did not report this disk.
     case silent
   }
 
   let watch: PeerWatch
   let slow: SlowPeers
-  /// The `MemberName` of the disk that asks.
+  /// Returns the `MemberName` of the disk that sends the requests.
   let ownName: @Sendable () -> String
 
   package func state(of peer: Peer) -> State { watch.fault(of: peer) ?? (slow.isSlow(peer.name) ? .slow : .healthy) }
 
-  /// The owners from best to worst, and among equals this host's disks first. Now and then a slow first owner keeps its place, to show
-  /// whether it has recovered by that measure.
+  /// Sorts the owners from best to worst health, with this host's disks first among equals. A slow first owner
+  /// occasionally keeps its place, to test by `measure` whether it has recovered.
   package func order(_ owners: [Peer], tryingFor measure: SpeedMeasure? = nil) -> [Peer] {
     guard owners.count > 1 else { return owners }
     let ownHost = MemberName.host(of: ownName())
@@ -33,7 +33,7 @@ package struct PeerHealth: Sendable {
     return owners.indices.sorted { ranks[$0] < ranks[$1] }.map { owners[$0] }
   }
 
-  /// The members that are not healthy, from best to worst. Nearly always there is none.
+  /// Returns the members that are not healthy, from best to worst. The result is nearly always empty.
   func unhealthy(among members: [Member], _ topology: Topology) -> [Member] {
     let states = members.compactMap { member -> (member: Member, state: State)? in
       let state = topology.peer(of: member).map(state) ?? .silent

@@ -5,18 +5,18 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// The way to another node: a connection from the pool or a new one, and a question asked over it.
+/// Sends one request to another node, over a pooled or a new connection, and records the outcome for the peer's health.
 package struct PeerLink: Sendable {
   package let peers: PeerClient
   package let peer: Peer
   package let limits: Limits
-  /// What the question is about, for errors: `GET mykey`.
+  /// The subject that error messages name, such as `GET mykey`.
   package let subject: String
-  /// Whether nothing is asked for a client: then a failure tells how the node fares, and is none of a request.
+  /// Whether this is a background request rather than a client's. Its failure affects the peer's health, but is not
+  /// counted as a failed request.
   package var isLook = false
   package let isLocal: Bool
 
-  /// A way to the node for one request.
   package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isLook: Bool = false) {
     (self.peers, self.peer, self.limits) = (peers, peer, limits)
     (self.subject, self.isLook, isLocal) = (subject, isLook, peers.isLocal(peer))
@@ -24,12 +24,12 @@ package struct PeerLink: Sendable {
 
   private var pool: PeerPool { isLocal ? peers.local.pool : peers.pool }
 
-  /// A connection to the node, from the pool if there is one and the request may be repeated should it turn out to be
-  /// dead. A node that has been silent is not waited for again.
+  /// Returns a connection to the peer. A pooled connection is used only if the request can be repeated, since it may
+  /// turn out to be dead. Fails at once if the peer is suspect.
   nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
     try checkReacts()
     if isRepeatable, var stream = pool.take(peer.address, tls: isLocal ? nil : peers.tls()) {
-      // It may have been opened for a question with less time, or more.
+      // The connection may have been opened for a request with a different timeout.
       stream.idleTimeout = limits.idleTimeout
       return connection(stream, isReused: true)
     }
@@ -43,17 +43,17 @@ package struct PeerLink: Sendable {
   }
 
   func noteSilence(after timeout: Duration?) {
-    // It was given little time because others can be asked, which says nothing of how it fares.
+    // A short timeout is used when other owners can be asked, and says nothing about the peer's health.
     if let timeout, timeout < limits.connectTimeout { return }
     peers.watch.keptWaiting(peer, reason: "no answer to \(subject)")
-    // Others in the pool lead to the same silence, and each would cost a request the same wait.
+    // The other pooled connections lead to the same silent peer, and each would cost a request the same wait.
     pool.clear(peer.address)
   }
 
-  /// Sends a request's head and reads the answer's.
+  /// Sends a request head and reads the response head.
   ///
-  /// A connection from the pool that turns out to be dead is replaced, once: no byte of a value has been sent
-  /// then, and what may not be repeated is not sent over one.
+  /// A pooled connection that turns out to be dead is replaced once. This is safe because no byte of a value has been
+  /// sent yet, and requests that must not be repeated never use a pooled connection.
   nonisolated(nonsending) package func ask(
     _ head: HTTPRequestHead, _ connection: inout PeerConnection, body: [UInt8] = []
   ) async throws(ExchangeError) -> HTTPResponseHead {
@@ -66,25 +66,26 @@ package struct PeerLink: Sendable {
     do throws(PeerError) { return try await watched(&connection, head, body) } catch { throw failed(error) }
   }
 
-  /// Reads the head of the answer to a value that was sent.
+  /// Reads the head of the response to a value that was sent.
   package func receiveHead(_ connection: inout PeerConnection) async throws(ExchangeError) -> HTTPResponseHead {
     do throws(PeerError) { return try await connection.receiveHead() } catch { throw failed(error) }
   }
 
-  /// The same where the answer may take long: `wait` is called each time the node says that it is at it.
+  /// Reads the head of a response that may take long. `wait` is called each time the peer reports with status 102 that
+  /// it is still working.
   package func receiveAnswer(
     _ connection: inout PeerConnection, wait: () async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) -> HTTPResponseHead {
     while true {
       let head = try await receiveHead(&connection)
-      // Others may have been kept waiting meanwhile.
+      // Other requests to the peer may have timed out meanwhile.
       peers.watch.reacted(peer)
       guard head.status == 102 else { return head }
       try await wait()
     }
   }
 
-  /// What the owner answers. It cannot have stored a value that it was not given all of.
+  /// Returns the owner's response. A success before the whole value was sent is treated as a protocol error.
   package func response(
     _ answer: HTTPResponseHead, to request: ValueRequest, isAllSent: Bool, _ connection: inout PeerConnection
   ) async throws(ExchangeError) -> Response {
@@ -97,14 +98,14 @@ package struct PeerLink: Sendable {
     }
   }
 
-  /// Asks for something that is text, at most so many bytes, and returns it.
+  /// Sends a request, and returns the response body, up to `bytesMax` bytes.
   nonisolated(nonsending) package func text(_ head: HTTPRequestHead, _ body: [UInt8] = [], bytesMax: Int)
     async throws(ExchangeError) -> [UInt8]
   {
     try await text(head, body, bytesMax: bytesMax, over: try await connect(isRepeatable: true))
   }
 
-  /// The same over a connection that is there already.
+  /// Sends a request over an existing connection, and returns the response body, up to `bytesMax` bytes.
   nonisolated(nonsending) package func text(
     _ head: HTTPRequestHead, _ body: [UInt8], bytesMax: Int, over connection: consuming PeerConnection
   ) async throws(ExchangeError) -> [UInt8] {
@@ -123,22 +124,22 @@ package struct PeerLink: Sendable {
     return text
   }
 
-  /// Gives a connection back whose exchange is complete.
+  /// Returns a connection to the pool after a complete exchange.
   package func release(_ connection: consuming PeerConnection) {
     guard connection.isReusable else { return }
     let isNew = !connection.isReused
     let stream = connection.release()
-    // The other side has sent it by the end of the first answer.
+    // The peer has sent its TLS session ticket by the end of the first response.
     if isNew, let resumption = stream.resumption { peers.pool.keep(resumption, peer.address) }
     pool.put(stream, peer.address)
   }
 
-  /// Counts what the node made of a request, and turns it into what the client is told.
+  /// Records a failed request, and returns the error to report to the client.
   package func failed(_ error: PeerError) -> ExchangeError {
     failed(error.kind, error.failure(subject, peer))
   }
 
-  /// Counts what the node made of a request.
+  /// Records a failed request in the peer's health and in the metrics.
   package func count(_ failure: PeerFailure) {
     // A listing cancels the requests that it no longer needs.
     if !failure.isAnswer, !Task.isCancelled { peers.watch.failed(peer) }
@@ -198,7 +199,7 @@ package struct PeerLink: Sendable {
     } catch let error as StreamError where error == .timedOut {
       reason = "no answer within \(limits.connectTimeout) (ConnectTimeout=)"
       peers.watch.keptWaiting(peer, reason: reason)
-      // The kernel accepts connections for a node that stands still.
+      // The kernel still accepts connections for a process that hangs.
       isSilent = isAccepted
     } catch {
       reason = "\(error)"

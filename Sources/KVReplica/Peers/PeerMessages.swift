@@ -5,9 +5,9 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// Messages: what only nodes ask each other.
+/// Sending the messages that only nodes exchange.
 extension PeerClient {
-  /// Asks what only nodes ask each other. Nil if there is no answer that says anything: such questions are asked again.
+  /// Sends a message to a peer. Returns nil if there is no usable response; callers retry such messages.
   nonisolated(nonsending) package func ask(_ question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async
     -> NodeAnswer?
   {
@@ -17,7 +17,7 @@ extension PeerClient {
     }
   }
 
-  /// The same of the host that has a member's disk.
+  /// Sends a message to a member's disk. Returns nil if there is no usable response.
   nonisolated(nonsending) package func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async
     -> NodeAnswer?
   {
@@ -25,8 +25,8 @@ extension PeerClient {
     return await ask(question, of: peer, cluster)
   }
 
-  /// Those of a member's uploads that it may still have a round decide about. A host that does not answer has none, and one of a
-  /// release that cannot tell has all.
+  /// Returns those of a member's uploads for which it may still run a round. A host that does not respond is assumed to
+  /// have none in progress, and a host whose release cannot report them is assumed to have all.
   func inProgress(_ uploads: [VersionID], of member: Member, _ cluster: Cluster) async -> [VersionID] {
     guard let peer = cluster.topology.peer(of: member) else { return [] }
     var found: [VersionID] = []
@@ -87,13 +87,13 @@ extension PeerClient {
     }
   }
 
-  /// Has another node decide about a write. It is asked first whether it hears: what has been said to a node that hangs may
-  /// be done when it goes on.
+  /// Delegates a write to another node. The write is sent only after the node has confirmed that it is listening,
+  /// because a hung node might execute it much later, when it resumes.
   nonisolated(nonsending) package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster)
     async -> OrderReply
   {
     let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isLook: true)
-    // The owners may have to fetch what does not come along.
+    // The owners may have to fetch a value that is not included in the message.
     let isFetched = order.content == nil && order.descriptor.kind == .value
     let timeout = isFetched ? nil : cluster.limits.connectTimeout * 2
     let began = Instant.now
@@ -127,7 +127,8 @@ extension PeerClient {
     }
   }
 
-  /// A connection to a node that waits for what was announced; nil if none does.
+  /// Sends the head, and returns a connection on which the peer waits for the body. Returns nil if the peer does not
+  /// respond with 100.
   nonisolated(nonsending) private func hearing(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async
     -> PeerConnection?
   {
@@ -141,12 +142,12 @@ extension PeerClient {
     }
   }
 
-  /// How long a node may take to say that it hears.
+  /// The time within which a node must confirm that it is listening.
   fileprivate static let hearingTimeout = Duration.seconds(1)
 }
 
 extension NodeQuestion {
-  /// What a host needs to understand it, if the caller can do without that.
+  /// The protocol feature that a host needs to understand this message. Messages without a fallback report `.layouts`.
   fileprivate var feature: ProtocolLevel.Feature {
     switch self {
     case .uploads: .stagingQuestions
@@ -159,7 +160,8 @@ extension NodeQuestion {
     }
   }
 
-  /// What the time until this answer says of the host, and for how many bytes; nil if it depends on too much else.
+  /// Returns the speed measure that this response's latency samples, and the number of bytes involved. Returns nil if
+  /// the latency depends too much on other factors.
   fileprivate func measure(of answer: NodeAnswer) -> (SpeedMeasure, byteCount: Int)? {
     let vote: RegisterQuestion?
     switch (self, answer) {
@@ -177,42 +179,42 @@ extension NodeQuestion {
     }
   }
 
-  /// Whether a `LocalMember` answers it.
+  /// Whether a `LocalMember` handles this message.
   fileprivate var isForReplica: Bool { if case .delete = self { false } else { !isAboutSettings } }
 
-  /// How long the answer may take; nil for all of `IdleTimeout=`.
+  /// Returns the timeout for the response, or nil for the full `IdleTimeout=`.
   fileprivate func timeout(_ limits: Limits) -> Duration? {
-    // A caller that wants them can ask in another way.
+    // The caller can fall back to a relayed GET for these values.
     if case .values = self { return min(PeerClient.hearingTimeout, limits.connectTimeout) }
     return mayTakeLong ? nil : limits.connectTimeout
   }
 
-  /// Whether the node that is asked may have to fetch a value, or go through many, before it answers.
+  /// Whether the receiver may have to fetch a value, or scan many keys, before it responds.
   private var mayTakeLong: Bool {
     switch self {
     case .register(let question): question.request.descriptor != nil
     case .registers(let questions): questions.contains { $0.request.descriptor != nil }
     case .disks(let questions): questions.contains { $0.vote.alone.mayTakeLong }
     case .held, .digests, .sharedDigests, .states, .delete: true
-    // The round has a limit of its own.
+    // The round has its own timeout.
     case .acceptLayout: true
     default: false
     }
   }
 }
 
-/// What came of a question that only nodes ask each other.
+/// The result of sending a message to another node.
 enum NodeReply: Sendable {
   case answer(NodeAnswer)
-  /// The node is of a version that knows no such questions.
+  /// The node runs a release that does not know this message.
   case notUnderstood
   case silence
 }
 
-/// What came of a write that another node was to decide about.
+/// The result of delegating a write to another node.
 package enum OrderReply: Sendable {
   case report(WriteReport)
-  /// It cannot have heard of it.
+  /// The write was never sent to the peer, or the peer rejected it unexecuted because its layout is behind.
   case notAsked
   case silence
 }

@@ -2,20 +2,21 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The addresses of nodes that are configured by name.
+/// Resolves and caches the addresses of nodes that are configured by host name.
 ///
-/// A look-up blocks for as long as the resolver likes. So look-ups have threads of their own, there is one a name at a
-/// time, and no request waits for one longer than for a connection. What was found last is used while a name is looked up
-/// anew, and kept where that fails: a name server that is down takes no node out of the cluster.
+/// A lookup can block indefinitely. Lookups therefore run on their own threads, at most one for each name, and a
+/// request waits for one no longer than for a connection. The last result is used while a name is resolved again, and
+/// is kept if that fails, so an outage of the name server removes no node from the cluster.
 package final class PeerNames: Sendable {
-  /// What finds the addresses of a host name, and may block.
+  /// A function that resolves a host name, and may block.
   package typealias LookUp = @Sendable (_ host: String, _ port: UInt16) throws(ResolveError) -> [SocketAddress]
 
   private typealias Sleep = Task<IOExecutor.Wakeup, Never>
 
+  /// The cached addresses of one name, and the state of its lookup.
   private struct Entry {
     var addresses: [SocketAddress] = []
-    /// Why the last look-up found nothing, if it did not.
+    /// The error of the last lookup, if it failed.
     var error: ResolveError?
     /// When the last look-up ended.
     var lookedUpAt: Instant?
@@ -29,7 +30,7 @@ package final class PeerNames: Sendable {
   private let lookUp: LookUp
   private let entries = Mutex<[PeerAddress: Entry]>([:])
 
-  /// Looks names up on those threads, and anew once what was found is older than `freshness`.
+  /// Creates a resolver that runs lookups on `threads`, and repeats them once a result is older than `freshness`.
   package init(
     threads: IOExecutor, freshness: Duration = .seconds(10), lookUp: @escaping LookUp = SocketAddress.resolve
   ) {
@@ -38,7 +39,7 @@ package final class PeerNames: Sendable {
     self.lookUp = lookUp
   }
 
-  /// The addresses of a host name, within the time given.
+  /// Returns the addresses of a host name, waiting at most `timeout` for a lookup.
   func addresses(
     of host: String, _ address: PeerAddress, within timeout: Duration
   ) async throws(ResolveError) -> [SocketAddress] {
@@ -54,15 +55,15 @@ package final class PeerNames: Sendable {
     }
   }
 
-  /// Forgets everything, because the peer list has changed.
+  /// Discards the cached addresses. Called when the peer list changes.
   package func clear() {
     entries.withLock { entries in
-      // A look-up that is under way still finds its entry, and the requests that wait for it.
+      // Keep the entries of running lookups, which hold the requests that wait for them.
       for address in entries.keys where entries[address]?.isLookingUp == false { entries[address] = nil }
     }
   }
 
-  /// What is known of a name; begins a look-up where that is nothing, or old.
+  /// Returns the cached addresses of a name, and starts a lookup if they are missing or stale.
   private func begin(_ host: String, _ address: PeerAddress) -> [SocketAddress] {
     let (known, begins) = entries.withLock { entries in
       var entry = entries[address, default: Entry()]

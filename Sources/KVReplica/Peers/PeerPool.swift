@@ -5,6 +5,7 @@ import Synchronization
 
 /// Idle connections to other nodes, kept for the next request.
 package final class PeerPool: Sendable {
+  /// A pooled connection, and the time at which it became idle.
   private struct Idle {
     let stream: Handoff<Stream>
     let since: Instant
@@ -13,24 +14,25 @@ package final class PeerPool: Sendable {
   /// How many idle connections to one node are kept.
   private static let idleMax = 64
 
-  /// How long they are kept.
+  /// How long an idle connection is kept.
   private let idleTimeout: Duration
   private let idle = Mutex<[PeerAddress: [Idle]]>([:])
-  /// What new encrypted connections go on with, so that they need no certificates.
+  /// The TLS sessions that new connections resume, which saves the exchange of certificates.
   private let earlier = Mutex<[PeerAddress: TLSResumption]>([:])
 
-  /// The default is shorter than nodes wait for another request by default, so that few are found closed.
+  /// The default timeout is shorter than the default time for which nodes wait for another request, so that few pooled
+  /// connections are found closed.
   init(idleTimeout: Duration = .seconds(30)) { self.idleTimeout = idleTimeout }
 
-  /// The connection used last, unless it has been idle too long or the other side has closed it.
+  /// Removes and returns the most recently used connection, unless it has been idle too long or the peer has closed it.
   ///
-  /// Those that are not encrypted as new ones would be are closed: a transfer gives its connection back when it is over, and
-  /// a reload may have come in between.
+  /// Connections whose encryption differs from `tls` are closed. They can exist because a transfer returns its
+  /// connection when it ends, possibly after a reload.
   package func take(_ address: PeerAddress, tls: TLSContext? = nil) -> Stream? {
     while let candidate = idle.withLock({ $0[address]?.popLast() }) {
       let stream = candidate.stream.take()
       guard Instant.now.since(candidate.since) < idleTimeout else {
-        // Those below it have been idle even longer.
+        // The remaining connections have been idle even longer.
         clear(address)
         return nil
       }
@@ -39,9 +41,9 @@ package final class PeerPool: Sendable {
     return nil
   }
 
-  /// Keeps a connection whose last exchange is complete, and on which nothing more has come.
+  /// Adds a connection whose last exchange is complete, unless it has unread data.
   package func put(_ stream: consuming Stream, _ address: PeerAddress) {
-    // What is unread would be taken for the answer to the request that asks next.
+    // Unread data would be mistaken for the response to the next request.
     guard stream.unread.isEmpty else { return }
     let entry = Idle(stream: Handoff(stream), since: .now)
     // Closed outside the lock, when the dropped entry goes away.
@@ -52,13 +54,14 @@ package final class PeerPool: Sendable {
     }
   }
 
-  /// Keeps what the next encrypted connection to the node can go on with.
+  /// Stores the TLS session that the next connection to the node can resume.
   func keep(_ resumption: TLSResumption, _ address: PeerAddress) { earlier.withLock { $0[address] = resumption } }
 
-  /// What the next encrypted connection to the node goes on with.
+  /// Returns the TLS session that the next connection to the node can resume.
   func resumption(_ address: PeerAddress) -> TLSResumption? { earlier.withLock(\.self)[address] }
 
-  /// Closes the connections that have been idle too long: they are of no use here, and take a place at the other node.
+  /// Closes the connections that have been idle too long. They are useless here, and count towards the peer's
+  /// connection limit.
   package func closeExpired() {
     let now = Instant.now
     // Closed outside the lock, when the list goes away.

@@ -3,15 +3,16 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Shows another node that this one knows the cluster's secret. Each connection to a node holds it, so it is shared.
+/// Signs requests, to prove to a peer that this node knows the cluster's secret. It is a class because each connection
+/// holds a reference to it.
 package final class PeerSigning: Sendable {
   private let secret: ClusterSecret
-  /// Whom it is shown to: no other takes it for its own.
+  /// The peer that the signature is for. No other node accepts it.
   private let peerName: String
 
   init(_ secret: ClusterSecret, _ peerName: String) { (self.secret, self.peerName) = (secret, peerName) }
 
-  /// The head, signed.
+  /// Returns the head with a signature added.
   package func signed(_ head: HTTPRequestHead) -> HTTPRequestHead {
     var head = head
     PeerSignature.sign(
@@ -21,10 +22,10 @@ package final class PeerSigning: Sendable {
 }
 
 extension PeerClient {
-  /// What a node is shown with each request; nil without a secret.
+  /// Returns the signer for requests to the peer, or nil if there is no secret.
   package func signing(for peer: Peer) -> PeerSigning? { secret().map { PeerSigning($0, peer.host) } }
 
-  /// The head of a message with that body.
+  /// Returns the request head for a message with the given body.
   func messageHead(
     _ body: [UInt8], to peer: Peer, _ cluster: Cluster, asksFirst: Bool = false
   ) -> HTTPRequestHead {

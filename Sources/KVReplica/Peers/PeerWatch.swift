@@ -3,9 +3,10 @@ import KVCore
 import Logging
 import Synchronization
 
-/// How the other nodes have fared with requests, so that a silent one is not waited for again and again.
+/// Records how other nodes have responded to requests, so that requests do not repeatedly wait for a silent node.
 package final class PeerWatch: Sendable {
-  /// A disk that hangs must not make its whole host suspect.
+  /// Identifies a disk of a peer. Disks are tracked separately, because one that hangs must not make its whole host
+  /// suspect.
   private struct Disk: Hashable {
     let address: PeerAddress
     var number = 0
@@ -16,17 +17,17 @@ package final class PeerWatch: Sendable {
 
   private struct State {
     var suspicions: [Disk: PeerSuspicion] = [:]
-    /// When a request last told how a node fares.
+    /// When a request to each node last got a response or timed out.
     var heardAt: [PeerAddress: Instant] = [:]
-    /// Why nodes do not take this one for a node of their cluster.
+    /// For each node that rejects this one as a member of its cluster, the reason.
     var refusals: [PeerAddress: String] = [:]
-    /// Since when greetings to a host have failed, and the last reason.
+    /// When heartbeats to each host began to fail, and the latest reason.
     var outages: [PeerAddress: (since: Instant, reason: String)] = [:]
-    /// By each host's last greeting.
+    /// The protocol level in each host's last heartbeat.
     var levels: [PeerAddress: ProtocolLevel] = [:]
-    /// When a request has had no answer, if there has been none since.
+    /// When a request to each disk last got no response. The entry is removed by the next response.
     var failures: [Disk: Instant] = [:]
-    /// The hosts and disks that were missing in the last round of greetings.
+    /// The hosts and disks that were missing in the last round of heartbeats.
     var silentNames: Set<String> = []
   }
 
@@ -38,13 +39,14 @@ package final class PeerWatch: Sendable {
 
   package init(logger: Logger) { self.logger = logger }
 
-  /// Why a request to the node fails at once; nil if it may go there.
+  /// Returns the reason why a request to the node must fail at once, or nil if it may be sent.
   ///
-  /// A node of 0.1.0 gets no client's request: it would decide alone, by its own list. Looks find out when it has been upgraded.
+  /// A node that runs 0.1.0 gets no client requests, because it would decide alone, by its own list. Background
+  /// requests detect when it has been upgraded.
   func obstacle(to peer: Peer, isLook: Bool) -> String? {
     state.withLock { state in
       if !isLook, state.levels[peer.address]?.has(.layouts) == false { return Self.outdated([peer.name]) }
-      // Greetings find out when a host is back. Its disks need not each keep requests waiting meanwhile.
+      // Heartbeats detect when a host is back, so its disks need not each delay requests meanwhile.
       let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.standing : nil
       let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].request(at: .now)
       guard case .failFast(let reason) = verdict else { return nil }
@@ -52,23 +54,23 @@ package final class PeerWatch: Sendable {
     }
   }
 
-  /// What the log, the status and errors say of hosts that run 0.1.0.
+  /// Returns the text that the log, the status and errors use for hosts that run 0.1.0.
   static func outdated(_ names: [String]) -> String {
     "\(names.joined(separator: ", ")) \(names.count == 1 ? "runs" : "run") 0.1.0 and must be upgraded; "
       + "this version does not serve beside 0.1.0"
   }
 
-  /// Whether a host's last greeting has shown that it lacks a feature.
+  /// Returns whether a host's last heartbeat showed that it lacks a feature.
   package func lacks(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
     state.withLock { $0.levels[peer.address]?.has(feature) == false }
   }
 
-  /// Whether it has shown that it has one.
+  /// Returns whether a host's last heartbeat showed that it has a feature.
   package func has(_ feature: ProtocolLevel.Feature, _ peer: Peer) -> Bool {
     state.withLock { $0.levels[peer.address]?.has(feature) == true }
   }
 
-  /// The node has sent, answered or refused a greeting.
+  /// Records a node's protocol level after it has sent, answered or refused a heartbeat.
   func note(_ level: ProtocolLevel, of peer: Peer) {
     let isNews = state.withLock { $0.levels.updateValue(level, forKey: peer.address) != level }
     if isNews, !level.has(.layouts) {
@@ -76,7 +78,7 @@ package final class PeerWatch: Sendable {
     }
   }
 
-  /// Nil if nothing speaks against the peer.
+  /// Returns `.silent` or `.failing` if the peer is in that state, and otherwise nil.
   func fault(of peer: Peer) -> PeerHealth.State? {
     state.withLock { state in
       if state.silentNames.contains(peer.name) { return .silent }
@@ -90,16 +92,16 @@ package final class PeerWatch: Sendable {
     set { state.withLock { $0.silentNames = newValue } }
   }
 
-  /// A request has had no answer.
+  /// Records that a request to the peer got no response.
   func failed(_ peer: Peer) { state.withLock { $0.failures[Disk(peer)] = .now } }
 
-  /// Whether the node has kept several requests waiting, and has not reacted since.
+  /// Returns whether several requests to the node have timed out, and it has not responded since.
   func isSuspect(_ peer: Peer) -> Bool { state.withLock { $0.suspicions[Disk(peer)]?.standing != nil } }
 
-  /// When it last reacted, or kept a request waiting.
+  /// Returns when the peer last responded or let a request time out.
   package func heardAt(_ peer: Peer) -> Instant? { state.withLock { $0.heardAt[peer.address] } }
 
-  /// The node reacted to a request, if only by refusing a connection.
+  /// Records that the node responded to a request, if only by refusing the connection.
   func reacted(_ peer: Peer) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
@@ -110,30 +112,30 @@ package final class PeerWatch: Sendable {
     logger.notice("\(peer) reacts again: requests go to it", metadata: ["peer": "\(peer.name)"])
   }
 
-  /// The node has told how it does, unasked.
+  /// Records that the node has sent a heartbeat of its own.
   func spoke(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.spoke() } }
 
-  /// The node has answered a question (nil), or refused this one as a node, for this reason.
+  /// Records that the node answered a message (`refusal` is nil), or why it rejected this node as a member.
   func answered(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
 
-  /// Why the node refused the last question, if it did not take this node for one of the cluster.
+  /// Returns why the node refused the last message, if it rejected this node as a member of the cluster.
   package func refusal(by peer: Peer) -> String? { state.withLock { $0.refusals[peer.address] } }
 
-  /// The node has answered a greeting (nil), or has not, for this reason.
+  /// Records that the node answered a heartbeat (`failure` is nil), or why it did not.
   func greeted(_ peer: Peer, failure: String?) {
     state.withLock { state in
       state.outages[peer.address] = failure.map { (state.outages[peer.address]?.since ?? .now, $0) }
     }
   }
 
-  /// Why greetings to a host fail, if they have done so for longer than a restart takes.
+  /// Returns why heartbeats to a host fail, if they have failed for longer than a restart takes.
   package func outage(of peer: Peer) -> String? {
     state.withLock { $0.outages[peer.address] }.flatMap {
       Instant.now.since($0.since) >= .seconds(10) ? $0.reason : nil
     }
   }
 
-  /// The node kept a request waiting in vain.
+  /// Records that a request to the node timed out.
   func keptWaiting(_ peer: Peer, reason: String) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
@@ -145,6 +147,6 @@ package final class PeerWatch: Sendable {
       metadata: ["peer": "\(peer.name)"])
   }
 
-  /// Forgets how the nodes have fared, because the peer list has changed.
+  /// Discards the recorded state, except for protocol levels and silent names. Called when the peer list changes.
   package func clear() { state.withLock { $0 = State(levels: $0.levels, silentNames: $0.silentNames) } }
 }
