@@ -4,16 +4,18 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// The last backup of a store, and the snapshots in it, as they were last seen.
+/// The most recently observed state of a store's last backup and of its snapshots.
 final class BackupRecord: Sendable {
   private static let snapshotAgeMaxSeconds = 86_400
 
+  /// The result of the most recent check of the store.
   private struct State {
     var path = ""
     var traces = BackupTraces()
-    /// When the last look began.
+    /// The time at which the last check began.
     var seenAt: Instant?
-    /// Since when no look has found a finished snapshot of `kvctl snapshot`, and since when all have.
+    /// The time since which no check has found a finished snapshot from `kvctl snapshot`. `finishedSince` is the time
+    /// since which every check has found one.
     var absentSince: Instant?
     var finishedSince: Instant?
   }
@@ -36,15 +38,17 @@ final class BackupRecord: Sendable {
     }
   }
 
-  /// The snapshots that were left behind on the host whose data directory this is about.
+  /// Returns the problems about snapshots left behind on this host. Call this on the data directory's record, passing
+  /// the records of the disks.
   func problems(disks: [BackupRecord]) -> [Problem] {
     let (own, disks) = (state.withLock { $0 }, disks.map { $0.state.withLock { $0 } })
-    // A job that knows only the data directory renews those of the disks at each run, so they never grow old.
+    // A backup job that knows only the data directory renews the disks' snapshots on each run, so the age limit never
+    // detects them.
     let forgotten = disks.filter { disk in
       guard let absent = own.absentSince, let finished = disk.finishedSince, let ownLook = own.seenAt,
         let diskLook = disk.seenAt
       else { return false }
-      // Each store is looked at by itself. Both must have been true at one moment.
+      // Each store is checked separately, so require a moment at which both observations were true.
       return max(absent, finished) <= min(ownLook, diskLook)
     }
     guard forgotten.isEmpty else {

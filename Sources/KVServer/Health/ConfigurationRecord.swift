@@ -3,40 +3,42 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// What reading the configuration anew has come to.
+/// The result of reading the configuration again.
 package enum Reload: Sendable {
   case loaded(Configuration)
-  /// It cannot be used, for this reason, in one line.
+  /// The configuration cannot be used. The reason is a single line.
   case refused(reason: String)
 }
 
-/// Has the configuration read by one task at a time: of two, the one that began first could end last, with what the files said
-/// before.
+/// Ensures that only one task reads the configuration at a time. Otherwise the task that started first could finish
+/// last and install stale contents.
 struct ReloadTurn {
+  /// Whether a read is in progress. `readingOld` means that the files may have changed since the read began.
   private enum State { case idle, reading, readingOld }
 
   private var state = State.idle
 
-  /// The files may have changed. Whether they are to be read now.
+  /// Records that the files may have changed. Returns whether the caller should read them now.
   mutating func asked() -> Bool {
     defer { state = state == .idle ? .reading : .readingOld }
     return state == .idle
   }
 
-  /// They have been read. Whether that must be done once more, since they may have changed meanwhile.
+  /// Records that a read has finished. Returns whether the files must be read again because they may have changed in
+  /// the meantime.
   mutating func ended() -> Bool {
     defer { state = state == .readingOld ? .reading : .idle }
     return state == .readingOld
   }
 }
 
-/// How the configuration in force came to be: when it was loaded, and whether a newer one was refused since.
+/// The load history of the configuration in force: when it was loaded, and whether a newer one has been refused since.
 final class ConfigurationRecord: Sendable {
   /// A configuration that could not be used.
   struct Refusal: Sendable, Equatable {
-    /// When it was refused, for people.
+    /// The time of the refusal, formatted for display.
     let time: String
-    /// The first of its problems.
+    /// The first problem found in the configuration.
     let reason: String
   }
 
@@ -55,6 +57,7 @@ final class ConfigurationRecord: Sendable {
     }
   }
 
+  /// The mutable state, protected by a mutex.
   private struct State {
     var loadedAtSeconds: Double
     var generation = 0
@@ -63,7 +66,7 @@ final class ConfigurationRecord: Sendable {
     var refusalCount = 0
   }
 
-  /// A reason is told in a line among others: of a long one its beginning must do.
+  /// The length at which a reason is truncated, because it is displayed on one line together with other text.
   private static let reasonBytesMax = 300
 
   private let state = Mutex(State(loadedAtSeconds: now))
@@ -73,13 +76,13 @@ final class ConfigurationRecord: Sendable {
   /// When the configuration in force was loaded, in seconds since 1970.
   var loadedAtSeconds: Double { state.withLock { $0.loadedAtSeconds } }
 
-  /// The newest configuration, where it was refused: another one is in force.
+  /// The refusal of the newest configuration, if it was refused and an older one remains in force.
   var refusal: Refusal? { state.withLock { $0.refusal } }
 
-  /// How many have been refused since the start.
+  /// The number of configurations refused since startup.
   var refusalCount: Int { state.withLock { $0.refusalCount } }
 
-  /// A configuration has come into force.
+  /// Records that a new configuration is in force.
   func loaded() {
     state.withLock {
       ($0.loadedAtSeconds, $0.refusal, $0.change, $0.generation) = (Self.now, nil, nil, $0.generation + 1)
@@ -97,7 +100,7 @@ final class ConfigurationRecord: Sendable {
     state.withLock { if $0.generation == generation { $0.change = change } }
   }
 
-  /// A configuration was refused.
+  /// Records that a configuration was refused.
   func refused(_ reason: String) {
     let written = PrintableText.escape(Array(reason.utf8))
     let shown = written.utf8.count > Self.reasonBytesMax ? written.prefix(Self.reasonBytesMax - 1) + "…" : written

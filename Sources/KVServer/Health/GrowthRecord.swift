@@ -1,7 +1,7 @@
 import KVCore
 import Synchronization
 
-/// How the use of this node's disk grows.
+/// Thread-safe storage for the growth of this node's disk usage.
 final class GrowthRecord: Sendable {
   private let growth = Mutex(DiskGrowth())
 

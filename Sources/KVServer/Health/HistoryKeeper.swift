@@ -3,20 +3,20 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// The last hour of this node, for the operator who looks at it.
+/// This node's request metrics for the last hour, for display to operators.
 final class History: Sendable {
   private let state: Mutex<RecentHistory>
 
   init(_ metrics: Metrics) { state = Mutex(RecentHistory(metrics.totals, at: .now)) }
 
-  /// What there is to tell.
+  /// The response to `GET /?history`.
   var json: JSONObject { state.withLock { $0 }.json }
 
-  /// Takes in what has been counted by now.
+  /// Records a sample of the cumulative totals.
   func take(_ totals: RequestTotals) { state.withLock { $0.take(totals, at: .now) } }
 }
 
-/// Keeps the last hour, step by step.
+/// A worker that samples the request totals into `History` at regular intervals.
 struct HistoryKeeper: Worker {
   let history: History
   let metrics: Metrics

@@ -3,20 +3,22 @@ import KVStore
 import Logging
 import Synchronization
 
-/// The values that are known to lack a part, of those whose lists are on this host; and the keys that are suspected of it.
+/// The values with part lists on this host that are known to lack a part, and the keys that are suspected of lacking
+/// one.
 ///
-/// It is in memory: `PartListCheck` finds all of them again after a start.
+/// The state is kept only in memory, because `PartListCheck` finds all such values again after a restart.
 final class IncompleteValues: Sendable {
-  /// What is known of one.
+  /// The details of one incomplete value.
   struct Finding: Equatable, Sendable {
-    /// The checksum of the list, if one is recorded. Every upload has another list.
+    /// The checksum of the part list, if one is recorded. Every upload has a different list.
     let list: ValueChecksum?
-    /// Where the first part begins that is missing or damaged.
+    /// The offset of the first part that is missing or damaged.
     let offset: Int
   }
 
   static let suspectsMax = 1000
 
+  /// The mutable state, protected by a mutex.
   private struct State {
     var findings: [Key: Finding] = [:]
     var suspects: Set<Key> = []
@@ -27,16 +29,14 @@ final class IncompleteValues: Sendable {
 
   init(logger: Logger? = nil) { self.logger = logger }
 
-  /// All that are known.
   var findings: [Key: Finding] { state.withLock { $0.findings } }
 
-  /// How many are known.
+  /// The number of values that are known to be incomplete.
   var count: Int { state.withLock { $0.findings.count } }
 
-  /// What is known of a key.
   func finding(of key: Key) -> Finding? { state.withLock { $0.findings[key] } }
 
-  /// Notes that a key's value lacks a part, if there is room for another one.
+  /// Records that a key's value lacks a part, unless the limit on findings has been reached.
   func add(_ finding: Finding, of key: Key) {
     let isNew = state.withLock { state in
       guard state.findings.count < PartsReport.gapsMax || state.findings[key] != nil else { return false }
@@ -47,15 +47,16 @@ final class IncompleteValues: Sendable {
       "a value lacks a part: store it again, or delete it", metadata: ["key": "\(key)", "offset": "\(finding.offset)"])
   }
 
-  /// Notes that a key's value is whole, or no longer here.
+  /// Records that a key's value is complete, or is no longer stored on this host.
   func remove(_ key: Key) { state.withLock { $0.findings[key] = nil } }
 
-  /// Has a key's parts looked for soon. If too many wait, it is left to the next check.
+  /// Schedules a check of the key's parts. If too many keys are already waiting, the key is left to the next full
+  /// check.
   func suspect(_ key: Key) {
     state.withLock { if $0.suspects.count < Self.suspectsMax { $0.suspects.insert(key) } }
   }
 
-  /// The keys that have been suspected since the last call.
+  /// Removes and returns the keys that have been suspected since the last call.
   func takeSuspects() -> Set<Key> {
     state.withLock { state in
       defer { state.suspects = [] }
@@ -63,11 +64,11 @@ final class IncompleteValues: Sendable {
     }
   }
 
-  /// A page of this host's own values, with those marked that lack a part.
+  /// Returns the given page of this host's values, with the incomplete values marked as damaged.
   func marking(_ page: ListPage) -> ListPage {
     guard count > 0 else { return page }
     let entries = page.entries.map { entry -> ListEntry in
-      // The index has no checksum of a list that came without attributes, even once one is recorded.
+      // The index has no checksum for a list that arrived without attributes, even after one has been recorded.
       guard case .value(let value) = entry, let key = try? Key(value.key), let finding = finding(of: key),
         value.checksum == nil || value.checksum == finding.list
       else { return entry }

@@ -3,11 +3,11 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// When kvnode-scrub.service last read all values, and what came of it. The unit leaves its status in a file.
+/// The time and result of the last full scrub by kvnode-scrub.service. The unit writes its exit status to a file.
 final class LastCheck: Sendable {
-  /// A check that came to its end.
+  /// The result of a completed check.
   struct Outcome: Sendable, Equatable {
-    /// When it ended, in seconds since 1970.
+    /// The time at which the check ended, in seconds since 1970.
     let endedAtSeconds: Double
     /// The exit status of `kvctl check`.
     let status: Int
@@ -15,23 +15,24 @@ final class LastCheck: Sendable {
 
   private static let bytesMax = 16
 
-  /// Since when a check could have been made, in seconds since 1970; nil if the node would not learn of one.
+  /// The earliest time at which a check could have run, in seconds since 1970. Nil if the node has no way to learn of
+  /// checks.
   let storeCreatedAtSeconds: Double?
   private let path: String?
   private let stored = Mutex<Outcome?>(nil)
 
-  /// The unit's file below the directory; without one nothing is known.
+  /// Reads the unit's status file in `stateDirectory`. Without a state directory, nothing is known about checks.
   init(stateDirectory: String?, storeCreatedAtSeconds: Double?) {
     path = stateDirectory.map { "\($0)/last-check" }
     self.storeCreatedAtSeconds = path == nil ? nil : storeCreatedAtSeconds
-    // Before the first scrape, to which an old store without a check is overdue.
+    // Read the file before the first metrics scrape, which would otherwise show the check of an old store as overdue.
     look()
   }
 
-  /// What the last look found.
+  /// The result that was last read from the status file.
   var outcome: Outcome? { stored.withLock { $0 } }
 
-  /// Looks whether a check has ended since.
+  /// Reads the status file, in case another check has ended.
   func look() {
     guard let path, let file = try? File(path: path), let status = try? file.status(),
       let text = try? file.contents(bytesMax: Self.bytesMax),

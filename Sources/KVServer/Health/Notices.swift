@@ -4,23 +4,24 @@ import KVHTTP
 import KVReplica
 import KVStore
 
-/// What an administrator has to know of although the node does its work: it is no reason to send it no requests.
+/// Collects the problems that an administrator should know about, but that do not stop the node from serving requests.
 struct Notices: Sendable {
   let configuration: ConfigurationRecord
   let store: Store
   let stranded: StrandedValues
-  /// What the host stored before it belonged to a cluster.
+  /// The state of the values that the host stored before it joined a cluster.
   var joining = JoiningRecord()
   var incomplete = IncompleteValues()
-  /// If the store is not, its failed index is only a consequence.
+  /// Returns whether the store is healthy. In an unhealthy store, a failed index is only a consequence and is not
+  /// reported.
   var isHealthy: @Sendable () -> Bool = { true }
-  /// What there is to know of the certificate.
+  /// Returns the problems with the TLS certificate.
   var certificate: @Sendable () -> [Problem] = { [] }
-  /// Which hosts refuse this one, and why.
+  /// Returns the hosts that refuse this host, with their reasons.
   var refusals: @Sendable () -> [(host: String, reason: String)] = { [] }
-  /// How a change of the layout gets on.
+  /// Returns the progress of a layout change.
   var progress: @Sendable () -> LayoutProgress? = { nil }
-  /// Whether this host is slow, or waits for one that is.
+  /// Returns the problems that show that this host is slow, or is waiting for a slow host.
   var slowness: @Sendable () -> [Problem] = { [] }
   /// The problems of moves, repair and new copies.
   var recovery: @Sendable () -> [Problem] = { [] }
@@ -28,11 +29,11 @@ struct Notices: Sendable {
   /// The lines of the configuration in force that have no effect.
   var ignoredLines: @Sendable () -> [IgnoredLine] = { [] }
 
-  /// The status has limited room; `kvnode --check-config` shows all.
+  /// Limits the ignored lines shown, because the status has a limited size. `kvnode --check-config` shows all of them.
   private static let ignoredCountMax = 3
   private static let ignoredCharactersMax = 300
 
-  /// None if all is well.
+  /// All current problems. Empty if there are none.
   var problems: [Problem] {
     troubles + recovery() + (rules?.problems ?? []) + slowness() + store.fileSystemProblems + ignored
   }

@@ -2,36 +2,36 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// What a node has had to do in the last hour, in steps of ten seconds: it is told at the end of each what has been counted
-/// since the start.
+/// A node's activity during the last hour, in steps of ten seconds. At the end of each step, the caller supplies the
+/// cumulative totals since startup.
 struct RecentHistory: Sendable {
   static let step = Duration.seconds(10)
   static let stepsMax = 360
-  /// The most bytes that the answer has: ten figures a step.
+  /// The maximum size of the JSON response, which has ten numbers per step.
   static let bytesMax = 128 << 10
 
-  /// What came of ten seconds.
+  /// The activity during one ten-second step.
   struct Step: Equatable, Sendable {
     var receivedBytes = 0
     var sentBytes = 0
-    /// In the order of the outcomes.
+    /// The number of requests for each outcome, in the order of `RequestRecord.Outcome.allCases`.
     var requests: [Int]
-    /// How long half of the requests took at most, and all but one in a hundred; nil without any.
+    /// The median request duration. `highMicroseconds` is the 99th percentile. Both are nil if there were no requests.
     var medianMicroseconds: Int?
     var highMicroseconds: Int?
     var networkLagMicroseconds: Int
     var diskLagMicroseconds: Int
   }
 
-  /// The latest one is last.
+  /// The recorded steps, oldest first.
   private(set) var steps: [Step] = []
   private var last: (totals: RequestTotals, at: Instant)
 
-  /// Nothing is known of the time before.
+  /// Starts an empty series, with `totals` as its baseline.
   init(_ totals: RequestTotals, at now: Instant) { last = (totals, now) }
 
-  /// Takes in what has been counted by now. Where that comes late, as on a host that stood still, it is spread over the steps
-  /// since.
+  /// Records a sample of the cumulative totals. If the sample is late, for example because the host was suspended, the
+  /// activity is spread over the elapsed steps.
   mutating func take(_ totals: RequestTotals, at now: Instant) {
     let elapsed = now.since(last.at)
     let count = max(1, Int((elapsed / Self.step).rounded()))
@@ -56,7 +56,7 @@ struct RecentHistory: Sendable {
       diskLagMicroseconds: microseconds(new.lagSeconds["disk"]) ?? 0)
   }
 
-  /// The answer to `GET /?history`: a list for each figure, with a number for each step.
+  /// The response to `GET /?history`: an array for each metric, with one number per step.
   var json: JSONObject {
     var object = JSONObject()
     object.add("step_seconds", Int(Self.step.components.seconds))

@@ -5,9 +5,9 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// The problems of a host with the rules.
+/// Collects this host's problems that concern rules: expiry, quotas, versions and followers.
 final class RuleNotices: Sendable {
-  /// Old versions that no rule keeps, and no removal of a rule lets go.
+  /// A count of the old versions that no rule keeps, and that were not released by the removal of a rule.
   struct Unruled: Sendable {
     private(set) var count = 0
     private(set) var firstKey: Key?
@@ -24,7 +24,8 @@ final class RuleNotices: Sendable {
   private let watch: PeerWatch
   private let unruled = Mutex(Unruled())
   private let expiryFailure = Mutex<String?>(nil)
-  /// By prefix; nil for one that has none. A prefix is missing until this host has tried to read its report.
+  /// The followers' reports by prefix, with nil for a prefix that has no report. A prefix is absent until this host has
+  /// tried to read its report.
   private let reports = Mutex<[[UInt8]: FollowerReport?]>([:])
 
   init(current: CurrentCluster, settings: SettingsCopy, settingsGate: SettingsGate, watch: PeerWatch) {
@@ -33,10 +34,11 @@ final class RuleNotices: Sendable {
 
   func report(_ found: Unruled) { unruled.withLock { $0 = found } }
 
-  /// Why expiry has been failing for long; nil if it has not.
+  /// Records the reason for a persistent failure of expiry. Nil clears it.
   func report(expiryFailure reason: String?) { expiryFailure.withLock { $0 = reason } }
 
-  /// Takes the followers' reports as far as they could be read. What was known of the others stays, and grows old.
+  /// Records the followers' reports that could be read. For the others, the previous report is kept and continues to
+  /// age.
   func report(_ read: [[UInt8]: Result<FollowerReport?, ExchangeError>]) {
     let followed = Set(current.value.followed.secondSites.map(\.prefix))
     reports.withLock { known in

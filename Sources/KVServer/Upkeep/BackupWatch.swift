@@ -3,7 +3,8 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// A worker that looks for what kvctl's backups and snapshots leave in a store, so that the status need not ask the disk.
+/// A worker that records the traces that kvctl's backups and snapshots leave in a store, so that status requests need
+/// not read the disk.
 struct BackupWatch: Worker {
   let store: Store
   let path: String

@@ -1,20 +1,21 @@
 import KVCore
 import KVReplica
 
-/// Whether all parts of a key's value are there.
+/// The result of checking whether all parts of a key's value exist.
 enum Completeness: Equatable, Sendable {
-  /// They are; or the key has no value in parts.
+  /// All parts exist, or the key has no value that is stored in parts.
   case complete
   case incomplete(IncompleteValues.Finding)
-  /// None is known to be missing, but not all could be asked for.
+  /// No part is known to be missing, but some parts could not be checked.
   case unanswered
 }
 
 extension LargeValues {
-  /// So many parts are asked for before the answers are looked at.
+  /// The number of parts that are checked concurrently in one batch.
   private static let partsAtOnce = 64
 
-  /// Looks for the parts of a key's value, and notes what is found if this host has the list.
+  /// Checks that all parts of a key's value exist. A missing part is recorded in `IncompleteValues` if this host owns
+  /// the key.
   func examine(_ key: Key) async -> Completeness {
     let (completeness, incomplete) = (await completeness(of: key), singleFiles.listing.incomplete)
     switch completeness {
@@ -25,13 +26,15 @@ extension LargeValues {
     return completeness
   }
 
-  /// The same for a host that has seen one of the parts fail. Fails if that host is to ask again.
+  /// Checks a key's parts for a peer that has seen one of them fail. Throws if the check is inconclusive and the peer
+  /// should retry.
   func examineForPeer(_ key: Key) async throws(ExchangeError) {
     guard singleFiles.listing.incomplete.finding(of: key) == nil, await examine(key) == .unanswered else { return }
     throw .refused(Failure(.unavailable, "PARTS \(key): not all hosts with its parts answer"))
   }
 
-  /// Asks the owners of each part for its head. No byte of a part is read: the check of its own host does that.
+  /// Requests the head of each part from its owners. The parts' bytes are not read, because each host's scrub verifies
+  /// them.
   private func completeness(of key: Key) async -> Completeness {
     do throws(ExchangeError) {
       guard let (list, head) = try await partList(of: key) else { return .complete }
@@ -44,7 +47,7 @@ extension LargeValues {
         let found = answers.map { try? $0.get() }
         isAnswered = isAnswered && !found.contains(nil)
         guard let place = found.firstIndex(of: false) else { continue }
-        // The parts of a value that has been replaced meanwhile are rightly gone.
+        // Missing parts are expected if the value has been replaced in the meantime.
         guard try await partList(of: key)?.list == list else { return .complete }
         return .incomplete(IncompleteValues.Finding(list: head.checksum, offset: parts[place].offsets.lowerBound))
       }
@@ -56,7 +59,7 @@ extension LargeValues {
 }
 
 extension ValueService {
-  /// Whether a GET would find the part. Fails if its owners do not say.
+  /// Returns whether a GET would find the part. Throws if the part's owners give no conclusive response.
   fileprivate func has(_ part: ValuePart) async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
       return try await head(part.name.key, consistency: .majority).map(part.isDescribed(by:)) ?? false

@@ -3,9 +3,10 @@ import KVCore
 import KVReplica
 import KVStore
 
-/// Files whose keys have a value already, which cannot be read. The file takes its place if it has the bytes that were stored.
+/// Intake of files whose key already has a value in the cluster that cannot be read. The file replaces that value if it
+/// has the bytes that were originally stored.
 extension Intake {
-  /// Stores the value again if the cluster has the same one in parts, and one of them is missing.
+  /// Stores the value again if the cluster has the same value in parts and one of those parts is missing.
   func complete(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
@@ -20,7 +21,7 @@ extension Intake {
   func mend(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
-    // Asked first, so that they name no later value than the one that is compared.
+    // The conditions are fetched first, so that they cannot match a newer value than the one that is compared below.
     let isLost = await values.singleFiles.conditionsIfLost(key)
     guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
     guard held.descriptor.checksum == checksum else { return .refused(.isOccupiedByDamage) }
@@ -33,7 +34,8 @@ extension Intake {
     try await put(key, value, if: conditions) ?? .obstructed("'\(key)' cannot be read, or was written just now")
   }
 
-  /// What the key's owners have recorded of its value. That outlasts the bytes.
+  /// Returns the metadata that the key's owners have recorded for its value, which survives the loss of the value's
+  /// bytes.
   private func recorded(_ key: Key) async -> AcceptedVersion? {
     let (cluster, coordinator) = (current.value, values.singleFiles.shared.coordinator)
     guard let layout = cluster.topology.layout else { return try? await coordinator.store.records.held(key) }

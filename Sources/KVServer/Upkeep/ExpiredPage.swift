@@ -8,11 +8,11 @@ struct ExpiredPage {
   /// The result for one key.
   struct Progress: Sendable {
     var deletedCount = 0
-    /// Whether more is due, and has to wait for its next turn.
+    /// Whether more versions are due for removal than one visit may remove.
     var isUnfinished = false
-    /// Whether something that seemed due was not removed. Mostly another host was first.
+    /// Whether a version that seemed due was not removed, usually because another host removed it first.
     var needsRetry = false
-    /// Why the owners have refused it; their clocks may be behind.
+    /// The reason why the owners refused a removal. Their clocks may be behind this host's.
     var refusal: String?
   }
 
@@ -24,7 +24,8 @@ struct ExpiredPage {
   private(set) var isUnfinished = false
   private let now: Int
   private let periodSeconds: Int
-  /// What has failed is not left for hours.
+  /// The time of the next attempt after a failure. The delay is capped so that a rule with a long period does not
+  /// postpone the retry for hours.
   private var retrySeconds: Int { now + min(periodSeconds, Self.retrySecondsMax) }
 
   init(_ page: ListPage, _ agenda: ExpiryAgenda, at time: HTTPDate) {

@@ -6,42 +6,45 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Deletes this host's values and old versions that have expired. Each rule has an `ExpiryAgenda`, which the stores' changes keep true.
-/// The rules take turns, a page of the index each, so that a large prefix holds up no other.
+/// A worker that deletes this host's expired values and old versions.
+///
+/// Each rule has an `ExpiryAgenda`, which is kept up to date from the stores' change feeds. The rules are served
+/// round-robin, one page of the index at a time, so that a large prefix does not delay the others.
 struct ExpiryWorker: Worker {
   private static let pageValuesMax = 1000
   /// The pauses after a page: for each deletion, and for each value that was only listed.
   private static let deletionPause = Duration.milliseconds(1)
   private static let listingPause = Duration.microseconds(10)
-  /// How often the stores' changes are taken.
+  /// The interval at which the stores' change feeds are read.
   private static let restPause = Duration.seconds(1)
-  /// How often all is judged again, for files that other programs have changed.
+  /// The interval at which all keys are evaluated again, to catch files that other programs have changed.
   private static let renewalPause = Duration.seconds(7 * 86_400)
-  /// How often the old versions of all keys are looked at, for those that no rule keeps any more.
+  /// The interval at which the old versions of all keys are scanned for versions that no rule keeps any more.
   private static let allVersionsSeconds = 86_400
-  /// A clock that goes back further has left wrong times in the agendas.
+  /// If the clock is set back by more than this, the times in the agendas are wrong and the agendas are reset.
   private static let setBackSecondsMax = 60
 
-  /// The work for one rule: on its values, or on their old versions.
+  /// The expiry state of one rule, either for its current values or for their old versions.
   private struct Sweep {
-    /// What its agenda is true for.
+    /// The inputs on which the sweep's agenda depends. The agenda is discarded when they change.
     struct Basis: Equatable {
       let rule: PrefixRule
-      /// Nil if it is about versions.
+      /// Nil if the sweep removes old versions rather than current values.
       let schedule: ExpirySchedule?
-      /// The other rules that decide about the same keys.
+      /// The other rules that apply to the same keys.
       let others: [PrefixRule]
       let released: [[UInt8]]
     }
 
     let basis: Basis
     var agenda: ExpiryAgenda
-    /// It is logged once nothing more is due, at most once a period.
+    /// The number of deletions not yet logged. They are logged when nothing more is due, at most once per period.
     var deletedCount = 0
     var nextLogAt = Instant.now
   }
 
-  /// The way through the old versions of all keys. Unlike a sweep it sees each of them once, and so can count those without a rule.
+  /// A scan of the old versions of all keys. Unlike a sweep, the scan visits each version once, so it can count the
+  /// versions that have no rule.
   private struct Census {
     var dueAt = Instant.after(.seconds(VersionExpiry.unruledSeconds + 2 * ExpirySchedule.marginSeconds))
     var from: [UInt8] = []
@@ -49,24 +52,25 @@ struct ExpiryWorker: Worker {
     var unruled = RuleNotices.Unruled()
     var deletedCount = 0
     var failure: String?
-    /// Of the ways before this one: how many have failed in a row, and why the last one has.
+    /// The number of consecutive earlier scans that failed, and the reason for the last failure.
     var failed: (count: Int, reason: String?) = (0, nil)
 
-    /// A single failure waits for the next way, which may take long to reach it.
+    /// The failure to report, which is set only after two scans in a row have failed. The next scan may take a long
+    /// time to reach the key that failed once.
     var lastingFailure: String? { failed.count > 1 ? failed.reason : nil }
   }
 
   private let versions: VersionedValues
   private let exchange: SettingsExchange
   private let layoutStatus: LayoutStatus
-  /// Those of the stores that this host has now.
+  /// Returns the change feeds of the stores that this host currently has.
   private let feeds: @Sendable () -> [ChangeFeed]
   private let notices: RuleNotices
   private let metrics: Metrics
   private let logger: Logger
   private var sweeps: [Sweep] = []
   private var census: Census?
-  /// What the sweeps were planned for.
+  /// The inputs from which `sweeps` was last built.
   private var planned: (rules: [PrefixRule], released: [[UInt8]], hasVersions: Bool)?
   private var renewed = (layoutVersion: UInt64?.none, at: Instant.now)
   private var lastSeconds = 0
@@ -99,7 +103,7 @@ struct ExpiryWorker: Worker {
     let obstacle = await expireWhatIsDue()
     let failure =
       obstacle ?? sweeps.lazy.compactMap(\.agenda.failure).first ?? census?.lastingFailure
-    // A pause and unknown rules are problems of their own.
+    // Paused expiry and unknown rules are reported as separate problems.
     report(exchange.copy.isExpiryPaused || exchange.copy.isUnknown ? nil : failure)
   }
 
@@ -108,7 +112,7 @@ struct ExpiryWorker: Worker {
     notices.report(expiryFailure: standstill.observe(failure == nil ? nil : [], at: .now) ? failure : nil)
   }
 
-  /// Returns what has kept it from looking at something that is due.
+  /// Advances each sweep, and the census if it is due, by one page. Returns the reason if due work could not be done.
   private mutating func expireWhatIsDue() async -> String? {
     let isCensusDue = census.map { $0.dueAt <= .now } ?? false
     guard !sweeps.isEmpty || isCensusDue else { return nil }
@@ -160,7 +164,8 @@ struct ExpiryWorker: Worker {
     if sweeps.isEmpty { for feed in feeds() { feed.close() } }
   }
 
-  /// Another layout has other first owners, and keys that this host had without owning them.
+  /// Applies the stores' changes to the agendas. A new layout invalidates all agendas, because it changes the first
+  /// owners and can give this host keys that it stored without owning them.
   private mutating func followChanges() {
     guard !sweeps.isEmpty else { return }
     let (taken, layoutVersion) = (feeds().map { $0.take() }, values.current.value.topology.layoutVersion)
@@ -185,7 +190,7 @@ struct ExpiryWorker: Worker {
     }
   }
 
-  /// Visits the stretch that has been due for longest.
+  /// Processes one page of the key range that has been due for longest in the sweep at `index`.
   private mutating func advance(_ index: Int, at now: HTTPDate) async throws(ExchangeError) {
     let (basis, agenda) = (sweeps[index].basis, sweeps[index].agenda)
     guard let from = agenda.dueStretch(at: now.secondsSince1970) else {
@@ -235,7 +240,7 @@ struct ExpiryWorker: Worker {
       failed: (census.failure == nil ? 0 : census.failed.count + 1, census.failure))
   }
 
-  /// Leaves the disks to clients for a while.
+  /// Pauses in proportion to the work just done, to leave the disks to clients.
   private mutating func rest(after page: ListPage, _ outcome: ExpiredPage) async {
     let pause =
       Self.deletionPause * max(outcome.askedCount, outcome.deletedCount) + Self.listingPause * page.entries.count
@@ -253,7 +258,8 @@ struct ExpiryWorker: Worker {
       versions: versions, settings: settings, now: now, checkRules: checking { $0 == settings.rules })
   }
 
-  /// A check that comes before each deletion.
+  /// Returns the check that runs before each deletion. The check throws unless expiry is allowed and the current rules
+  /// satisfy `holds`.
   private func checking(_ holds: @escaping @Sendable ([PrefixRule]) -> Bool)
     -> @Sendable () throws(ExchangeError) -> Void
   {
@@ -264,7 +270,8 @@ struct ExpiryWorker: Worker {
     }
   }
 
-  /// A time that has certainly come; nil while this host may have outdated rules or values, or knows only its own clock.
+  /// Returns a time that has certainly passed. Returns nil while this host may have stale rules or values, or knows
+  /// only its own clock.
   private func safeTime() async -> HTTPDate? {
     if !exchange.isConfirmed { await exchange.confirm() }
     // After a restore, a majority may have an older state than the latest backup.
@@ -273,7 +280,7 @@ struct ExpiryWorker: Worker {
   }
 
   private func page(below prefix: [UInt8], from: [UInt8]) async throws(ExchangeError) -> ListPage {
-    // No key with versions is so long.
+    // A key that has versions cannot be this long.
     guard prefix.count <= Key.bytesMax else { return ListPage(entries: [], next: nil) }
     var request = ListRequest(prefix: prefix)
     (request.from, request.limit, request.isOwnOnly, request.isPartial) = (from, Self.pageValuesMax, true, true)

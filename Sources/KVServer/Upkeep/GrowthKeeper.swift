@@ -3,14 +3,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Remembers how much of the disk is in use, a few times a day.
+/// A worker that records the disk's used space a few times a day.
 struct GrowthKeeper: Worker {
   let store: Store
   let record: GrowthRecord
   let pace = Duration.seconds(600)
 
   mutating func begin() async {
-    // What cannot be read is learned anew.
+    // If the recorded samples cannot be read, sampling starts from scratch.
     if let growth = store.recordedGrowth() { record.value = growth }
     await step()
   }
@@ -21,7 +21,7 @@ struct GrowthKeeper: Worker {
     let seconds = Int(Instant.wallNanoseconds / 1_000_000_000)
     guard growth.take(usedBytes: space.totalBytes - space.freeBytes, at: seconds) else { return }
     record.value = growth
-    // A sample that a full disk does not take is of no use after a restart either.
+    // A failed write is ignored: a sample that a full disk rejects would be of no use after a restart either.
     store.record(growth)
   }
 }

@@ -3,8 +3,9 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Raises the horizon of the disk's votes in good time, so that no request has to wait for it. Also has the disk and the state
-/// directory record how far the votes have come, so that an earlier copy of the disk is recognized.
+/// A worker that raises the horizon of the disk's votes in advance, so that no request has to wait for that write. The
+/// worker also records the progress of the votes on the disk and in the state directory, so that an older copy of the
+/// disk can be detected.
 struct HorizonKeeper: Worker {
   let votes: BallotStore
   let logger: Logger

@@ -4,24 +4,25 @@ import KVReplica
 import KVStore
 import Logging
 
-/// The worker that writes changes to the index, fills in the groups that it lacks, and compares the others with their files
-/// and saves their listings when they are due. It syncs the index when the store is at rest.
+/// The worker that maintains the index. It writes changes to the index, builds missing groups, and, when they are due,
+/// compares the other groups with their files and saves their listings. It syncs the index when the store is idle.
 struct IndexKeeper: Worker {
-  /// How long after a failure, or after one that was mended, it is tried again.
+  /// The delay before the next attempt after a failure, or after a failed index has been rebuilt.
   private static let retryPause = Geometry.period(seconds: 60)
-  /// A full disk cannot record its audit, and must not be audited all the time.
+  /// The delay before the next audit if an audit could not be recorded. Without it, a full disk would be audited
+  /// continuously.
   private static let unrecordedAuditPause = Geometry.period(seconds: 86_400)
-  /// A comparison for which nothing waits takes a tenth of the time.
+  /// The ratio of rest to work, which limits background work such as comparisons to a tenth of the time.
   private static let restFactor = 9
 
   let store: Store
   let logger: Logger
   let pace: Duration
-  /// Called for each key whose file has vanished: other owners may have it.
+  /// Called for each key whose file has vanished, because other owners may still have a copy.
   private let vanished: @Sendable (Key) -> Void
   private var nextAudit = Instant.now
   private var notBefore = Instant.now
-  /// When the directories, and what could not be read, are looked at again.
+  /// The time at which the directories and the unreadable files are next checked.
   private var nextLook = Instant.after(Self.retryPause)
   private var nextSaving = Instant.after(Self.retryPause)
   private var unreadable = RepeatedError()
@@ -87,7 +88,8 @@ struct IndexKeeper: Worker {
     nextSaving = .after(Self.retryPause)
   }
 
-  /// Leaves the disk to others after a piece of work. False if the node stops.
+  /// Pauses in proportion to the work done since `began`, to leave the disk to others. Returns false if the node is
+  /// stopping.
   @discardableResult
   private mutating func rest(since began: Instant) async -> Bool {
     let end = Instant.after(Instant.now.since(began) * Self.restFactor)

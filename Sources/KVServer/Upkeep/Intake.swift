@@ -6,9 +6,10 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Stores a value of a file as a client would, if its key has none yet. Its calls may block on the disk.
+/// Imports a waiting file into the cluster: stores its value as a client would, provided that the key has no value yet.
+/// The methods may block on the disk.
 struct Intake: Sendable {
-  /// Why trying again is of no use. Status and metrics count them by these words.
+  /// The reason why a file is permanently refused. The status and the metrics count refusals by these raw values.
   enum Refusal: String, Sendable {
     case isOccupied = "the cluster has another value"
     case isOccupiedByDamage = "the cluster has a damaged value that may be another"
@@ -21,27 +22,27 @@ struct Intake: Sendable {
     case isMalformed = "not to be stored like this"
   }
 
-  /// The result of an attempt.
+  /// The result of an attempt to import one file.
   enum Outcome: Sendable {
     /// The cluster has the value.
     case taken
-    /// The file is there no more.
+    /// The file no longer exists.
     case gone
-    /// The value was a cluster's before, which may have replaced or deleted it since.
+    /// The value previously belonged to a cluster, which may have replaced or deleted it since.
     case outdated
     case refused(Refusal)
-    /// It may do later.
+    /// The import failed for the given reason, but may succeed later.
     case obstructed(String)
   }
 
-  /// What is read at a time.
+  /// The number of bytes that are read at a time.
   private static let pieceBytes = 64 << 10
 
   let current: CurrentCluster
   let values: LargeValues
   let settingsGate: SettingsGate
   let pace: MovePace
-  /// Whether a client waits for a key's value.
+  /// Returns whether a client is waiting for the key's value.
   let isAwaited: @Sendable (Key) -> Bool
 
   /// Stores the file's value under the key.
@@ -50,7 +51,7 @@ struct Intake: Sendable {
       guard let value = try store.shelves.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
       if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
-      // The access keys and rules of a host on its own are not the cluster's.
+      // The access keys and rules of a standalone host do not apply to the cluster.
       if key == SettingsVersion.key || key.bytes.starts(with: FollowerReport.keyPrefix) { return .outdated }
       if key.isOldVersion, value.isAdopted { return .refused(.isOldVersion) }
       if await takeHere(key, value, in: store) { return .taken }
@@ -68,7 +69,7 @@ struct Intake: Sendable {
     do throws(ExchangeError) {
       if let outcome = try await put(key, value, if: try await conditions(key, value)) { return outcome }
       let outcome = try await compare(key, value)
-      // No prefix helps a bucket or an upload that the cluster has too.
+      // A bucket or an upload that the cluster also has cannot be adopted under another prefix.
       if case .refused(.isOccupied) = outcome, key.isReserved, value.isAdopted { return .outdated }
       return outcome
     } catch {
@@ -76,7 +77,7 @@ struct Intake: Sendable {
     }
   }
 
-  /// Has the cluster store the value. Nil if none of the conditions holds.
+  /// Stores the value in the cluster, trying each condition in turn. Returns nil if none of the conditions holds.
   func put(_ key: Key, _ value: borrowing StoredValue, if conditions: [Preconditions]) async throws(ExchangeError)
     -> Outcome?
   {
@@ -109,8 +110,9 @@ struct Intake: Sendable {
     }
   }
 
-  /// What the key must have for the value to be stored: nothing, unless a person wants it replaced. Which value that is, is
-  /// noted before: after a crash nothing that came later is replaced.
+  /// Returns the preconditions for storing the value: the key must be absent, unless the administrator asked to replace
+  /// its value. The value to be replaced is recorded on the file first, so that a retry after a crash never replaces a
+  /// newer value.
   private func conditions(
     _ key: Key, _ value: borrowing StoredValue
   ) async throws(ExchangeError) -> [Preconditions] {
@@ -144,7 +146,7 @@ struct Intake: Sendable {
 
   static let tagBytesMax = 64
 
-  /// What there is already may be the same, from an earlier attempt.
+  /// Compares the file with the key's existing value, which may be identical because an earlier attempt stored it.
   private func compare(_ key: Key, _ value: borrowing StoredValue) async throws(ExchangeError) -> Outcome {
     let found: ValueHead?
     do throws(ExchangeError) { found = try await values.head(key) } catch {
@@ -153,7 +155,7 @@ struct Intake: Sendable {
       return try await mend(key, from: value, own)
     }
     guard let present = found else {
-      // It may have been replaced, by an attempt of before, and then deleted.
+      // An earlier attempt may have replaced the value, which was then deleted.
       let replaced = try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
       return (replaced ?? nil) == nil ? .obstructed("'\(key)' was deleted just now") : .refused(.isLate)
     }
@@ -162,7 +164,7 @@ struct Intake: Sendable {
     return present.checksum == own ? try await complete(key, from: value, own) : .refused(.isOccupied)
   }
 
-  /// What was recorded, or else that of the bytes; nil if the disk does not give them.
+  /// Returns the recorded checksum, or else computes it from the bytes. Returns nil if the bytes cannot be read.
   private static func checksum(of value: borrowing StoredValue) -> ValueChecksum? {
     if let whole = value.adoptedWhole { return whole.checksum }
     if let attribute = value.attribute { return attribute.checksum }
@@ -189,7 +191,8 @@ struct Intake: Sendable {
     }
   }
 
-  /// The request for the value as it was stored: with its time, what is kept beside it, and the digests that were wanted.
+  /// Builds a PUT request that preserves the value's original time, its metadata and the digests that were requested
+  /// for it.
   private func request(_ key: Key, _ value: borrowing StoredValue, if condition: Preconditions) throws(ExchangeError)
     -> ValueRequest
   {
@@ -202,7 +205,7 @@ struct Intake: Sendable {
     return request
   }
 
-  /// The next bytes, or nil if the disk does not give them.
+  /// Returns the piece that starts at `offset`, or nil if it cannot be read.
   private static func piece(of value: borrowing StoredValue, by reader: PlainReader, at offset: Int) -> [UInt8]? {
     try? reader.bytes(value.file, offset..<min(offset + pieceBytes, value.head.byteCount))
   }

@@ -5,18 +5,21 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Has the cluster take what this host stored before it belonged to one, value by value. What is done is gone from the
-/// disk, so that a later process goes on with the rest.
+/// A worker that imports into the cluster the values that this host stored before it joined. Each file is removed once
+/// it has been handled, so a restarted process continues with the rest.
 struct JoiningWorker: Worker {
-  /// How many values are taken at a time: small ones wait for disks most of the time.
+  /// The number of values that are imported concurrently. Imports of small values spend most of their time waiting for
+  /// disks.
   private static let width = 8
-  /// So many in a row that cannot be stored now are enough to go on with the next group: their owner is missing.
+  /// After this many consecutive values could not be stored, their owner is assumed to be down and the worker moves on
+  /// to the next group.
   private static let obstructedMax = 8
-  /// How long after such a pass the next one begins.
+  /// The delay before the next pass after an incomplete pass.
   private static let retryPause = Duration.seconds(5)
-  /// How long a count is used before the files are counted again: an administrator may add or remove some.
+  /// The maximum age of the count of waiting files. They are counted again because an administrator may add or remove
+  /// some.
   private static let countAgeMax = Duration.seconds(60)
-  /// Two changes of a directory within that time may have one time of change.
+  /// Two changes to a directory within this interval may have the same change time.
   private static let settledNanoseconds: Int64 = 1_000_000_000
 
   let store: Store
@@ -24,7 +27,7 @@ struct JoiningWorker: Worker {
   let intake: Intake
   let record: JoiningRecord
   let logger: Logger
-  /// The first layout, which leaves values to be taken.
+  /// Signalled by the first layout, which leaves values to be imported.
   let events: [Event]
   private let restingPace: Duration
   private let turns = KeyLocks()
@@ -40,7 +43,7 @@ struct JoiningWorker: Worker {
     (self.logger, self.events, self.restingPace) = (logger, events, restingPace)
   }
 
-  /// `kvctl adopt` adds files without telling the node.
+  /// The worker polls, because `kvctl adopt` adds files without notifying the node.
   var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : restingPace }
   var delay: Duration { .milliseconds(250) }
 
@@ -62,19 +65,19 @@ struct JoiningWorker: Worker {
     }
   }
 
-  /// Has the cluster take a key's value now, if one waits. False if it still waits afterwards.
+  /// Imports the key's value immediately if one is waiting. Returns false if the value may still be waiting afterwards.
   func takeFirst(_ key: Key) async -> Bool {
     do throws(SystemError) {
       guard isReady, let found = try await store.shelves.place(of: key, in: StoreName.joining) else { return true }
       return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
     } catch {
-      // A value may wait.
+      // A value may still be waiting.
       record.trouble = "\(error)"
       return false
     }
   }
 
-  /// Whether there is a cluster to take them, or this host is all there is.
+  /// Whether values can be imported: either there is a cluster to receive them, or this host is standalone.
   private var isReady: Bool {
     let cluster = current.value
     if cluster.topology.layout != nil { return !cluster.topology.isGivenUp }
@@ -91,7 +94,7 @@ struct JoiningWorker: Worker {
     }
     try store.shelves.pruneJoining()
     guard isWhole, !Task.isCancelled else { return notBefore = .after(Self.retryPause) }
-    // The time of a group's directory does not show that a long key has come or gone.
+    // The change time of a group's directory does not show that a long key was added or removed.
     (countedAt, refusedChangeSeen) = (nil, nil)
     try countRefused()
     let refusedCount = record.refusedCount - before
@@ -100,7 +103,7 @@ struct JoiningWorker: Worker {
       metadata: ["refused": "\(max(refusedCount, 0))"])
   }
 
-  /// False if some of the group's values are to be tried again.
+  /// Imports the values of one group. Returns false if some of them must be retried.
   private func take(_ group: Int) async throws(SystemError) -> Bool {
     guard var walk = try store.shelves.walk(group, in: StoreName.joining) else { return true }
     return await withTaskGroup(of: Bool.self) { tasks in
@@ -123,7 +126,8 @@ struct JoiningWorker: Worker {
     }
   }
 
-  /// The value that an entry is. What is none, and came along with its directory, is put out of the way.
+  /// Returns the key and location of the entry if it is a value. A stray file that was moved along with its directory
+  /// is set aside.
   private func value(_ entry: Walk.Entry) -> (Key, Walk.Place, name: String)? {
     switch entry {
     case .value(let key, let place, let name): return (key, place, name)
@@ -135,7 +139,7 @@ struct JoiningWorker: Worker {
     return nil
   }
 
-  /// Has the cluster take one value. False if it is to be tried again.
+  /// Imports one value. Returns false if it must be retried.
   private func take(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
     let isDone = await turns.withTurn(of: key) { () async -> Bool in
       let outcome = await JoiningRecord.$isTaking.withValue(true) {
@@ -175,7 +179,7 @@ struct JoiningWorker: Worker {
     let changedAt = try store.shelves.lastChange(in: StoreName.refused)
     guard changedAt != refusedChangeSeen else { return }
     record.refusedCounts = try changedAt == nil ? [:] : store.shelves.refusals()
-    // A change of the same moment would not be seen.
+    // A further change with the same timestamp would go unnoticed, so a very recent timestamp is not remembered.
     let isSettled = changedAt.map { Instant.wallNanoseconds - $0 > Self.settledNanoseconds } ?? true
     refusedChangeSeen = isSettled ? changedAt : nil
   }

@@ -3,9 +3,9 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// What administrators see of the space that uploads take in the whole cluster, and how they free it before its time.
+/// Lets administrators see how much space the leftovers of uploads use in the whole cluster, and free that space early.
 extension LargeValues {
-  /// Counts the leftovers; if they are to be freed, those that were.
+  /// Counts the leftovers of uploads. If the request asks to free them, counts only those that were freed.
   func leftovers(_ request: LeftoversRequest) async throws(ExchangeError) -> Leftovers {
     let survey = UploadSurvey(values: self, isOwnOnly: false)
     var (sum, failure) = (Leftovers(), ExchangeError?.none)
@@ -14,7 +14,7 @@ extension LargeValues {
         try await countRetained(group, request, &sum)
         try await countUnfinished(group, request, &sum)
       } catch {
-        // A request that goes on with the upload just now keeps it.
+        // A conflict means that a request is continuing the upload right now, so the upload is kept.
         if error.kind != .conflict { failure = failure ?? error }
       }
     }
@@ -39,7 +39,8 @@ extension LargeValues {
     let idleTime = max(addedAt, group.upload?.changedAt ?? addedAt).age
     guard request.idleSeconds == 0 || idleTime >= .seconds(request.idleSeconds) else { return }
     if request.frees, let upload = group.upload {
-      // If its list was being stored, the parts become retained ones. A request that is still at that keeps them.
+      // If the upload's part list was being stored, its parts become retained parts. A request that is still storing
+      // the list keeps them.
       let isListing = upload.record.mayBeListed()
       guard !isListing || idleTime >= UploadLease.duration, try await giveUp(upload), !isListing else { return }
     } else if request.frees {

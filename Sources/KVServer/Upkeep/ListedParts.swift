@@ -1,12 +1,15 @@
 import KVCore
 import KVReplica
 
-/// The parts that one survey has found in old versions. Without it, each upload of a key would have all newer versions read again.
+/// A cache of the parts that one survey has found in old versions. Without the cache, all newer versions of a key would
+/// be read again for each of its uploads.
 ///
-/// Only what is listed is remembered, which at worst keeps a part for one more survey. That a part is not listed is always read afresh.
+/// Only positive results are cached, which at worst keeps a part until the next survey. The absence of a part from the
+/// lists is always established by a fresh read.
 struct ListedParts {
   private static let countMax = 200_000
 
+  /// A part that an old version of the key lists.
   private struct Entry: Hashable {
     let key: Key
     let part: PartName
@@ -14,7 +17,7 @@ struct ListedParts {
 
   private var old: Set<Entry> = []
 
-  /// Those of the parts that a version of the key lists, and for each whether only old versions do.
+  /// Returns the parts that some version of the key lists. A part maps to true if only old versions list it.
   mutating func find(_ parts: [PartName], in key: Key, _ values: LargeValues) async throws(ExchangeError)
     -> [PartName: Bool]
   {
@@ -28,7 +31,7 @@ struct ListedParts {
       if !isOldVersion { current = Set(list.parts.map(\.name)) }
       for part in list.parts.map(\.name) {
         if missing.remove(part) != nil { found[part] = isOldVersion }
-        // The current version may have been kept already.
+        // The current version may already have been saved as an old version too.
         guard isOldVersion, old.count < Self.countMax, !current.contains(part) else { continue }
         old.insert(Entry(key: key, part: part))
       }

@@ -5,13 +5,14 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Deletes the keys of parts, and of uploads' records, whose every copy is damaged and whose copy here was moved to quarantine.
+/// A worker that deletes the keys of parts and of upload records when every copy is damaged and this host's copy is in
+/// quarantine.
 ///
-/// A key without bytes cannot move to another host, so it blocks a change of the layout until it is deleted, and no client can
-/// delete these. A reader loses nothing by it: the value lacks the part either way, and `PartListCheck` reports that. The file in
-/// `quarantine/` stays.
+/// A key without bytes cannot move to another host, so it blocks a layout change until it is deleted, and clients
+/// cannot delete these keys. Readers lose nothing: the value lacks the part either way, and `PartListCheck` reports
+/// that. The file in `quarantine/` is kept.
 struct LostParts: Worker {
-  /// How often it looks while values move, and while a quarantined copy may still be repaired.
+  /// The interval between checks while values are moving, and while a quarantined copy may still be repaired.
   private static let retryPause = Duration.seconds(5)
 
   let values: ValueService
@@ -31,13 +32,14 @@ struct LostParts: Worker {
   var delay: Duration { .seconds(1) }
 
   mutating func step() async {
-    // A move must not depend on the count: the file may have been removed from quarantine/ long ago.
+    // During a move the scan runs regardless of the count, because the file may have been removed from quarantine/ long
+    // ago.
     guard let layout = values.current.value.topology.layout, Instant.now >= notBefore,
       isUnfinished || layout.next != nil || store.quarantinedCount != quarantinedCount
     else { return }
     let start = Instant.now
     (quarantinedCount, isUnfinished) = (store.quarantinedCount, false)
-    // Records lie among the keys that name their slot, as S3's parts do.
+    // Upload records, like S3's parts, are stored among the keys that name their own slot.
     for prefix in [PartName.prefix, S3UploadName.allParts] {
       try? await values.forEach(below: prefix, isOwnOnly: true) { value in
         guard let key = try? Key(value.key), await store.verifier.isQuarantined(key) else { return }
@@ -47,7 +49,8 @@ struct LostParts: Worker {
     notBefore = .after(max(Self.retryPause, Instant.now.since(start) * 9))
   }
 
-  /// Deletes a key of which no owner has the bytes. A client of S3 may send the part again meanwhile. False if the key stays.
+  /// Deletes a key if no owner has its bytes, and returns whether it did. The deletion is conditional, because an S3
+  /// client may send the part again in the meantime.
   private func remove(_ key: Key) async -> Bool {
     for condition in await values.conditionsIfLost(key) where (try? await values.delete(key, if: condition)) != nil {
       logger.warning("deleted a key of the nodes' own, as no intact copy is left", metadata: ["key": "\(key)"])

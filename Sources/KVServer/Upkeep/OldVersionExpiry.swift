@@ -4,17 +4,17 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// Removes the old versions and lone markers whose time has come. This host's index names the keys to look at; what is removed is
-/// decided by a listing of the cluster, since the copies here may be out of date.
+/// Removes expired old versions, and expired delete markers that have no versions left. This host's index supplies the
+/// candidate keys. A listing of the cluster decides what is removed, because the local copies may be stale.
 struct OldVersionExpiry: Sendable {
-  /// How many versions a visit may remove of each key, however many keys its page has.
+  /// The number of versions that one visit may always remove per key, however many keys the page has.
   private static let keyRemovalsMin = 4
 
   let versions: VersionedValues
   let settings: SharedSettings
-  /// A time that has certainly come.
+  /// A time that has certainly passed.
   let now: HTTPDate
-  /// Fails unless the rules are still in force.
+  /// Throws unless the rules are still in force.
   let checkRules: @Sendable () throws(ExchangeError) -> Void
 
   func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
@@ -26,7 +26,8 @@ struct OldVersionExpiry: Sendable {
     return outcome
   }
 
-  /// The keys of a page that may have something due. Other owners than the first wait for one more period.
+  /// Returns the keys of a page that may have versions due for removal. Owners other than the first wait one extra
+  /// period.
   private func candidates(in page: ListPage, _ agenda: ExpiryAgenda, _ visit: inout ExpiryAgenda.Visit) async -> [Key] {
     var histories: [(key: Key, marker: VersionRecord?, olds: [ListedValue])] = []
     for case .value(let value) in page.entries {
@@ -52,7 +53,7 @@ struct OldVersionExpiry: Sendable {
     return keys
   }
 
-  /// The key of each old version on a page that stays without a rule.
+  /// Returns the key of each old version on the page that remains although no rule keeps it.
   func unruled(in page: ListPage) async -> [Key] {
     var keys: [Key] = []
     for case .value(let value) in page.entries {
@@ -68,7 +69,8 @@ struct OldVersionExpiry: Sendable {
     return keys
   }
 
-  /// Unless the history `isWhole`, newer versions may be on an earlier page.
+  /// Returns whether any of the key's listed versions may be due for removal. If `isWhole` is false, newer versions may
+  /// be on an earlier page.
   private func mayBeDue(
     _ key: Key, _ expiry: VersionExpiry, _ marker: VersionRecord?, _ olds: [ListedValue], isWhole: Bool,
     at time: HTTPDate
@@ -85,11 +87,12 @@ struct OldVersionExpiry: Sendable {
       !expiry.tagLists(removing: old, current: current, newerCount: isWhole ? index : .max, at: time).isEmpty
     }
     guard due.count == 1, marker == nil else { return !due.isEmpty }
-    // A version that has come back stays kept, and would cost a listing of the cluster with every visit.
+    // A version that has become current again also remains stored as an old version. Without this check it would cost a
+    // listing of the cluster on every visit.
     return await ownNumber(of: key) != due[0].element.versionRecord?.number
   }
 
-  /// That of the key's current version, by this host's index.
+  /// Returns the ID of the key's current version according to this host's index.
   private func ownNumber(of key: Key) async -> VersionNumber? {
     var request = ListRequest(prefix: key.bytes)
     (request.limit, request.isOwnOnly, request.isPartial) = (1, true, true)
@@ -117,7 +120,7 @@ struct OldVersionExpiry: Sendable {
           return progress
         }
         triedCount += 1
-        // If it has been the current version since, its time has begun again.
+        // If the version has been current again since it was listed, its retention period has restarted.
         let removal = VersionRemoval(record.number, .old(replacedAtMilliseconds: record.replacedAtMilliseconds))
         if try await remove(removal, key, &progress) { progress.deletedCount += 1 }
       }
@@ -157,7 +160,7 @@ struct OldVersionExpiry: Sendable {
 }
 
 extension ValueHead {
-  /// Whether it has all of these tags of S3.
+  /// Returns whether the value has all of the given S3 tags.
   func hasTags(_ wanted: [Expiry.Tag]) -> Bool {
     let tags = S3Properties(fields).tags.map { Expiry.Tag(name: $0.key, value: $0.value) }
     return wanted.allSatisfy(tags.contains)

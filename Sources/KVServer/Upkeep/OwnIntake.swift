@@ -4,10 +4,10 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// A shortcut for values whose only owner is this host: the new file can share the blocks of the waiting one.
+/// A fast path for values whose only owner is this host: the new file can share the blocks of the waiting file.
 extension Intake {
-  /// Stores such a value if its key has none. False if that is not possible: then the value goes the way of all others, where
-  /// it turns out why.
+  /// Stores the value locally if this host is its only owner and the key has no value. Returns false if that is not
+  /// possible. The caller then uses the general path, which determines the reason.
   func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
     let (cluster, singleFiles, request) = (current.value, values.singleFiles, ValueRequest(.put, key))
     let byteCount = value.head.byteCount
@@ -30,7 +30,8 @@ extension Intake {
     }
   }
 
-  /// False if the bytes are not those that were stored.
+  /// Copies the value into the staged file. Returns false if the bytes are incomplete or do not match the recorded
+  /// checksum.
   private func copy(
     _ value: borrowing StoredValue, of key: Key, to staged: inout StagedValue
   ) async throws(StoreError) -> Bool {

@@ -7,18 +7,18 @@ import KVReplica
 import KVStore
 import Logging
 
-/// The search for values that lack a part, among those whose lists are on this host.
+/// A worker that finds values with a missing part, among the values whose part lists are stored on this host.
 ///
-/// It goes through all lists only if parts may have been lost: after this node or another has started, perhaps on a restored
-/// disk; after the layout has changed, perhaps by giving up a host; and if `kvctl check` asks. A single list is looked at if
-/// a host has seen one of its parts fail.
+/// The worker scans all lists only when parts may have been lost: after this node or another has started, possibly on a
+/// restored disk; after a layout change, which may have given up a host; and when `kvctl check` requests it. A single
+/// list is checked when a host has seen one of its parts fail.
 struct PartListCheck: Worker {
-  /// While something is missing or unanswered, the pause before the next pass grows between these.
+  /// The bounds of the back-off between passes while a part is missing or cannot be checked.
   private static let retryPauses = Duration.seconds(5)...Duration.seconds(6 * 3600)
   /// How many findings are compared with the disk in one step.
   private static let reviewedMax = 256
 
-  /// What parts are lost with.
+  /// The state whose change may mean that parts were lost: the layout and the running node processes.
   private struct Circumstances: Equatable {
     let layoutVersion: UInt64?
     let processes: Set<UInt64>
@@ -34,9 +34,9 @@ struct PartListCheck: Worker {
   private var checkedIn: Circumstances?
   private var retryAt: Instant?
   private var retryPause = Self.retryPauses.lowerBound
-  /// Passes that no check has asked for take a tenth of the time at most.
+  /// The earliest start of the next pass. Limits passes that `kvctl check` did not request to a tenth of the time.
   private var earliestPass = Instant.now
-  /// Suspected keys whose owners could not be told.
+  /// Suspected keys whose other owners could not be notified.
   private var untold: Set<Key> = []
   private var unreviewed: [Key] = []
   private var trouble = RepeatedError()
@@ -54,7 +54,7 @@ struct PartListCheck: Worker {
   mutating func step() async {
     await forgetReplaced()
     let (start, isRequested) = (Instant.now, await store.isPartsReportRequested())
-    // Once a check has ended, listings show what it has moved to quarantine.
+    // When `kvctl check` ends, listings must already show the values that it has moved to quarantine.
     let quarantined = isRequested ? await store.verifier.noteAllQuarantined() : []
     for key in incomplete.takeSuspects().union(quarantined) { await examine(key) }
     let layout = values.current.value.topology.layout
@@ -62,7 +62,7 @@ struct PartListCheck: Worker {
     // While values move, the layout changes all the time.
     let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
-    // After a restore, a read may confirm an older list than the latest backup has.
+    // After a restore, a read may confirm an older list than the one in the latest backup.
     guard isRequested || isDue && Instant.now >= earliestPass && !layoutStatus.needsComparison else { return }
     if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }
@@ -74,7 +74,8 @@ struct PartListCheck: Worker {
 
   // MARK: All lists
 
-  /// Nil if the lists cannot be found now.
+  /// Checks all part lists on this host and schedules a retry if needed. Returns nil if the lists cannot be enumerated
+  /// now.
   private mutating func pass(since start: Instant) async -> PartsReport? {
     for key in untold where await tellOwners(of: key) { untold.remove(key) }
     let report = try? await checkLists(PartsReport(begunAt: start))
@@ -97,7 +98,8 @@ struct PartListCheck: Worker {
       switch await values.examine(key) {
       case .complete: break
       case .incomplete where incomplete.finding(of: key) == nil: report.furtherCount += 1
-      // A listing shows what most owners say. One that cannot be told now is told by a later step.
+      // A listing shows what most owners report, so all owners are notified. A later step retries a failed
+      // notification.
       case .incomplete: if !wasKnown, await !tellOwners(of: key) { incomplete.suspect(key) }
       case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
       }
@@ -122,7 +124,7 @@ struct PartListCheck: Worker {
     retryAt = min(retryAt ?? .after(retryPause), .after(retryPause))
   }
 
-  /// Has the other owners of a key look for its parts. False if one cannot do so now.
+  /// Asks the other owners of a key to check its parts. Returns false if any of them cannot do so now.
   private func tellOwners(of key: Key) async -> Bool {
     let cluster = values.current.value
     let topology = cluster.topology
@@ -140,7 +142,7 @@ struct PartListCheck: Worker {
     return isTold
   }
 
-  /// Forgets findings about lists that were replaced, deleted or moved away. It takes no other host.
+  /// Drops findings about lists that were replaced, deleted or moved away. No other host is contacted.
   private mutating func forgetReplaced() async {
     if unreviewed.isEmpty { unreviewed = Array(incomplete.findings.keys) }
     let keys = Array(unreviewed.suffix(Self.reviewedMax))
@@ -149,7 +151,7 @@ struct PartListCheck: Worker {
     for (key, head) in zip(keys, await store.files.heads(of: keys)) {
       guard let finding = incomplete.finding(of: key), head == nil || head?.checksum != finding.list else { continue }
       incomplete.remove(key)
-      // It may be the same list, of which a checksum has been recorded since.
+      // The list may be unchanged, with a checksum that was recorded after the finding.
       if head?.isPartList == true { incomplete.suspect(key) }
     }
   }

@@ -3,10 +3,10 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Lists of parts from a disk that was given up. Their parts were unreferenced meanwhile and may be deleted at any time, so the value is
-/// copied from them.
+/// Intake of part lists from a disk that was given up. Their parts have been unreferenced in the meantime and may be
+/// deleted at any time, so the value is copied from the parts.
 extension Intake {
-  /// Nil if the condition of the request does not hold.
+  /// Stores a copy of the value that the part list describes. Returns nil if the request's precondition does not hold.
   func copyParts(listedIn value: borrowing StoredValue, as request: ValueRequest) async throws(ExchangeError)
     -> Outcome?
   {
@@ -24,10 +24,11 @@ extension Intake {
     return .taken
   }
 
-  /// Nil once the cluster has a part, which may still wait on this disk.
+  /// Ensures that the cluster has a part, importing it if it is still waiting on this disk. Returns nil on success, and
+  /// otherwise the outcome that prevents the copy.
   private func restore(_ part: Key) async throws(ExchangeError) -> Outcome? {
     let store = values.singleFiles.own.store
-    // In the order in which `kvctl adopt` moves it meanwhile.
+    // The directories are searched in the order in which a concurrent `kvctl adopt` moves the part.
     for shelf in [StoreName.refused, StoreName.joining] {
       let found: (place: Walk.Place, name: String)?
       do throws(SystemError) { found = try await store.shelves.place(of: part, in: shelf) } catch {
@@ -44,6 +45,6 @@ extension Intake {
 }
 
 extension StoredValue {
-  /// The head of the whole value, if this is a list that the administrator has sent back.
+  /// The head of the whole value, if this file is a part list that the administrator has submitted for adoption.
   var adoptedWhole: ValueHead? { isAdopted ? head.whole : nil }
 }

@@ -6,12 +6,12 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// Looks at the other nodes to which nothing has gone for a while, so that it is known which are down before a request needs
-/// them. What a look finds counts as what a request would.
+/// A worker that probes the peers that have had no traffic for a while, so that a peer is known to be down before a
+/// request needs it. The result of a probe counts like the result of a request.
 struct PeerProbe: Worker {
-  /// How many are looked at together.
+  /// The maximum number of concurrent probes.
   private static let atOnceMax = 32
-  /// How long a node may take to answer what costs it nothing.
+  /// How long a peer may take to respond to a probe, which requires no work of it.
   private static let answerTimeout = Duration.seconds(10)
 
   let peers: PeerClient
@@ -50,8 +50,10 @@ struct PeerProbe: Worker {
 }
 
 extension PeerLink {
-  /// Asks for what any node answers from memory, over a connection of its own that is closed after: a look leaves nothing
-  /// open at a node that no request needs. Whatever the answer is, the node lives.
+  /// Probes the peer with a request that any node serves from memory. Any response shows that the peer is alive.
+  ///
+  /// The probe uses its own connection and closes it afterwards, so that it leaves no unneeded connection open at the
+  /// peer.
   func look(_ mark: RelayMark) async {
     do throws(ExchangeError) {
       var connection = try await connect(isRepeatable: false)
@@ -60,7 +62,7 @@ extension PeerLink {
       _ = try await ask(head, &connection)
       peers.metrics.recordAnswer(of: peer.name, true)
     } catch {
-      // It has been taken note of.
+      // The failure has already been recorded.
     }
   }
 }

@@ -5,15 +5,15 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Counts the store's values after the start, and again whenever a check has moved damaged ones to quarantine or values
-/// were packed.
+/// A worker that counts the store's values at startup, and again whenever a scrub has moved damaged values to
+/// quarantine or values have been compressed.
 ///
-/// Other processes do that, so their directories are all that tells of it.
+/// Other processes do that work, so changes in their directories are the only sign of it.
 struct QuarantineWatch: Worker {
-  /// When each file was last changed, by its name. A name that repair has freed may be taken again before the next look.
+  /// The change time of each file, by name. A name that repair has freed may be reused before the next scan.
   private typealias Files = [String: Int64]
 
-  /// How many damaged values are named in the log at a time.
+  /// The maximum number of damaged values that are logged by name at a time.
   private static let namedMax = 20
   private static let recountPause = Geometry.period(seconds: 60)
 
@@ -22,16 +22,16 @@ struct QuarantineWatch: Worker {
   let incomplete: IncompleteValues
   let logger: Logger
   let pace: Duration
-  /// Called for each damaged value: others may have them undamaged.
+  /// Called for each damaged value, because other owners may have an intact copy.
   let damaged: @Sendable (Key) -> Void
   private var known: Files?
   private var trouble = RepeatedError()
-  /// When the values are counted again, because some could not be.
+  /// The time of the next recount, if one is pending.
   private var recount: Instant?
   private var nextCorrection = Instant.now
   private var countTrouble = RepeatedError()
   private var exchangeTimes: [Int64?] = []
-  /// A packer changes something all the time; counting takes a tenth of the time at most.
+  /// Limits counting to a tenth of the time, because a running compression changes files continuously.
   private var earliestRecount = Instant.now
 
   init(
@@ -46,7 +46,7 @@ struct QuarantineWatch: Worker {
     self.pace = pace
   }
 
-  /// The first look, which waits for the groups that the index lacks.
+  /// Performs the first scan and count, which waits for the groups that are missing from the index.
   mutating func begin() async {
     known = look(knowing: [:])
     lastCheck.look()
@@ -59,25 +59,26 @@ struct QuarantineWatch: Worker {
     lastCheck.look()
     correctGuess()
     guard let files = look(knowing: known ?? [:]), files != known else {
-      // A damaged value may have come and gone since the last look, if it was repaired at once.
+      // A damaged value that was repaired immediately may have entered and left quarantine since the last scan.
       if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
       if let recount, .now >= recount { await countValues() }
       return
     }
     if let known { tell(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
     known = files
-    // An operator who empties quarantine/ may take the marks away too.
+    // An operator who empties quarantine/ may remove the marks too.
     store.indexer.lookAtDirectories()
     await countValues()
   }
 
-  /// The values in quarantine/, of which some are known already.
+  /// Returns the values in quarantine/, or nil if the directory cannot be read. `known` is the result of the previous
+  /// scan.
   private mutating func look(knowing known: Files) -> Files? {
     do throws(SystemError) {
       var found = Files()
       for name in try store.dataDirectory.quarantine.names() where !MovedKey.isOwnFile(name) {
         let changedAt = (try? store.dataDirectory.quarantine.status(of: name))?.changedAtNanoseconds ?? known[name] ?? 0
-        // A mark lies there for a moment, before it changes places with its value.
+        // A mark is stored in quarantine/ briefly, before it is exchanged with its value.
         if known[name] == changedAt || !isUnusedMark(name) { found[name] = changedAt }
       }
       store.quarantinedCount = found.count
@@ -90,11 +91,11 @@ struct QuarantineWatch: Worker {
   }
 
   private func isUnusedMark(_ name: String) -> Bool {
-    // What cannot be looked at is worth being named.
+    // A file that cannot be examined is reported as a damaged value.
     (try? Quarantine.isUnusedMark(name, in: store.dataDirectory.quarantine)) ?? false
   }
 
-  /// Has the key of a damaged value looked at again. False if the key is not known.
+  /// Marks the key of a quarantined file for reindexing and repair. Returns false if the key is unknown.
   private func note(_ name: String) -> Bool {
     guard let key = key(of: name) else { return false }
     store.indexer.noteChange(of: key)
@@ -122,7 +123,7 @@ struct QuarantineWatch: Worker {
     (try? MovedKey.read(of: name, in: store.dataDirectory.quarantine)) ?? nil
   }
 
-  /// Counts one shard again in which a read has failed. The error may last, so this is done seldom.
+  /// Recounts one shard in which a read has failed. The error may persist, so this is done rarely.
   private mutating func correctGuess() {
     guard .now >= nextCorrection, let shard = store.usage.takeGuessedShard() else { return }
     if (try? store.indexer.count(shard: shard)) == nil { store.usage.noteGuess(shard: shard) }

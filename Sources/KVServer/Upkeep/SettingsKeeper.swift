@@ -2,7 +2,8 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// Compares this host's copy of the settings with their record, and writes down when tokens were last used.
+/// A worker that reconciles this host's copy of the settings with the cluster's record, and saves when each access key
+/// was last used.
 struct SettingsKeeper: Worker {
   private static let period = Geometry.period(seconds: 60)
   private static let retryPause = Duration.milliseconds(500)
@@ -29,7 +30,7 @@ struct SettingsKeeper: Worker {
     return hasRestoreToSettle ? Self.retryPause * 4 : max(nextComparison.since(.now), .zero)
   }
 
-  /// A step can cause news itself.
+  /// The delay prevents a busy loop, because a step can itself signal one of the events.
   let delay = Duration.milliseconds(100)
 
   mutating func begin() async { await step() }
@@ -37,10 +38,10 @@ struct SettingsKeeper: Worker {
   mutating func step() async {
     let isDue = Instant.now >= nextComparison
     if isDue { nextComparison = .after(Self.period) }
-    // Clients that need the record are told why it cannot be read.
+    // The error is ignored here, because it is reported to the clients that need the record.
     if settingsGate.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
     if hasRestoreToSettle { try? await record.settleRestore() }
-    // This also repeats a write that has failed.
+    // Saving also retries a failed write.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }
     await copy.save()
     nextSaving = .after(Self.savingInterval)

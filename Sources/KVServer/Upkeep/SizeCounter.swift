@@ -4,14 +4,16 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// The worker that asks all disks for their sums of the prefixes with a size, for this host's ledger.
+/// The worker that collects from all disks the usage of each prefix that has a quota, and records it in this host's
+/// ledger.
 struct SizeCounter: Worker {
   private typealias Answers = [Member: [OwnerSums?]]
 
   private static let retryPause = Duration.milliseconds(100)
-  /// How long the other disks are waited for once a majority of each slot's owners has answered.
+  /// How long to wait for the remaining disks once a majority of each slot's owners has responded.
   private static let patience = Duration.seconds(1)
-  /// In a large cluster, counts without a write are so rare that they ask only so many disks a second.
+  /// Limits the counts that no write has triggered, so that in a large cluster they query only this many disks per
+  /// second.
   private static let idleQuestionsPerSecond = 2
 
   private let ledger: SizeLedger
@@ -19,7 +21,7 @@ struct SizeCounter: Worker {
   private let settings: SettingsCopy
   private let peers: PeerClient
   private let network: IOExecutor
-  /// Finding the gaps takes a look at every slot, and a host may be down for days.
+  /// The cached result of `gaps`. Computing the gaps examines every slot, and a host may be down for days.
   private var lastGaps: (layoutVersion: UInt64, absent: Set<Member>, gaps: Set<Member>)?
 
   init(_ ledger: SizeLedger, own: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
@@ -65,7 +67,7 @@ struct SizeCounter: Worker {
       return [CountedSlots.loneMember: await own.sums(of: prefixes, in: .all)]
     }
     let storing = layout.storingMembers
-    // A disk and its replacement have one name.
+    // A disk and its replacement have the same name.
     let named = Dictionary(grouping: layout.members.filter { storing.contains($0.member) }, by: \.name)
     let gathering = PartsGathering<Answers>(peers: peers, network: network, patience: Self.patience) { name in
       await answer(about: prefixes, of: named[name]?.map(\.member) ?? [], layout, cluster)
@@ -79,11 +81,12 @@ struct SizeCounter: Worker {
       })
   }
 
-  /// The sums of that one of the members which is in place.
+  /// Requests the sums from the first of `members` that responds. The members share a name, and only one of them is
+  /// installed.
   private func answer(about prefixes: [[UInt8]], of members: [Member], _ layout: Layout, _ cluster: Cluster) async
     -> Result<Answers, ExchangeError>
   {
-    // Writes wait for the count, and must not wait for a host that hangs.
+    // Silent hosts are skipped: writes wait for the count, and must not wait for a host that hangs.
     for member in members where cluster.topology.peer(of: member).map(peers.health.state) != .silent {
       let question = SizeQuestion(layoutVersion: layout.version, member: member, prefixes: prefixes)
       if case .sizes(let sums)? = await peers.ask(.sizes(question), of: member, cluster), sums.count == prefixes.count {

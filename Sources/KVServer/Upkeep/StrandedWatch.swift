@@ -5,8 +5,8 @@ import KVStore
 import Logging
 import Synchronization
 
-/// Counts the values that no GET finds, because the layout or the peer list gives them to other nodes: after the start and
-/// whenever one of these has changed.
+/// A worker that counts stranded values: local values that no GET finds, because the layout or the peer list assigns
+/// them to other nodes. It counts at startup and whenever the layout or the peer list has changed.
 struct StrandedWatch: Worker {
   private let store: Store
   private let current: CurrentCluster
@@ -32,7 +32,7 @@ struct StrandedWatch: Worker {
 
   mutating func step() async {
     let topology = current.value.topology
-    // While values move, what lies where it does not belong is on its way, and every GET finds it.
+    // During a move, a value on a host that does not own it is in transit, and every GET still finds it.
     guard topology.layout?.next == nil, sweeps.isEmpty else {
       (countedFor, stranded.last) = (nil, nil)
       return
@@ -40,7 +40,7 @@ struct StrandedWatch: Worker {
     let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isAlone ? "alone" : topology.fingerprint)
     let list = "\(topology.nodeName) \(version) \(stranded.generation)"
     guard list != countedFor else { return }
-    // A node on its own owns all there is.
+    // A standalone node owns every key.
     if current.value.configuration.peers.isEmpty || topology.isAlone {
       (countedFor, stranded.last) = (list, nil)
       return

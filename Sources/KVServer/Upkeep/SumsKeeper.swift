@@ -2,7 +2,8 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// The worker that gives a store a sum for each prefix with a size: after a start, a new rule or a new index.
+/// The worker that computes a store's usage sum for each prefix that has a quota: at startup, and after a new rule or a
+/// rebuild of the index.
 struct SumsKeeper: Worker {
   let sums: PrefixSums
   let settings: SettingsCopy
@@ -14,7 +15,8 @@ struct SumsKeeper: Worker {
 
   func step() async {
     var (kept, unfilled) = (Cluster?.none, [[UInt8]]())
-    // In turns, so that a small prefix does not wait for a large one, even if its rule comes later.
+    // The prefixes are filled round-robin, so that a small prefix does not wait for a large one, even if its rule is
+    // added later.
     while !Task.isCancelled {
       if case let cluster = settings.current.value, cluster !== kept {
         (kept, unfilled) = (cluster, cluster.sizes.map(\.prefix))

@@ -6,12 +6,13 @@ import KVReplica
 import KVS3
 import Logging
 
-/// Frees what uploads of all kinds leave on this host. It gives up uploads that have expired or whose request is gone, removes parts
-/// that no client can use, and those of replaced values after `PartRetention=`. What it cannot do now, it tries again.
+/// A worker that frees the space that uploads of all kinds leave on this host. It aborts uploads that have expired or
+/// whose request has ended, removes parts that no client can use, and removes the parts of replaced values after
+/// `PartRetention=`. Failed work is retried later.
 struct UploadCollector: Worker {
   private static let recordPause = Duration.seconds(15)
   private static let partPauseMax = Duration.seconds(300)
-  /// How many leases are watched at a time. Each belongs to a connection.
+  /// The maximum number of leases that are tracked at a time. Each lease belongs to a connection.
   private static let leasesMax = 100_000
 
   private let survey: UploadSurvey
@@ -20,7 +21,8 @@ struct UploadCollector: Worker {
   private let metrics: Metrics
   private let logger: Logger
   private var unneeded = UnneededParts()
-  /// Since when each leased record has stayed as it is, by the monotonic clock: another host's time of day does not matter.
+  /// For each leased record, its last renewal and the time since which it has been unchanged. The monotonic clock is
+  /// used, so other hosts' wall clocks do not matter.
   private var leases: [Key: (renewedAt: HTTPDate, since: Instant)] = [:]
   private var partsSweptAt: Instant?
 
@@ -64,11 +66,11 @@ struct UploadCollector: Worker {
         let name = S3UploadName(parsing: value.key)
         let address = name?.address
         guard let key = try? Key(value.key), address != nil || UploadRecord.isStored(under: key) else { return }
-        // The Content-Type of a multipart upload is the client's.
+        // The Content-Type of a multipart upload is chosen by the client, so it cannot indicate a lease.
         let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
         if let name, await isCompleted(name, value) { _ = try? await singleFiles.delete(key) }
         let hasExpired = isExpired(value.modifiedAt) && name.map(mayHaveRule) != true
-        // The copy that was listed may be out of date.
+        // The listed copy may be stale, so the record is read again.
         guard isAbandoned || hasExpired || name.map(isAbortedByRule) == true,
           let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
           upload.changedAt == value.modifiedAt
@@ -78,7 +80,7 @@ struct UploadCollector: Worker {
     }
   }
 
-  /// Whether a node has made an upload's object, and was killed before it removed the record.
+  /// Returns whether a node created the upload's object but was killed before it removed the upload's record.
   private func isCompleted(_ name: S3UploadName, _ record: ListedValue) async -> Bool {
     guard record.byteCount > 0, let present = try? await values.singleFiles.state(of: name.object) else { return false }
     return S3Object(present, madeBy: name.id) != nil
@@ -93,7 +95,7 @@ struct UploadCollector: Worker {
     return Instant.now.since(since) >= UploadLease.duration
   }
 
-  /// A rule takes the place of `UploadExpiry=`, also if it allows more time.
+  /// Returns whether a rule may apply to the upload. A rule overrides `UploadExpiry=`, even if it allows more time.
   private func mayHaveRule(_ name: S3UploadName) -> Bool {
     exchange.copy.isUnknown || exchange.copy.current.value.settings.uploadSeconds(of: name.object) != nil
   }
@@ -122,7 +124,7 @@ struct UploadCollector: Worker {
         switch use {
         case .none: true
         case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
-        // An upload of S3 is older than its parts, so it has expired too, whichever rule is for its key.
+        // An S3 upload is older than its parts, so it has expired too, whichever rule applies to its key.
         case .unfinished: group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestByRules
         case .needed, .kept: false
         }

@@ -4,37 +4,39 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// Finds the parts of uploads of all kinds, and what each is still needed for. Each part names its upload and its key, so that takes
-/// a read of its record and of the key's versions. `PartRules` says why the answer is safe to act on.
+/// Finds the parts of uploads of all kinds, and determines whether each is still needed. Each part names its upload and
+/// its key, so this requires reading the upload's record and the key's versions. `PartRules` explains why it is safe to
+/// act on the result.
 struct UploadSurvey: Sendable {
-  /// What a part is there for.
+  /// The purpose that a part still serves.
   enum Use {
-    /// Its upload can go on.
+    /// The part's upload can still be continued.
     case unfinished
-    /// The key's value has it, or that cannot be found out.
+    /// The key's current value lists the part, or its use cannot be determined.
     case needed
-    /// An old version has it.
+    /// An old version lists the part.
     case kept
-    /// A reader may still need it: its value was replaced or deleted.
+    /// The part's value was replaced or deleted, but a reader may still need the part.
     case retained
-    /// No client can use it.
+    /// No client can use the part.
     case none
   }
 
   /// The parts of one upload.
   struct Group {
     let parts: [(key: Key, listed: ListedValue, use: Use)]
-    /// What their value is stored under; nil if they do not say, as S3's parts of earlier releases.
+    /// The key of the value that the parts belong to. Nil if the parts do not name it, as with S3 parts from earlier
+    /// releases.
     let key: Key?
-    /// Nil if it has no record.
+    /// Nil if the upload has no record.
     let upload: PartUpload?
   }
 
   let values: LargeValues
-  /// Whether the parts on this host are meant, or all in the cluster.
+  /// Whether to survey only the parts on this host, rather than all parts in the cluster.
   let isOwnOnly: Bool
 
-  /// Goes through the uploads whose keys begin with the prefix. Fails if the parts cannot be listed.
+  /// Calls `visit` for each upload whose key begins with the prefix. Throws if the parts cannot be listed.
   func forEachGroup(below keyPrefix: [UInt8] = [], _ visit: (Group) async -> Void) async throws(ExchangeError) {
     var (parts, listed) = ([(key: Key, listed: ListedValue)](), ListedParts())
     func flush() async {
@@ -44,7 +46,7 @@ struct UploadSurvey: Sendable {
     for prefix in [PartName.prefix, S3UploadName.allParts] {
       try await values.singleFiles.forEach(below: prefix, isOwnOnly: isOwnOnly) { value in
         guard let key = try? Key(value.key), !UploadRecord.isStored(under: key) else { return }
-        // The parts of an upload follow each other.
+        // The parts of an upload are adjacent in the listing.
         if key.folder != parts.last?.key.folder || parts.count >= PartList.partsMax { await flush() }
         parts.append((key, value))
       }
@@ -85,13 +87,14 @@ struct UploadSurvey: Sendable {
       if upload?.record.isUnfinished == true { return (part, listed, .unfinished) }
       let name = PartName(key: part.bytes)
       if inquiry.needs(name) { return (part, listed, name.flatMap { isOld[$0] } == true ? .kept : .needed) }
-      // Clients cannot read a part of S3's, also if it is a list.
+      // Clients cannot read an S3 part, even if it is itself a part list.
       return (part, listed, inquiry.mayHaveReaders && key.namedSlot == nil ? .retained : .none)
     }
     return Group(parts: judged, key: key, upload: upload)
   }
 
-  /// The key that the parts name; nil if the first ones name none, or are damaged. Fails if their owners cannot be asked.
+  /// Returns the key that the parts name, or nil if the first few name none or are damaged. Throws if their owners
+  /// cannot be reached.
   private func valueKey(of parts: [Key]) async throws(ExchangeError) -> Key? {
     for part in parts.prefix(3) {
       do throws(ExchangeError) {
@@ -105,12 +108,12 @@ struct UploadSurvey: Sendable {
 }
 
 extension Key {
-  /// Its bytes up to the last slash.
+  /// The key's bytes before the last slash.
   fileprivate var folder: ArraySlice<UInt8> { bytes[..<(bytes.lastIndex(of: HTTPByte.slash) ?? 0)] }
 }
 
 extension UploadAddress {
-  /// That of the upload to which a part of a key's value belongs.
+  /// Creates the address of the upload that wrote `part`, a part of the value of `key`.
   fileprivate init?(ofPart part: Key, _ key: Key) {
     if let name = PartName(key: part.bytes) {
       self.init(name.upload, of: key)

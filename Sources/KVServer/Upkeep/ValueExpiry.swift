@@ -3,17 +3,18 @@ import KVCore
 import KVHTTP
 import KVReplica
 
-/// Deletes the values whose time has come by one rule. This host's index names them, and a majority of their owners confirms it.
+/// Deletes the values that have expired under one rule. This host's index supplies the candidates, and a majority of
+/// their owners confirms each one.
 struct ValueExpiry: Sendable {
   let values: ValueService
   let schedule: ExpirySchedule
   let tags: [Expiry.Tag]
-  /// Nothing expires below these.
+  /// The followed prefixes, below which nothing expires.
   let followed: FollowedPrefixes
-  /// A time that has certainly come.
+  /// A time that has certainly passed.
   let now: HTTPDate
   let metrics: Metrics
-  /// Fails unless the rule is still in force.
+  /// Throws unless the rule is still in force.
   let checkRules: @Sendable () throws(ExchangeError) -> Void
 
   func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
@@ -36,7 +37,8 @@ struct ValueExpiry: Sendable {
     return outcome
   }
 
-  /// Deletes the key's value if it has expired. The copy that was listed may be out of date, and the key may be written meanwhile.
+  /// Deletes the key's value if it has expired, and returns whether it did. The listed copy may be stale and the key
+  /// may be written concurrently, so the value is read again and the deletion is conditional.
   private func expire(_ key: Key, listedAs listed: ListedValue) async throws(ExchangeError) -> Bool {
     guard let file = try await values.head(key, consistency: .majority), let checksum = file.checksum,
       let value = file.isPartList ? file.whole : file, value.modifiedAt == listed.modifiedAt,
