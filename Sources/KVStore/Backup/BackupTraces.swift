@@ -29,7 +29,8 @@ package struct BackupTraces: Sendable {
     }
   }
 
-  /// Records a complete backup. The target has a file of its own, because 0.10.0 reads only a number from `last-backup`.
+  /// Records a complete backup. The target is stored in a separate file, because release 0.10.0 reads only a number
+  /// from `last-backup`.
   package static func record(backupAtSeconds seconds: Int, to target: String, in root: borrowing Directory)
     throws(SystemError)
   {

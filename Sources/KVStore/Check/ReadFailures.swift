@@ -2,8 +2,8 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The keys whose files have returned read errors. A loose cable returns the same errors as a bad sector, so a file counts as bad only
-/// after it has failed several retries in a row.
+/// The keys whose files have returned read errors. A loose cable causes the same errors as a bad sector, so a file
+/// counts as bad only after it has failed several retries in a row.
 package final class ReadFailures: Sendable {
   package static let retryPause = Duration.seconds(5)
   private static let retriesMin = 3

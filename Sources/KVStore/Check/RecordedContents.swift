@@ -1,7 +1,8 @@
 import KVCore
 import KVLinux
 
-/// The length and the checksum that were recorded for a value's file, in its attribute or in the label of a packed file.
+/// The length and the checksum that were recorded for a value's file, in its attribute or in the label of a compressed
+/// file.
 package struct RecordedContents {
   let label: PackedLabel?
   package let checksum: ValueChecksum

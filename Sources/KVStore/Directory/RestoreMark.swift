@@ -1,6 +1,7 @@
 import KVLinux
 
-/// The file `restored`: the settings in its data directory come from a backup, and the cluster has not recorded that yet.
+/// The file `restored`, whose presence shows that the settings in its data directory come from a backup and that the
+/// cluster has not recorded the restore yet.
 package enum RestoreMark {
   /// Durably creates the mark, if the directory has a `settings` file.
   static func set(in root: borrowing Directory) throws(SystemError) {

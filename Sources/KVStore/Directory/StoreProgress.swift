@@ -10,8 +10,9 @@ struct StoreProgress: Equatable, Sendable {
   let bootCount: UInt64
   /// The highest ballot counter that was used.
   let used: UInt64
-  /// When the file `id` was created; 0 if the file system does not record that. A copy has another time. Unlike a device
-  /// number, which is all that XFS reports as its file system's id, it stays the same across reboots.
+  /// When the file `id` was created, or 0 if the file system does not record that. A copy of the store has a different
+  /// time. Unlike the device number, which is all that XFS reports as its file system id, this time stays the same
+  /// across reboots.
   let createdAtNanoseconds: UInt64
   /// Whether the node stopped cleanly, which lowers the horizon to `used`.
   let isClosed: Bool
