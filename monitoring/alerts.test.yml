@@ -186,7 +186,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, prefix: team/}
-            exp_annotations: {summary: "team/ uses 90% of its size."}
+            exp_annotations: {summary: "team/ uses 90% of its quota."}
   - interval: 1m
     input_series:
       - {series: 'kvnode_certificate_expiry_seconds{instance="short-lived"}', values: '432000x10'}

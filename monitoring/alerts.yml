@@ -165,7 +165,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its size."
+          summary: "{{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its quota."
       - alert: KvnodeSecondSiteBehind
         # Each host's time is true, so the latest counts. It is 0 during the first copy, whose failures KvnodeProblem reports.
         expr: 0 < max by (job, prefix) (kvnode_follow_complete_timestamp_seconds) < time() - 900

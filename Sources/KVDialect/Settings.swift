@@ -36,11 +36,11 @@ extension SettingsRequest {
         self = .removeRules(
           prefix: try Self.prefix(parameters[0].value), Set(kinds.isEmpty ? Array(PrefixRule.Kind.removable) : kinds))
       default:
+        let rules = Self.alternatives(PrefixRule.Effect.usages)
         throw SettingError(
           expected: topic == "tokens"
             ? "GET or PUT /?tokens, or DELETE /?tokens&name=NAME"
-            : "GET /?rules, PUT /?rules&prefix=PREFIX with expire=, keep=, size=, public or origins=, or DELETE /?rules&prefix=PREFIX"
-        )
+            : "GET /?rules, PUT /?rules&prefix=PREFIX with \(rules), or DELETE /?rules&prefix=PREFIX")
       }
     } catch {
       throw Failure(.badRequest, "\(topic.uppercased()): \(error); nothing was done")
@@ -56,28 +56,25 @@ extension SettingsRequest {
   }
 
   private static func effect(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Effect {
-    switch parameter.name {
-    case "expire": .expiry(try Expiry(parsingSpan: parameter.text))
-    case "keep": .keep(seconds: try Expiry.seconds(in: parameter.text))
-    case "size": .size(bytes: try PrefixSize.bytes(in: parameter.text))
-    case "public" where parameter.value.isEmpty: .publicAccess(PublicAccess([.read]))
-    case "origins": .origins(try AllowedOrigins(parsing: parameter.text))
-    case "follow": .following(try Following(parsing: parameter.text))
-    case "second-site": .following(try Following(parsing: parameter.text).forGood)
-    default:
-      throw SettingError(
-        expected: "expire=SPAN, keep=SPAN, size=BYTES, public, origins=LIST or follow=URL after the prefix")
+    guard let effect = try PrefixRule.Effect(parameter: parameter.name, value: parameter.text) else {
+      throw SettingError(expected: "\(alternatives(PrefixRule.Effect.usages)) after the prefix")
     }
+    return effect
   }
 
   private static func kind(_ parameter: HTTPQuery.Parameter) throws(SettingError) -> PrefixRule.Kind {
     guard parameter.name == "kind", let kind = PrefixRule.Kind(rawValue: parameter.text),
       PrefixRule.Kind.removable.contains(kind)
     else {
-      throw SettingError(
-        expected: "kind=expiry, kind=keep, kind=size, kind=public, kind=origins or kind=follow after the prefix")
+      let kinds = PrefixRule.Kind.allCases.filter(PrefixRule.Kind.removable.contains)
+      throw SettingError(expected: "\(alternatives(kinds.map { "kind=\($0.rawValue)" })) after the prefix")
     }
     return kind
+  }
+
+  /// Joins two or more choices as `a, b or c`.
+  private static func alternatives(_ choices: [String]) -> String {
+    "\(choices.dropLast().joined(separator: ", ")) or \(choices.last ?? "")"
   }
 
   /// The head by which a client asks, without any field.
@@ -102,18 +99,8 @@ extension SettingsRequest {
   }
 
   private static func parameter(_ effect: PrefixRule.Effect) -> String {
-    switch effect {
-    case .expiry(let expiry):
-      guard case .after(let seconds) = expiry.moment else { preconditionFailure("only S3 sets dates") }
-      return "expire=\(seconds)"
-    case .keep(let seconds): return "keep=\(seconds)"
-    case .size(let bytes): return "size=\(bytes)"
-    case .versioning, .denial: preconditionFailure("only S3 sets these")
-    case .publicAccess: return "public"
-    case .following(let following):
-      return "\(following.sinceMilliseconds == nil ? "follow" : "second-site")=\(encoded(following.source.utf8))"
-    case .origins(let allowed): return "origins=\(encoded(allowed.origins.joined(separator: " ").utf8))"
-    }
+    let (name, value) = effect.parameter
+    return value.map { "\(name)=\(encoded($0.utf8))" } ?? name
   }
 
   private static func encoded(_ bytes: some Sequence<UInt8>) -> String {

@@ -170,11 +170,11 @@ package struct Wording: Equatable, Sendable {
       "keep all old versions, as the first site has deleted many keys",
       advice: "If the deletions were meant, start the follower again with --accept-deletions."),
     .sizeUncounted: Wording(
-      .warning, .space, "cannot count all of a prefix, so writes may exceed its size",
-      advice: "Bring back the hosts and disks that are down. After a start or a new size, wait for the count."),
+      .warning, .space, "cannot count all of a prefix, so writes may exceed its quota",
+      advice: "Bring back the hosts and disks that are down. After a start or a new quota, wait for the count."),
     .prefixNearlyFull: Wording(
-      .warning, .space, "A prefix has used 90 % of its size or more",
-      advice: "Delete values, old versions or uploads there, or raise the size in its rule."),
+      .warning, .space, "A prefix has used 90 % of its quota or more",
+      advice: "Delete values, old versions or uploads there, or raise its quota."),
     .hostDown: Wording(
       .critical, .down, "is down", "are down",
       advice: "Check that the machine runs and has its listed address, then start its service.", state: "down"),
@@ -256,8 +256,8 @@ extension Problem {
     case .following: "an import has not ended, and other clients cannot write there: \(detail)"
     case .followerBehind: "the second site is behind: \(detail)"
     case .followerHolding: "the first site has deleted many keys, so no old version is removed: \(detail)"
-    case .sizeUncounted: "not all disks can count, so writes may exceed a size: \(detail)"
-    case .prefixNearlyFull: "90 % of a size or more is used: \(detail)"
+    case .sizeUncounted: "not all disks can count, so writes may exceed a quota: \(detail)"
+    case .prefixNearlyFull: "90 % of a quota or more is used: \(detail)"
     case .listsDiffer: "the peer lists differ: \(detail)"
     case .accessDiffers: "the access settings differ: \(detail)"
     case .settingsDiffer: "a setting differs: \(detail)"

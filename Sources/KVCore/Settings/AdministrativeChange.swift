@@ -67,7 +67,9 @@ extension SharedSettings {
       let kind: PrefixRule.Kind
     }
     let place = { (rule: PrefixRule) in Place(prefix: rule.prefix, kind: rule.kind) }
-    let text = { (rules: [PrefixRule]?) in rules?.map(\.text).joined(separator: "; ") ?? AdministrativeChange.absent }
+    let text = { (rules: [PrefixRule]?) in
+      rules?.map(\.recordedText).joined(separator: "; ") ?? AdministrativeChange.absent
+    }
     let (old, new) = (Dictionary(grouping: earlier.rules, by: place), Dictionary(grouping: rules, by: place))
     let ofRules = Set(old.keys).union(new.keys).filter { old[$0]?.map(\.effect) != new[$0]?.map(\.effect) }.map {
       AdministrativeChange("\($0.kind.rawValue) rule", of: $0.prefix, before: text(old[$0]), after: text(new[$0]))

@@ -107,7 +107,7 @@ package struct SharedSettings: Equatable, Sendable {
   package var publicSummary: String? {
     let all = rules.compactMap { rule in
       rule.publicAccess.map {
-        "\(PrintableText.escape(rule.prefix).prefix(100)) (\(PrintableText.escape(Array($0.text.utf8))))"
+        "\(PrintableText.escape(rule.prefix).prefix(100)) (\(PrintableText.escape(Array($0.scopeText.utf8))))"
       }
     }
     return all.isEmpty ? nil : (all.prefix(8) + (all.count > 8 ? ["\(all.count - 8) more"] : [])).listed
@@ -123,15 +123,5 @@ package struct SharedSettings: Equatable, Sendable {
         guard let access = rule.publicAccess, access.isOfVersions == ofVersions else { return nil }
         return Grant(access, prefix: rule.prefix, except: denials.filter { rule.overlaps($0.prefix) })
       })
-  }
-}
-
-extension PrefixRule {
-  /// What a host needs to read it; nil if all releases with rules can.
-  package var neededFeature: ProtocolLevel.Feature? {
-    if let following { return following.sinceMilliseconds == nil ? .following : .secondSites }
-    if kind == .size { return .sizes }
-    if denial != nil || publicAccess?.isPlain == false { return .publicPatterns }
-    return [.keep, .versioning].contains(kind) || expiry?.isAboutVersions == true ? .versions : nil
   }
 }

@@ -1,33 +1,5 @@
 import KVHTTP
 
-/// S3's versioning of a bucket. Once set it can only be suspended, and with locks not even that.
-package struct BucketVersioning: Equatable, Sendable {
-  /// The retention of versions that are stored without one.
-  package struct DefaultRetention: Equatable, Sendable {
-    package static let daysMax = 36_500
-
-    package let mode: VersionLock.Mode
-    /// 1 to `daysMax`.
-    package let days: Int
-    /// Whether the client stated years, of 365 days each.
-    package let isInYears: Bool
-
-    package init(_ mode: VersionLock.Mode, days: Int, isInYears: Bool = false) {
-      (self.mode, self.days, self.isInYears) = (mode, days, isInYears)
-    }
-  }
-
-  /// False while it is suspended.
-  package var isEnabled: Bool
-  /// Whether Object Lock is enabled.
-  package var hasLocks: Bool
-  package var defaultRetention: DefaultRetention?
-
-  package init(isEnabled: Bool, hasLocks: Bool = false, defaultRetention: DefaultRetention? = nil) {
-    (self.isEnabled, self.hasLocks, self.defaultRetention) = (isEnabled, hasLocks, defaultRetention)
-  }
-}
-
 /// What the rules say about the versions of one key.
 package struct VersionPolicy: Equatable, Sendable {
   /// For how long a replaced version stays at least: the longest time of the rules that fit.
@@ -73,11 +45,6 @@ package struct VersionPolicy: Equatable, Sendable {
     }
     return record
   }
-}
-
-extension PrefixRule {
-  package var keepSeconds: Int? { if case .keep(let seconds) = effect { seconds } else { nil } }
-  package var versioning: BucketVersioning? { if case .versioning(let state) = effect { state } else { nil } }
 }
 
 extension SharedSettings {

@@ -95,7 +95,7 @@ function ruleRow(prefix, isBucket, rules) {
   };
   return element("tr", {}, element("th", { scope: "row" }, placeLink({ prefix }, name)),
     isBucket && element("td", { "data-label": "Size", id: `size-${prefix}`, class: "size" }, "…"),
-    cell("Public", "public", "not-public"), cell("Expiry", "expiry"), cell("Origins", "origins"), cell("Versions", "keep", "versioning"), cell("Limit", "size"),
+    cell("Public", "public", "not-public"), cell("Expiry", "expiry"), cell("Origins", "origins"), cell("Versions", "keep", "versioning"), cell("Quota", "size"),
     element("td", { class: "actions" }, may("manage", prefix) && button("Rules…", () => editRules(prefix, isBucket), { "aria-label": `Rules for ${name}` }), " ",
       isBucket && may("delete", prefix) && button("Delete…", () => deleteBucket(prefix, rules), { class: "dangerous", "aria-label": `Delete ${name}` })));
 }

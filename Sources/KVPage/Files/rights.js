@@ -46,12 +46,19 @@ function learnRights(isFresh = false) {
   return rights.asked;
 }
 
+/** Returns the rule with the text that the page shows. A quota is described from its fields, because its `text` calls it a size. */
+function withShownText(rule) {
+  if (rule.kind !== "size") return rule;
+  const usage = rule.used === undefined ? "" : `, ${rule.incomplete ? "at least " : ""}${bytesText(rule.used)} used`;
+  return { ...rule, text: `quota ${bytesText(rule.bytes)}${usage}` };
+}
+
 async function askForRights(shown, isNew) {
   // A host of an earlier release does not know the question. The page then tries everything.
   const answer = await askForJSON("/?rules", { mayAsk: false, signal: AbortSignal.timeout(patienceMilliseconds) })
     .catch((error) => (error.status === 401 && shown === "" ? { allowed: "none" } : {}));
   if (shown !== rights.token) return;
-  Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: answer.rules ?? [] });
+  Object.assign(rights, { grants: answer.allowed === undefined ? undefined : parseGrants(answer.allowed), rules: (answer.rules ?? []).map(withShownText) });
   byID("cluster-nav").hidden = shown !== "" && lacksStatus();
   byID("access-nav").hidden = !may("manage", "");
   showFolderRules();

@@ -19,11 +19,11 @@ function writeExactly(number, units) {
 
 const writeSpan = (seconds) => writeExactly(seconds, unitSeconds);
 
-/** The bytes of a size such as `500G`. */
+/** The bytes of a quota such as `500G`. */
 function parseSize(text) {
   const [, count, unit] = text.trim().match(/^(\d{1,16}(?:\.\d\d?)?) *(?:([KMGT])(?:iB)?|B)$/i) ?? [];
   const bytes = Math.floor(count * unitBytes[unit?.toUpperCase() ?? "B"]);
-  if (!(bytes >= 4096)) throw new RequestError(0, "Size: expected a number and K, M, G or T, from 4K on, such as 500G");
+  if (!(bytes >= 4096)) throw new RequestError(0, "Quota: expected a number and K, M, G or T, from 4K on, such as 500G");
   return bytes;
 }
 
@@ -97,7 +97,7 @@ function ruleChanges(prefix, wanted) {
     } : { line: () => `These rules end: ${present.own("expiry").map(({ text }) => printable(text)).join("; ")}.`, send: remove("expiry") }),
     (wanted.size?.trim() ?? present.size) !== present.size && (size
       ? { line: () => `Writes are refused beyond ${bytesText(size)}, with old versions and unfinished uploads.`, send: put(`size=${size}`) }
-      : { line: () => "This prefix's own size ends.", send: remove("size") }),
+      : { line: () => "This prefix's own quota ends.", send: remove("size") }),
     wanted.isPublic !== present.isPublic && (wanted.isPublic
       ? { destroys: true, line: () => "Every client may read the values, without a key.", send: put("public") }
       : { line: () => "This prefix's own public access ends.", send: remove("public") }),
@@ -122,7 +122,7 @@ async function editRules(prefix, isBucket) {
     { name: "isPublic", label: "Every client may read the values", value: present.isPublic },
     { name: "expire", label: "Delete values after", value: present.expire, hint: "such as 30d; empty for never" },
     { name: "keep", label: "Keep old versions for", value: present.keep, hint: "such as 7d; empty for not at all" },
-    may("manage", "") && { name: "size", label: "Size", value: present.size, hint: "such as 500G; empty for no limit" },
+    may("manage", "") && { name: "size", label: "Quota", value: present.size, hint: "such as 500G; empty for no quota" },
     isBucket && { name: "isVersioned", label: "S3's versioning", value: present.isVersioned },
   ], "Continue", (wanted) => ruleChanges(prefix, wanted));
   if (!changes?.length) return;

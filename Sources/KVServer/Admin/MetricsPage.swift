@@ -65,8 +65,8 @@ struct MetricsPage: Sendable {
   private func writeSizes(to text: inout PrometheusText) {
     guard let uses = notices.rules?.sizeUses, !uses.isEmpty else { return }
     for (name, help, bytes) in [
-      ("kvnode_prefix_size_bytes", "The size of a prefix.", \SizeUse.size.bytes),
-      ("kvnode_prefix_used_bytes", "How much of its size a prefix uses in the whole cluster.", \SizeUse.usedBytes),
+      ("kvnode_prefix_size_bytes", "The quota of a prefix.", \SizeUse.size.bytes),
+      ("kvnode_prefix_used_bytes", "How much of its quota a prefix uses in the whole cluster.", \SizeUse.usedBytes),
     ] {
       text.begin(name, .gauge, help)
       for use in uses { text.sample(name, Self.labels(of: use.size.prefix), Double(use[keyPath: bytes])) }

@@ -83,7 +83,7 @@ struct SettingsService: Sendable {
       var trial = record.values.current.value.settings
       try mappingFailures { () throws(Failure) in try edit(&trial) }
       let unfit = await record.hostsUnfit(for: trial)
-      guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "sizes", subject)) }
+      guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "quotas", subject)) }
     }
     if features.isEmpty { return try await record.change(subject, edit) }
     return try await record.changeWriteRules(of: prefix, for: features, subject, edit)

@@ -7,7 +7,7 @@ import KVLinux
 /// `kvctl rule`.
 struct RuleCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "rule", abstract: "Set versions, expiry, sizes and public access, by prefix.",
+    commandName: "rule", abstract: "Set versions, expiry, quotas and public access, by prefix.",
     subcommands: [SetRule.self, List.self, Remove.self, Resume.self])
 
   /// The argument that names a rule's prefix.
@@ -46,7 +46,8 @@ struct RuleCommand: ParsableCommand {
       guard !answer.rows.isEmpty else { return "no rules\n" }
       let rows = answer.rows.map { row in
         let prefix = Array((row["prefix"] ?? "").utf8)
-        let text = [row["text"], PrefixRules.Followed(row).progress].compactMap(\.self).joined(separator: "; ")
+        let parts = [PrefixRules.text(of: row), PrefixRules.Followed(row).progress]
+        let text = parts.compactMap(\.self).joined(separator: "; ")
         return [
           PrintableText.escape((try? PercentCoding.decode(prefix.span)) ?? prefix), text,
           row["name"] ?? "-",
@@ -96,23 +97,7 @@ struct RuleCommand: ParsableCommand {
 
     @OptionGroup var prefix: Prefix
 
-    @Flag(help: "Remove its expiry.")
-    var expire = false
-
-    @Flag(name: .customLong("public"), help: "Remove its public access.")
-    var isPublic = false
-
-    @Flag(help: "Remove its size.")
-    var size = false
-
-    @Flag(help: "Remove its origins.")
-    var origins = false
-
-    @Flag(help: "Remove its keep rule, and with it the old versions.")
-    var keep = false
-
-    @Flag(help: "Remove its rule that only a follower writes there; see also kvctl unfollow.")
-    var follow = false
+    @OptionGroup var flags: RuleKindFlags
 
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
@@ -122,11 +107,7 @@ struct RuleCommand: ParsableCommand {
 
     func run() throws {
       try ending { () throws(CommandError) in
-        let named = [
-          (expire, PrefixRule.Kind.expiry), (isPublic, .publicAccess), (origins, .origins), (keep, .keep),
-          (follow, .following), (size, .size),
-        ]
-        let (prefix, kinds) = (try prefix.parse(), Set(named.filter(\.0).map(\.1)))
+        let (prefix, kinds) = (try prefix.parse(), try flags.kinds())
         let (nodes, asks) = (try nodeOptions.load(), !yes)
         let question = SettingsQuestion(nodes)
         try Runtime.run { () async throws(CommandError) in

@@ -15,29 +15,7 @@ struct SetRule: ParsableCommand {
 
   @OptionGroup var prefix: RuleCommand.Prefix
 
-  @Option(
-    help: ArgumentHelp("Delete values this long after they were stored, such as 7d or 90s.", valueName: "time"))
-  var expire: String?
-
-  @Option(
-    help: ArgumentHelp(
-      "Keep replaced and deleted values for this long, such as 7d, for kvctl undo and undelete.", valueName: "time"))
-  var keep: String?
-
-  @Option(
-    help: ArgumentHelp(
-      "Refuse writes once values, old versions and unfinished uploads have this size, such as 500G.", valueName: "size")
-  )
-  var size: String?
-
-  @Flag(name: .customLong("public"), help: "Let every client read the values without a key. Listing still needs one.")
-  var isPublic = false
-
-  @Option(
-    help: ArgumentHelp(
-      "Let scripts of these sites make requests, such as https://app.example.com, separated by commas; or *.",
-      valueName: "list"))
-  var origins: String?
+  @OptionGroup var options: RuleOptions
 
   @Flag(help: "Do not ask for confirmation.")
   var yes = false
@@ -48,19 +26,14 @@ struct SetRule: ParsableCommand {
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
 
-  func validate() throws {
-    if expire == nil, keep == nil, size == nil, !isPublic, origins == nil {
-      throw ValidationError("name a rule: --keep, --expire, --size, --public or --origins")
-    }
-  }
-
   func run() throws {
     try ending { () throws(CommandError) in
-      let (prefix, effects, nodes) = (try prefix.parse(), try effects(), try nodeOptions.load())
+      let (prefix, effects, nodes) = (try prefix.parse(), try options.effects(), try nodeOptions.load())
       let (asks, dryRun, showsProgress) = (!yes && !dryRun, dryRun, !progress.isOff)
       let (rules, shown) = (effects.map { PrefixRule(prefix: prefix, $0) }, PrintableText.escape(prefix))
       Slips.warn([
-        Slips.of(prefix: prefix), Slips.of(span: expire, option: "--expire"), Slips.of(span: keep, option: "--keep"),
+        Slips.of(prefix: prefix), Slips.of(span: options.expire, option: "--expire"),
+        Slips.of(span: options.keep, option: "--keep"),
       ])
       try Runtime.run { () async throws(CommandError) in
         await PrefixReach(prefix, nodes).report()
@@ -79,19 +52,6 @@ struct SetRule: ParsableCommand {
         try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
       }
     }
-  }
-
-  /// The expiry comes first.
-  private func effects() throws(CommandError) -> [PrefixRule.Effect] {
-    var effects: [PrefixRule.Effect] = []
-    if let expire { effects.append(.expiry(try CommandError.reading("--expire", expire, Expiry.init(parsingSpan:)))) }
-    if let keep { effects.append(.keep(seconds: try CommandError.reading("--keep", keep, Expiry.seconds(withUnit:)))) }
-    if let size { effects.append(.size(bytes: try CommandError.reading("--size", size, PrefixSize.bytes(in:)))) }
-    if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
-    if let origins {
-      effects.append(.origins(try CommandError.reading("--origins", origins, AllowedOrigins.init(parsing:))))
-    }
-    return effects
   }
 
   /// The rule is set whatever becomes of this.

@@ -1,6 +1,6 @@
 import KVCore
 
-/// The room that a command will need in the prefixes that have a size.
+/// Estimates how many bytes a command will add to each prefix that has a quota.
 struct SizeForecast {
   private var needs: [(use: SizeUse, bytes: Int)]
 
@@ -12,11 +12,11 @@ struct SizeForecast {
     }
   }
 
-  /// The first size that is too small, with the one that would do; nil if all fits.
+  /// Describes the first quota that is too small, with the command that raises it far enough; nil if everything fits.
   var shortage: String? {
     needs.first { $0.bytes > max($0.use.roomBytes, 0) }.map { use, bytes in
       let (unit, letter) = use.usedBytes + bytes > 10 << 30 ? (1 << 30, "G") : (1 << 20, "M")
-      let command = "kvctl rule set \(ShellWord(use.name)) --size \((use.usedBytes + bytes - 1) / unit + 1)\(letter)"
+      let command = "kvctl rule set \(ShellWord(use.name)) --quota \((use.usedBytes + bytes - 1) / unit + 1)\(letter)"
       return "\(Quantity.bytes(bytes)) are to be stored, and \(use.text); first run \(command)"
     }
   }

@@ -49,7 +49,8 @@ struct SettingsQuestion: Sendable {
       guard let wider = try? PercentCoding.decode(encoded.span), wider != prefix, prefix.starts(with: wider) else {
         continue
       }
-      Process.writeError("kvctl: note: the rule of \(PrintableText.escape(wider)) holds too: \(row["text"] ?? "")\n")
+      let text = PrefixRules.text(of: row) ?? ""
+      Process.writeError("kvctl: note: the rule of \(PrintableText.escape(wider)) holds too: \(text)\n")
     }
   }
 

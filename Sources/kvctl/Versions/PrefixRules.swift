@@ -85,16 +85,24 @@ extension PrefixRules {
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
       case .following?: rules.followed[prefix] = Followed(row)
-      case .size?:
-        let bytes = { (name: String) in
-          min(max(row[name].flatMap { Int($0) } ?? 0, 0), PrefixSize.byteCounts.upperBound)
-        }
-        let size = PrefixSize(prefix: prefix, bytes: bytes("bytes"))
-        rules.sizes.append(
-          SizeUse(size, usedBytes: bytes("used"), isComplete: row["used"] != nil && row["incomplete"] == nil))
+      case .size?: rules.sizes.append(quotaUse(in: row, prefix: prefix))
       default: break
       }
     }
     return rules
+  }
+
+  /// Describes an entry of the list of rules for people. A quota is described from its fields, because the entry's
+  /// `text` calls it a size.
+  static func text(of row: [String: String]) -> String? {
+    guard row["kind"] == PrefixRule.Kind.size.rawValue else { return row["text"] }
+    let use = quotaUse(in: row, prefix: [])
+    return PrefixRule(prefix: [], .size(bytes: use.size.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
+  }
+
+  private static func quotaUse(in row: [String: String], prefix: [UInt8]) -> SizeUse {
+    let bytes = { (name: String) in min(max(row[name].flatMap { Int($0) } ?? 0, 0), PrefixSize.byteCounts.upperBound) }
+    let size = PrefixSize(prefix: prefix, bytes: bytes("bytes"))
+    return SizeUse(size, usedBytes: bytes("used"), isComplete: row["used"] != nil && row["incomplete"] == nil)
   }
 }

@@ -294,7 +294,7 @@ upgrades_with_versions() {
   nothing_was_wrong 3
   kvctl_of_root status --wait
   kvctl_of_root rule set from-before --size 1M
-  eventually 60 lists_rule 'size 1.0 MiB, 12 KiB used'
+  eventually 60 lists_rule 'quota 1.0 MiB, 12 KiB used'
   kvctl_of_root undelete from-before
   assert_equal 'second 4' "$(get 4 from-before) $(kvctl_of_root versions from-before | wc -l)"
   assert_equal 4 "$(kvctl_of_root versions "$(key_owned_by 1 from3to1-)" | wc -l)"
@@ -316,7 +316,7 @@ upgrades_with_versions() {
   changes 1 >changes-before
   assert_matches '"what":"[^"]*from-team/[^}]*"token":"main"' "$(head -n 1 changes-before)"
   upgrades_with_versions
-  eventually 60 lists_rule 'size 64 KiB, 44 KiB used'
+  eventually 60 lists_rule 'quota 64 KiB, 44 KiB used'
   for node in "${NODES[@]}"; do
     assert_equal 507 "$(curl --silent --output /dev/null --write-out '%{http_code}' --upload-file report "$(url "$node" from-team/second)")"
     # The latest change is the size that was set after the upgrade.
@@ -404,7 +404,7 @@ checksums_beside_e1af79b() {
   rule=$(url 1 '?rules&prefix=docs/&keep=7d')
   echo before | curl --silent --fail --upload-file - "$(url 2 docs/a)"
   assert_matches 'node2, node3 and node4 must be started or upgraded' "$(curl --silent -X PUT "$rule")"
-  assert_matches 'sizes need all hosts, and node2, node3 and node4 must' "$(curl --silent -X PUT "${rule/keep=7d/size=1T}")"
+  assert_matches 'quotas need all hosts, and node2, node3 and node4 must' "$(curl --silent -X PUT "${rule/keep=7d/size=1T}")"
   assert_equal 'kvnode 1' "$(sort -u "$CLUSTER"/node?/format)"
   assert_equal null "$(curl --silent --fail "$(url 1 'docs/a?versions')" | jq -r '.versions[].version')"
   for node in 2 3 4; do replace_node "$node" "$KVNODE"; done

@@ -1,4 +1,4 @@
-# Prefixes with a size, in every dialect: what counts, what is refused, who may change it, and what the administrator sees.
+# Prefixes with a quota, in every dialect: what counts, what is refused, who may change it, and what the administrator sees.
 
 # shellcheck disable=SC2154 # support.bash and bats set variables, and every test is a subshell.
 
@@ -28,9 +28,9 @@ uses() { [[ $(used "${2-}") == "$1" ]]; }
 store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || true; }
 
 @test "a full prefix refuses writes before their first byte in every dialect, and takes them again after a deletion" {
-  local words='no room for .* more: bucket/ uses 2.0 MiB of its size of 2.5 MiB; delete '
+  local words='no room for .* more: bucket/ uses 2.0 MiB of its quota of 2.5 MiB; delete '
   assert_equal 201 "$(store 1 before)"
-  assert_equal 'bucket/: size 2.5 MiB' "$(kvctl rule set bucket/ --size 2.5M)"
+  assert_equal 'bucket/: quota 2.5 MiB' "$(kvctl rule set bucket/ --quota 2.5M)"
   put 2 bucket/after mib
   gives 3 bucket/after mib
   assert_equal '507 0' "$(store 3 new mib -H 'Expect: 100-continue' --expect100-timeout 200 --write-out '%{http_code} %{size_upload}')"
@@ -40,7 +40,7 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
   assert_matches "<Code>QuotaExceeded</Code>.*$words" "$(cat body)"
   assert_equal QuotaExceeded "$(outcome 2 bucket/new -X PUT -H 'x-amz-copy-source: /bucket/before')"
   assert_equal QuotaExceeded "$(outcome 3 bucket --form key=new --form file=@mib)"
-  assert_matches '^ERROR: .* of its size of 2.5 MiB' "$(put 4 bucket/new mib)"
+  assert_matches '^ERROR: .* of its quota of 2.5 MiB' "$(put 4 bucket/new mib)"
   assert_equal 507 "$(store 1 new - <mib)"
   assert_equal 507 "$(store 2 new mib -H 'Upload-Complete: ?0' -H 'Upload-Length: 999999999999999')"
   run ! kvctl put bucket/new mib
@@ -59,7 +59,7 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
 }
 
 @test "old versions and unfinished uploads count, also after all hosts were killed; an undo says what it needs" {
-  kvctl rule set bucket/ --size 4M --keep 1d
+  kvctl rule set bucket/ --quota 4M --keep 1d
   kvctl put bucket/key mib
   local since
   since=$(date -u +%FT%T.%3NZ)
@@ -75,29 +75,33 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
   eventually 60 uses $((3 * MIB + 2 * 4096))
 
   run -1 kvctl undo bucket/key --since "$since" --yes
-  assert_matches '1.0 MiB are to be stored, .* first run kvctl rule set bucket/ --size 5M; nothing was changed' "$output"
-  kvctl rule set bucket/ --size 5M
+  assert_matches '1.0 MiB are to be stored, .* first run kvctl rule set bucket/ --quota 5M; nothing was changed' "$output"
+  kvctl rule set bucket/ --quota 5M
   kvctl undo bucket/key --since "$since" --yes
   gives 2 bucket/key mib
-  kvctl rule set bucket/ --size 4K
+  kvctl rule set bucket/ --quota 4K
   kvctl del bucket/key
 }
 
 @test "the status and the metrics name a prefix at 90 %, and only the administrator changes its size" {
   KVNODE_CONFIG=$CLUSTER/node1.conf EXAMPLE_PROGRAMS=${KVCTL%/*} example docs/sizes.md 'Give a bucket'
   for size in 0 500 1TB -1G 9999999T ''; do
-    run -64 kvctl rule set bucket/ "--size=$size"
-    assert_matches '--size' "$output"
+    for option in --quota --size; do
+      run -64 kvctl rule set bucket/ "$option=$size"
+      assert_matches "$option" "$output"
+    done
   done
+  run -64 kvctl rule set bucket/ --quota 1G --size 1G
+  assert_equal 'kvctl: --size is the older spelling of --quota; give only --quota' "$output"
   kvctl put bucket/key mib
   kvctl rule set bucket/ --size 1.12M
   eventually 60 uses "$MIB"
   [[ $(kvctl status) != *bucket/* ]]
-  run -0 kvctl rule set bucket/ --size 1.11M
-  assert_matches 'warning: bucket/ uses 1.0 MiB of its size of 1.1 MiB' "$output"
+  run -0 kvctl rule set bucket/ --quota 1.11M
+  assert_matches 'warning: bucket/ uses 1.0 MiB of its quota of 1.1 MiB' "$output"
   eventually 60 kvctl status
-  assert_matches 'note: 90 % of a size or more is used: bucket/ uses 1.0 MiB' "$(kvctl status)"
-  assert_matches 'bucket/ +size 1.1 MiB, 1.0 MiB used' "$(kvctl rule list)"
+  assert_matches 'note: 90 % of a quota or more is used: bucket/ uses 1.0 MiB' "$(kvctl status)"
+  assert_matches 'bucket/ +quota 1.1 MiB, 1.0 MiB used' "$(kvctl rule list)"
   show_key
   assert_metric 1 'kvnode_prefix_used_bytes{prefix="bucket/"}' "$MIB"
   assert_metric 1 'kvnode_prefix_size_bytes{prefix="team/"}' $((1 << 40))
@@ -107,7 +111,7 @@ store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || t
   reload_and_wait 1
   for request in 'PUT &size=1T' 'DELETE &kind=size' 'DELETE '; do
     assert_equal 403 "$(http --user "application:$SECRET-application" -X "${request% *}" "$(url 1 "?rules&prefix=bucket/${request#* }")")"
-    assert_matches 'a size needs manage for all keys' "$(cat body)"
+    assert_matches 'a quota needs manage for all keys' "$(cat body)"
   done
   assert_equal 200 "$(http --user "application:$SECRET-application" -X PUT "$(url 1 '?rules&prefix=bucket/&public')")"
   export KVNODE_TOKEN_FILE=root.token
@@ -136,7 +140,7 @@ uses_its_files() { uses $(($(copies_of 'bucket%2F*' | wc -l) * MIB / COPIES)) "$
 # bats test_tags=only:readme
 @test "eight writers through three hosts, one of which is killed, exceed the size by no more than other hosts receive" {
   local writer writers=()
-  kvctl rule set bucket/ --size 60M
+  kvctl rule set bucket/ --quota 60M
   for writer in {1..8}; do
     fill "$writer" 3>&- &
     writers+=($!)
@@ -144,7 +148,7 @@ uses_its_files() { uses $(($(copies_of 'bucket%2F*' | wc -l) * MIB / COPIES)) "$
   eventually 60 has_values 10
   kill_node 3
   for writer in "${writers[@]}"; do wait "$writer"; done
-  kvctl rule set bucket/ --size 61M
+  kvctl rule set bucket/ --quota 61M
   start_node 3
   kvctl status --wait
   for node in "${HOSTS[@]}"; do eventually 60 uses_its_files "$node"; done
@@ -162,7 +166,7 @@ replace_and_add() {
 # bats test_tags=slow,only:readme
 @test "two S3 clients replace one value of a full prefix while a disk with it fails, and neither can add a key" {
   local node
-  kvctl rule set bucket/ --size 2.5M
+  kvctl rule set bucket/ --quota 2.5M
   kvctl put bucket/key mib
   kvctl put bucket/other mib
   for node in 1 2; do
@@ -184,15 +188,15 @@ replace_and_add() {
 @test "the AWS CLI, rclone and kvctl fill a prefix in parts, and report its size" {
   use_s3
   random_file large $((100 * MIB))
-  kvctl rule set bucket/ --size 250M
+  kvctl rule set bucket/ --quota 250M
   aws --endpoint-url "$ENDPOINT" s3 cp --no-progress large s3://bucket/first
   kvctl put bucket/second large
   run ! aws --endpoint-url "$ENDPOINT" s3 cp large s3://bucket/third
-  assert_matches 'QuotaExceeded.*of its size of 250 MiB' "$output"
+  assert_matches 'QuotaExceeded.*of its quota of 250 MiB' "$output"
   run ! rclone copyto large :s3:bucket/third --s3-endpoint "$ENDPOINT" --s3-env-auth --s3-provider Other --retries 1
-  assert_matches 'QuotaExceeded.*of its size of 250 MiB' "$output"
+  assert_matches 'QuotaExceeded.*of its quota of 250 MiB' "$output"
   run ! kvctl put bucket/third large
-  assert_matches 'of its size of 250 MiB' "$output"
+  assert_matches 'of its quota of 250 MiB' "$output"
   kvctl put bucket/second large
   gives 3 bucket/second large
 }
