@@ -3,13 +3,14 @@ import KVCore
 import KVLinux
 
 extension Availability {
-  /// A large cluster's slots take some 30 ms, in which the thread serves others too.
+  /// The number of slots counted between yields. Counting a large cluster takes about 30 ms, during which the thread
+  /// must also serve other tasks.
   private static let slotsAtOnce = 1024
 
-  /// Counts all slots.
+  /// Computes the availability of all slots.
   init(of layout: Layout, answering: Set<Member>, writable: Set<Member>) async {
     self.init()
-    // What every owner takes needs no count.
+    // Counting is unnecessary if every owner is writable.
     if layout.members.allSatisfy({ layout.lost.contains($0.member) || writable.contains($0.member) }) { return }
     for first in stride(from: 0, to: Slot.count, by: Self.slotsAtOnce) {
       await IOExecutor.yield()
@@ -17,7 +18,7 @@ extension Availability {
     }
   }
 
-  /// As it stands in a cluster's status.
+  /// The JSON form that is used in the cluster's status.
   var json: JSONObject {
     var object = JSONObject()
     object.add("slots", Slot.count)

@@ -3,8 +3,10 @@ import KVCore
 import KVReplica
 import Synchronization
 
-/// How much of the cluster this host reaches, by its last greetings. Probes need no key, so an answer sends no message.
+/// Reports how much of the cluster this host can reach, according to the latest heartbeats. Health probes need no
+/// access key, so responding to one must not send any message.
 final class ClusterReach: Sendable {
+  /// The inputs from which availability is computed, used as the cache key.
   private struct Situation: Equatable {
     let version: UInt64
     let answering: Set<Member>
@@ -13,17 +15,17 @@ final class ClusterReach: Sendable {
 
   private let layouts: LayoutStore
   private let health: Health
-  /// Counting the slots takes milliseconds.
+  /// The last result, cached because counting the slots takes milliseconds.
   private let counted = Mutex<(Situation, Availability)?>(nil)
 
   init(_ layouts: LayoutStore, _ health: Health) { (self.layouts, self.health) = (layouts, health) }
 
-  /// Why the host does not reach as much; nil if it does.
+  /// Returns the reason why the host does not have the requested reach, or nil if it does.
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
     if let reason = layouts.status.reasonNotServing { return reason }
     guard let layout = layouts.known else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
     let reached = layouts.status.reachedMembers(of: layout)
-    // An only copy is served without a vote.
+    // With a single copy, values are served without a vote, so restored members still count.
     let restored = layout.hasCopies ? layouts.status.restoredMembers(of: layout) : []
     let (answering, writable) = (reached.answering.subtracting(restored), reached.writable.subtracting(restored))
     let slots = await availability(layout, Situation(version: layout.version, answering: answering, writable: writable))

@@ -3,35 +3,36 @@ import KVCore
 import KVReplica
 import KVStore
 
-/// What is known of the disks of a host with `Disks=`, for its status and its metrics.
+/// The state of the disks of a host with `Disks=`, for its status and its metrics.
 struct DiskReports: Sendable {
+  /// The state of one disk.
   struct Disk: Sendable {
-    /// Without the figures, and without the states that follow from them.
+    /// The disk's status, without usage figures and without the states that are derived from them.
     let status: DiskStatus
-    /// Why it is out of service.
+    /// The reason why the disk is out of service.
     var reason = ""
-    /// Nil unless its store is open.
+    /// Nil unless the disk's store is open.
     var store: (status: OwnStatus, cluster: CurrentCluster)?
-    /// Where a disk that replaces it is mounted, or could be. Nil if another disk has its path.
+    /// The path at which a replacement disk is mounted, or could be mounted. Nil if another disk has this disk's path.
     var replacementPath: String?
-    /// Whether an empty file system is mounted at that path.
+    /// Whether an empty file system is mounted at `replacementPath`.
     var hasSpare = false
 
-    /// A problem whose remedy is to replace this disk.
+    /// Returns a problem whose remedy is to replace this disk.
     fileprivate func needingReplacement(_ code: Problem.Code, _ reason: String) -> Problem {
       if store?.status.store.isOpenedReadOnly == true { return Problem(code, reason, figures: ["readable": 1]) }
       return Problem(code, reason, figures: hasSpare ? ["spare": 1] : [:], targets: replacementPath.map { [$0] } ?? [])
     }
   }
 
-  /// Earlier releases read only so many members of a status.
+  /// Limits the reported problems, because earlier releases read only a limited number of JSON members in a status.
   private static let problemsMax = 16
 
-  /// In the order of their numbers. The data directory is among them if it stores values.
+  /// The disks, ordered by number. The data directory is included if it stores values.
   var disks: [Disk] = []
-  /// Each file system of `Disks=` that is none of them, and why.
+  /// A problem for each file system of `Disks=` that is not used as a disk, with the reason.
   var unused: [Problem] = []
-  /// The ZFS pools on which several of them lie.
+  /// The ZFS pools that hold more than one of the disks.
   var sharedPools: [String] = []
 
   var open: [OwnStatus] { disks.compactMap(\.store?.status) }
@@ -39,7 +40,8 @@ struct DiskReports: Sendable {
   /// Whether the figures of the data directory's file system are part of the host's.
   var countsDataDirectory: Bool { disks.first?.status.number ?? 0 == 0 }
 
-  /// Makes the status of a data directory that of its host. Returns the problems of the disks.
+  /// Adds the disks to the data directory's status, which makes it the status of the whole host. Returns the problems
+  /// of the disks.
   func add(to host: inout NodeStatus, _ own: OwnStatus, _ ownProblems: [Problem]) -> [Problem] {
     var problems: [Problem] = []
     if !countsDataDirectory { (host.freeBytes, host.totalBytes, host.roomBytes, host.fullInDays) = (0, 0, nil, nil) }

@@ -6,7 +6,7 @@ import KVLinux
 import KVPage
 import KVReplica
 
-/// Answers what is asked about this node, or about all of them, rather than about a value.
+/// Serves the requests that concern this node or the cluster, rather than a value.
 struct NodeInfo: Sendable {
   let own: OwnStatus
   let all: ClusterStatus
@@ -16,7 +16,7 @@ struct NodeInfo: Sendable {
   /// The threads that may read the configuration's files.
   let outside: IOExecutor
 
-  /// What is told to the client that asks.
+  /// Returns the response to a request about the node or the cluster.
   func answer(_ request: NodeRequest, _ cluster: Cluster) async -> Response {
     switch request {
     case .status: return .json(own.now(cluster).json.bytes)
@@ -53,7 +53,7 @@ struct NodeInfo: Sendable {
     }
   }
 
-  /// The last hour of this node, or of the one with that name.
+  /// Returns the last hour's metrics of the named host, or of this node if `name` is nil.
   private func history(of name: String?, _ cluster: Cluster) async -> Response {
     guard let name, name != cluster.configuration.nodeName else { return .json(history.json.bytes) }
     guard let peer = cluster.topology.peer(named: name) else {

@@ -2,18 +2,18 @@ import KVCore
 import KVHTTP
 import KVReplica
 
-/// What an administrator has this host do: a POST to the admin port.
+/// An administrator's command to this host, sent as a POST to the admin port.
 package enum Order: Equatable, Sendable {
   case layout(LayoutOrders.Name, lost: [String])
   case disk(DiskOrder)
 
-  /// The paths, each with the parameters of its query.
+  /// The path of each command, with its query parameters.
   static let forms = [
     "/layout/cancel": [], "/layout/force": ["lost"], "/disk/add": ["path"], "/disk/remove": ["disk"],
     "/disk/replace": ["disk", "path"],
   ]
 
-  /// `path` is one of `forms`.
+  /// Parses a command. `path` must be one of the keys of `forms`.
   init(_ path: String, _ query: HTTPQuery) throws(Failure) {
     if let odd = query.parameters.first(where: { Self.forms[path]?.contains($0.name) != true }) {
       throw Failure(.badRequest, "the query \(odd.name) has no meaning here")
@@ -34,7 +34,7 @@ package enum Order: Equatable, Sendable {
   }
 }
 
-/// A change of this host's disks. `disk` is a name, a number or a path.
+/// A command that changes this host's disks. `disk` is a name, a number or a path.
 package enum DiskOrder: Equatable, Sendable {
   case add(path: String)
   case remove(disk: String)

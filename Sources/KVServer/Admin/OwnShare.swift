@@ -4,13 +4,14 @@ import Synchronization
 
 /// This host's share of all values, computed once for each list of hosts.
 final class OwnShare: Sendable {
-  /// Every so many-th slot is looked at. All would take too long for a thread that serves.
+  /// Only every nth slot is sampled, because examining all slots would block a serving thread for too long.
   private static let slotStride = 7
 
   private let known = Mutex<(list: MemberList, member: Member, share: Double)?>(nil)
 
-  /// How many bytes of values clients can store in the cluster until this host has used that room, each value counted once. Nil
-  /// if it gets none of them. While values move, the new list counts.
+  /// Returns how many bytes of values clients can store in the cluster, counting each value once, before this host has
+  /// used `roomBytes` of free space. Returns nil if this host receives no values. During a move, the new list of hosts
+  /// is used.
   func valueBytes(filling roomBytes: Int, _ topology: Topology) -> Int? {
     guard let layout = topology.layout else { return topology.peers.count <= 1 || topology.isAlone ? roomBytes : nil }
     guard let member = topology.ownMember else { return nil }

@@ -6,7 +6,7 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// What this node knows of itself: `GET /?status`.
+/// Builds this node's own status, for `GET /?status`.
 struct OwnStatus: Sendable {
   let version: String
   let startedAt: Instant
@@ -14,7 +14,7 @@ struct OwnStatus: Sendable {
   let health: Health
   let admission: Admission
   let notices: Notices
-  /// What there is to tell of the layout.
+  /// Returns the report on the layout, if one is known.
   var layout: @Sendable () -> LayoutReport? = { nil }
   var repair = RepairStatus(RepairQueue { false })
   var growth = GrowthRecord()
@@ -30,7 +30,7 @@ struct OwnStatus: Sendable {
       ?? health.space.totalBytes
   }
 
-  /// The status now.
+  /// Returns the current status.
   func now(_ cluster: Cluster) -> NodeStatus {
     let (space, verdict) = (health.space, health.verdict)
     let usage = store.usage.total.count
@@ -86,19 +86,19 @@ struct OwnStatus: Sendable {
   }
 }
 
-/// The whole cluster as this node sees it: `GET /?cluster`, and `/status` on the admin port. A node that does not answer is in
-/// it with the reason.
+/// Builds the status of the whole cluster as this node sees it, for `GET /?cluster` and for `/status` on the admin
+/// port. A node that does not respond is listed with the reason.
 struct ClusterStatus: Sendable {
-  /// How long a node may take to tell what it has in memory.
+  /// How long a node may take to return its status, which it has in memory.
   private static let answerTimeout = Duration.seconds(10)
 
   let own: OwnStatus
   let peers: any PeerQuestions
   let network: IOExecutor
-  /// The host's view, which counts also if one of its disks asks.
+  /// The host's view of the cluster, which is used even when the caller is one of its disks.
   var host: CurrentCluster?
 
-  /// What a host has told of itself, or why it has not.
+  /// The status that a host has reported, or the reason why it has reported none.
   private struct Entry: Sendable {
     private(set) var json: JSONObject
     let status: NodeStatus?
@@ -112,8 +112,8 @@ struct ClusterStatus: Sendable {
     }
   }
 
-  /// `{"nodes":[…]}`, an entry for each node in the order of the peer list; then, with a layout, how much of the keys can be
-  /// used; then the problems in words.
+  /// Returns `{"nodes":[…]}`, with an entry for each node in the order of the peer list. The availability of the keys
+  /// follows if there is a layout, and then the descriptions of the problems.
   func json(_ cluster: Cluster) async -> JSONObject {
     let entries = await entries(cluster)
     let statuses = entries.compactMap(\.status)
@@ -128,7 +128,7 @@ struct ClusterStatus: Sendable {
     return object
   }
 
-  /// Those of the hosts that answer.
+  /// Returns the statuses of the hosts that respond.
   func statuses(_ cluster: Cluster) async -> [NodeStatus] { await entries(host?.value ?? cluster).compactMap(\.status) }
 
   private func entries(_ cluster: Cluster) async -> [Entry] {
@@ -171,7 +171,7 @@ struct ClusterStatus: Sendable {
     }
   }
 
-  /// Why a host gives no status, and how many values it had when it was last heard of.
+  /// Returns the entry of a host that reported no status: the reason, and its last known number of values.
   private func failed(_ peer: Peer, _ reason: String, _ code: Problem.Code) -> Entry {
     var object = JSONObject()
     object.add("node", peer.name)

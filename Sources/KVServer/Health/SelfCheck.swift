@@ -4,13 +4,13 @@ import KVReplica
 import KVStore
 import Synchronization
 
-/// What a self-check needs of the store. A test can stand in for it.
+/// The operations of the store that a self-check uses. Tests can substitute their own implementation.
 protocol CheckedStore: Sendable {
-  /// Writes, syncs and removes a small file. With `forValues` there must also be room above the reserve.
+  /// Writes, syncs and removes a small file. With `forValues`, there must also be free space above the reserve.
   func probe(forValues: Bool) throws(StoreError)
-  /// The space of the file system with the values.
+  /// Returns the size and free space of the file system that holds the values.
   func space() throws(SystemError) -> Directory.Space
-  /// Counts what the store does: while it grows, the store gets on.
+  /// A counter of the store's operations. While it increases, the store is making progress.
   var progress: Int { get }
 }
 
@@ -18,17 +18,19 @@ extension Store: CheckedStore {
   func space() throws(SystemError) -> Directory.Space { try reserve.space() }
 }
 
-/// Checks this node at a steady pace, and tells the service manager that it lives.
+/// Checks this node at regular intervals, and reports to the service manager that it is alive.
 ///
-/// A check passes through every lane that no disk holds up, and a disk thread, and writes, syncs and removes a file in the data
-/// directory, on a thread of its own so that it waits behind no request. A call that hangs keeps the check from coming
-/// back, so that no `WATCHDOG=1` is sent and systemd restarts the node, unless the store gets on all the same. An error
-/// that comes back, such as a full disk, is no reason to restart: the node can still read, delete and say what is wrong.
+/// A check passes through every lane that no disk can block, and through a disk thread. It then writes, syncs and
+/// removes a file in the data directory, on a dedicated thread so that it never queues behind a request.
+///
+/// If a call hangs, the check does not return, no `WATCHDOG=1` is sent and systemd restarts the node, unless the store
+/// is still making progress. A call that returns an error, such as a full disk, is no reason to restart: the node can
+/// still read, delete and report the problem.
 final class SelfCheck: Sendable {
-  /// The pace where no service manager sets one.
+  /// The interval between checks if the service manager has no watchdog, and the maximum interval otherwise.
   private static let intervalDefault = Duration.seconds(10)
 
-  /// How long between two checks: a third of what the service manager waits, so that one may come late.
+  /// The interval between two checks: at most a third of the watchdog timeout, so that one check may be late.
   static var interval: Duration {
     ServiceManager.watchdogTimeout().map { min($0 / 3, intervalDefault) } ?? intervalDefault
   }
@@ -36,13 +38,13 @@ final class SelfCheck: Sendable {
   private let store: any CheckedStore
   private let health: Health
   private let metrics: Metrics
-  /// The threads that serve.
+  /// The threads that serve requests.
   private let lanes: [IOExecutor]
   private let disk: IOExecutor
   private let probe: IOExecutor
-  /// Tells the service manager that the node lives, and how it does.
+  /// Reports to the service manager that the node is alive, together with its health.
   private let tell: @Sendable (Health.Verdict) -> Void
-  /// How many values lack their copy here for want of room.
+  /// Returns the number of values whose copy is missing on this host for lack of free space.
   private let lackingRoomCount: @Sendable () -> Int
   private let takesValues: @Sendable () -> Bool
   /// Called at each beat while a check is overdue.
@@ -67,12 +69,12 @@ final class SelfCheck: Sendable {
     self.tell = tell
   }
 
-  /// Checks once, ahead of saying that the node is ready.
+  /// Runs one check, before the node reports that it is ready.
   func begin() async {
     if beat().sendsCheck { await check() }
   }
 
-  /// Checks at the pace given until the task is cancelled.
+  /// Runs checks at the given interval until the task is cancelled.
   func run(_ pace: Duration, _ clock: UpkeepClock) async {
     await withDiscardingTaskGroup { checks in
       var due = clock.now().advanced(by: pace)
@@ -111,13 +113,14 @@ final class SelfCheck: Sendable {
     report(verdict, space)
   }
 
-  /// The probe's few bytes may fit on a disk that refuses every value.
+  /// The verdict after a successful probe. The disk still counts as full if copies are missing for lack of space,
+  /// because the probe's few bytes may fit on a disk that refuses every value.
   private var verdictOfWritableDisk: Health.Verdict {
     let count = lackingRoomCount()
     return count > 0 ? .unhealthy("no space: \(Problem.lackingCopies(count))", .diskFull) : .healthy
   }
 
-  /// How long a task waits for a thread of it.
+  /// Measures how long a task waits for one of the executor's threads.
   private func lag(of executor: IOExecutor) async -> Duration {
     let started = Instant.now
     return await withTaskExecutorPreference(executor) { Instant.now.since(started) }
@@ -129,48 +132,49 @@ final class SelfCheck: Sendable {
   }
 }
 
-/// Whether this node can do its work, as its last self-check found.
+/// The node's health, as found by its last self-check.
 final class Health: Sendable {
-  /// What a check found.
+  /// The result of a self-check.
   enum Verdict: Equatable, Sendable {
     case healthy
-    /// The reason in words, and its kind.
+    /// The node is unhealthy, with a readable reason and the problem's code.
     case unhealthy(String, Problem.Code = .unhealthy)
 
-    /// What is wrong, if something is.
+    /// The reason why the node is unhealthy, or nil if it is healthy.
     var reason: String? { if case .unhealthy(let reason, _) = self { reason } else { nil } }
 
-    /// The same, unless the disk is only full.
+    /// Like `reason`, but nil if the only problem is a full disk.
     var error: String? { if case .unhealthy(_, .diskFull) = self { nil } else { reason } }
   }
 
+  /// The result and time of the last check.
   private struct State {
     var verdict = Verdict.unhealthy("starting", .starting)
     var checkedAt = Instant.now
     var space = Directory.Space(freeBytes: 0, totalBytes: 0)
   }
 
-  /// Whether the host has disks of `Disks=`, and none of them serves.
+  /// Whether the host is configured with `Disks=` and none of its disks is in service.
   let lacksDisks = Atomic(false)
   private let ageMax: Duration
   private let state = Mutex(State())
 
-  /// A verdict is good for so long.
+  /// Creates a record whose verdict remains valid for `ageMax` after each check.
   init(ageMax: Duration) { self.ageMax = ageMax }
 
-  /// The space of the file system with the values as the last check found it; zero where it could not be had.
+  /// The size and free space of the values' file system at the last check, or zero if they could not be read.
   ///
-  /// A request that only wants to know does not ask the disk, which may hang: then this is told all the same.
+  /// Status requests use this cached value, so they succeed even if the disk hangs.
   var space: Directory.Space { state.withLock { $0.space } }
 
-  /// Takes in what a check found.
+  /// Records the result of a check.
   func record(_ verdict: Verdict, _ space: Directory.Space) {
     state.withLock { $0 = State(verdict: verdict, checkedAt: .now, space: space) }
   }
 
   var isOverdue: Bool { Instant.now.since(state.withLock { $0.checkedAt }) > ageMax }
 
-  /// The last verdict; a check that is overdue is a bad sign itself, since it waits for a disk or a thread.
+  /// The last verdict. An overdue check also makes the node unhealthy, because it is waiting for a disk or a thread.
   var verdict: Verdict {
     let state = state.withLock { $0 }
     let age = Instant.now.since(state.checkedAt)
@@ -180,23 +184,23 @@ final class Health: Sendable {
   }
 }
 
-/// Whether this node lives, by the checks that it sends out and what comes back of them.
+/// Decides whether this node is alive, from the checks that were started and have returned.
 ///
-/// Each check writes to the disk and passes through the disk threads, on a thread of its own. One that has not come back
-/// may be stuck, or behind others on a disk that has much to do: as long as the store gets on, the node lives.
+/// Each check passes through the disk threads and writes to the disk on its own thread. A check that has not returned
+/// may be stuck, or merely queued on a busy disk. The node counts as alive as long as the store makes progress.
 struct Liveness: Equatable, Sendable {
-  /// What is to be done at a beat.
+  /// The actions to take at one tick of the check interval.
   struct Beat: Equatable, Sendable {
-    /// Whether a check is to be sent out: there is none under way.
+    /// Whether to start a check, because none is in flight.
     let sendsCheck: Bool
-    /// Whether the store has got on since the last beat, although the check has not come back.
+    /// Whether the store has made progress since the last beat, although the check has not returned.
     let isBusy: Bool
   }
 
   private var isUnderWay = false
   private var progress = 0
 
-  /// It is time for the next check. `progress` counts what the store has done.
+  /// Returns the actions for the next tick. `progress` is the store's counter of operations.
   mutating func beat(progress: Int) -> Beat {
     defer {
       self.progress = progress
@@ -205,6 +209,6 @@ struct Liveness: Equatable, Sendable {
     return Beat(sendsCheck: !isUnderWay, isBusy: isUnderWay && progress != self.progress)
   }
 
-  /// The check has come back, whatever it found.
+  /// Records that the check has returned, whatever its result.
   mutating func cameBack() { isUnderWay = false }
 }

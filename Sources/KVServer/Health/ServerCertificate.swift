@@ -6,25 +6,26 @@ import KVWire
 import Logging
 import Synchronization
 
-/// The certificate that clients are shown. It is read anew at a reload and where its files have changed; one that cannot be
-/// used leaves the old one in force.
+/// The certificate that the node presents to clients. It is read again on a reload and when its files change. If the
+/// new certificate is unusable, the old one stays in force.
 final class ServerCertificate: Worker {
+  /// The loaded certificate, and the settings and files that it was loaded from.
   fileprivate struct State {
     var settings: TLSSettings
     var contexts: TLSContexts
     var seen: [File.Status?] = []
     var problem: String?
-    /// What the log has said of its end.
+    /// The problems that have already been logged, such as an approaching expiry.
     var told: [Problem] = []
   }
 
-  /// How long a change of a file may go unseen.
+  /// The interval at which the files are checked for changes.
   let pace = Duration.seconds(10)
 
   private let logger: Logger
   private let state: Mutex<State>
 
-  /// Fails if there is one that cannot be used.
+  /// Loads the certificate. Throws if one is configured but unusable.
   init(_ settings: TLSSettings, _ logger: Logger) throws(TLSError) {
     self.logger = logger
     let seen = Self.look(settings)
@@ -32,17 +33,18 @@ final class ServerCertificate: Worker {
     tellOfKernel()
   }
 
-  /// What new connections are encrypted with; nil if they are not.
+  /// The TLS context for newly accepted connections, or nil if TLS is off.
   var context: TLSContext? { state.withLock { $0.contexts.accepting } }
 
-  /// What connections to other nodes are encrypted with; nil if they are not.
+  /// The TLS context for connections to other nodes, or nil if they are not encrypted.
   var peerContext: TLSContext? { state.withLock { $0.contexts.connecting } }
 
-  /// Whether a connection has begun with a certificate, or authorities, that others have replaced since. It serves one more
-  /// request: the node that is at the other end connects again, and shows what counts now.
+  /// Returns whether a connection was established with a certificate or authorities that have since been replaced. Such
+  /// a connection serves one more request. The peer then reconnects and presents its current certificate.
   func isOutdated(_ stream: borrowing Stream) -> Bool { stream.isEncrypted && !stream.isEncrypted(with: context) }
 
-  /// When the first of the certificates that it shows expires, and when their authority does, in seconds since 1970.
+  /// The earliest expiry among the certificates that the node presents, and the expiry of their authority, in seconds
+  /// since 1970.
   var ends: (certificate: Int?, authority: Int?) {
     state.withLock { state in
       let sites = state.contexts.accepting?.sites.map(\.endSeconds) ?? []
@@ -52,7 +54,7 @@ final class ServerCertificate: Worker {
     }
   }
 
-  /// What an administrator has to know of it; none if all is well.
+  /// The certificate's problems that an administrator should know about. Empty if there are none.
   var problems: [Problem] {
     let unloaded = state.withLock { $0.problem }.map {
       "the certificate cannot be reloaded, and the old one stays: \($0)"
@@ -64,8 +66,9 @@ final class ServerCertificate: Worker {
 
   private var expiresAtSeconds: Int? { context?.expiresAtSeconds }
 
-  /// Adopts the settings of a configuration that was read. Refuses it where they are others and cannot be used; files that have
-  /// become bad by themselves leave the old certificate in force.
+  /// Adopts the TLS settings of a reloaded configuration. Refuses the reload if the settings have changed and are
+  /// unusable. If the settings are unchanged and only the files have become invalid, the old certificate stays in
+  /// force.
   func take(_ reload: Reload) -> Reload {
     guard case .loaded(let configuration) = reload else { return reload }
     do throws(TLSError) { _ = try read(configuration.tls, isReload: true) } catch {
@@ -82,7 +85,7 @@ final class ServerCertificate: Worker {
     logger.warning("KernelEncryption=yes has no effect: the kernel's module tls is not loaded, or there is none")
   }
 
-  /// Reads it again if one of its files is another one by now, and tells when its end is near.
+  /// Reloads the certificate if one of its files has changed, and logs a warning when its expiry is near.
   func step() async {
     let (settings, seen) = state.withLock { ($0.settings, $0.seen) }
     if Self.look(settings) != seen, (try? read(settings, isReload: false)) == true, let end = expiresAtSeconds {
@@ -92,18 +95,18 @@ final class ServerCertificate: Worker {
     tellOfEnd()
   }
 
-  /// Once, and again whenever fewer days are left.
+  /// Logs each problem once, and an approaching expiry again whenever the remaining time has decreased.
   private func tellOfEnd() {
     let problems = problemsInForce
     let told = state.withLock { exchange(&$0.told, with: problems) }
     for problem in problems where !told.contains(problem) { logger.warning("\(problem.line)") }
   }
 
-  /// Reads the files, and uses them unless a reload has brought other settings meanwhile. Whether it does. Fails if
-  /// those in force are others and these cannot be used.
+  /// Reads the files and puts them in force, unless a reload has changed the settings in the meantime. Returns whether
+  /// they are in force. Throws if `settings` differ from those in force and are unusable.
   private func read(_ settings: TLSSettings, isReload: Bool) throws(TLSError) -> Bool {
     let seen = Self.look(settings)
-    // Others would end all encrypted connections.
+    // Keep the contexts if nothing has changed, because replacing them would end all encrypted connections.
     if state.withLock({ $0.isInForce(settings, seen) }) { return true }
     do throws(TLSError) {
       let contexts = try TLSContexts(settings)
@@ -117,7 +120,7 @@ final class ServerCertificate: Worker {
     } catch {
       let isInForce = state.withLock { state in
         guard state.settings == settings else { return false }
-        // It is not read again before a file has changed once more.
+        // The certificate is not read again until one of its files changes again.
         (state.seen, state.problem) = (seen, "\(error)")
         return true
       }
@@ -127,7 +130,7 @@ final class ServerCertificate: Worker {
     }
   }
 
-  /// One that has ended takes no place of one that has not.
+  /// Throws if an expired certificate would replace one that is still valid.
   private func checkEnd(of contexts: TLSContexts, _ settings: TLSSettings) throws(TLSError) {
     let now = Int(Instant.wallNanoseconds / 1_000_000_000)
     guard let file = settings.certificateFile, let end = contexts.accepting?.expiresAtSeconds, end < now,
@@ -148,8 +151,8 @@ final class ServerCertificate: Worker {
 }
 
 extension ServerCertificate.State {
-  /// Whether it was made of these settings and files. What the system trusts, and whether the kernel can encrypt, is found out
-  /// anew.
+  /// Returns whether this state was loaded from the given settings and files, and so need not be loaded again. The
+  /// system's trust store and the kernel's support for encryption are always checked again.
   fileprivate func isInForce(_ settings: TLSSettings, _ seen: [File.Status?]) -> Bool {
     let trustsSystem = settings.betweenNodes != .no && settings.peerAuthoritiesFile == nil
     return self.settings == settings && self.seen == seen && problem == nil && !contexts.lacksKernel && !trustsSystem

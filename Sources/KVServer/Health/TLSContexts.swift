@@ -1,25 +1,27 @@
 import KVCore
 import KVLinux
 
-/// What a node's connections are encrypted with, as the settings say.
+/// The TLS contexts for a node's connections, built from its settings.
 package struct TLSContexts: Sendable {
-  /// How many days before its end a certificate is reported at most. All clients need a new authority, which takes longer.
+  /// The maximum number of days before its expiry at which a certificate is reported. An authority is reported earlier,
+  /// because a new one must be distributed to all clients.
   private static let noticeDays = (certificate: 14, authority: 365)
 
-  /// For the clients that connect to it; nil if nothing is encrypted.
+  /// The context for incoming connections, or nil if TLS is off.
   private(set) var accepting: TLSContext?
-  /// For those that it makes to other nodes; nil if they are not.
+  /// The context for connections to other nodes, or nil if they are not encrypted.
   private(set) var connecting: TLSContext?
-  /// Whether the kernel is to encrypt what is sent, and cannot.
+  /// Whether kernel encryption is configured but unavailable.
   private(set) var lacksKernel = false
   /// When the authority of `PeerAuthorities=` that vouches for the certificate expires, in seconds since 1970.
   private(set) var authorityEndSeconds: Int?
-  /// When the host's own certificate became valid; nil if that cannot be read.
+  /// The time at which the host's own certificate became valid, or nil if it cannot be read.
   private var startSeconds: Int?
-  /// Why the other hosts would refuse the certificate. A reload fails for that; a start goes on, as in earlier releases.
+  /// The reason why the other hosts would refuse the certificate. This fails a reload, but not a start, as in earlier
+  /// releases.
   package private(set) var refusalByPeers: TLSError?
 
-  /// Fails if a file cannot be used.
+  /// Builds the contexts. Throws if a file is unusable.
   package init(_ settings: TLSSettings) throws(TLSError) {
     guard let file = settings.certificateFile, let key = settings.privateKeyFile else { return }
     let usesKernel = settings.encryptsInKernel && Socket.kernelEncrypts
@@ -34,7 +36,7 @@ package struct TLSContexts: Sendable {
         connectingTo: settings.peerAuthoritiesFile, minimumVersion: .tls13, showing: certificate, usesKernel: usesKernel
       )
     }
-    // OpenSSL's own form with settings of trust can be used, but not examined.
+    // A certificate in OpenSSL's own format with trust settings can be used, but cannot be parsed here.
     let own = try? CertificateChain(file: file)
     startSeconds = own?.startSeconds
     guard let own, let path = settings.peerAuthoritiesFile,
@@ -60,7 +62,7 @@ package struct TLSContexts: Sendable {
     }
   }
 
-  /// What an administrator has to know of the certificates.
+  /// Returns the certificates' problems that an administrator should know about.
   func problems(atSeconds now: Int) -> [Problem] {
     guard let accepting else { return [] }
     let daysMax = Self.noticeDays
@@ -71,7 +73,7 @@ package struct TLSContexts: Sendable {
           .certificate, "the certificate for \(names.first ?? "a site") \($0)", figures: ["site": 1], targets: names)
       }
     }
-    // A certificate that has signed itself is its own authority.
+    // A self-signed certificate is its own authority.
     let authorityEnd = authorityEndSeconds == accepting.expiresAtSeconds ? nil : authorityEndSeconds
     let own = [
       refusalByPeers.map { Problem(.certificate, "\($0)") },
@@ -82,12 +84,12 @@ package struct TLSContexts: Sendable {
         Problem(.authority, "the authority \($0)")
       },
     ]
-    // Of many, the status has room for the first few.
+    // Only the first few site certificates are reported, because the status has a limited size.
     return own.compactMap(\.self) + ending.prefix(3)
   }
 
-  /// Describes the end of a certificate once it is near: within `daysMax`, and within the last quarter of the certificate's lifetime.
-  /// ACME clients renew when a third of it is left, or earlier.
+  /// Describes a certificate's expiry once it is near: within `daysMax`, and within the last quarter of the
+  /// certificate's lifetime. ACME clients renew when a third of the lifetime is left, or earlier.
   static func expiry(_ end: Int?, since start: Int?, daysMax: Int, now: Int) -> String? {
     guard let end, case let left = end - now, left < min(daysMax * 86_400, start.map { (end - $0) / 4 } ?? .max) else {
       return nil

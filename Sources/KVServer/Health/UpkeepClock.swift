@@ -1,14 +1,14 @@
 import KVCore
 import KVLinux
 
-/// The clock of the self-check. A test can stand in for it.
+/// The clock that the self-check uses. Tests can substitute their own.
 struct UpkeepClock: Sendable {
-  /// The time now.
+  /// Returns the current time.
   let now: @Sendable () -> Instant
-  /// Sleeps until then; false if the task was cancelled first.
+  /// Sleeps until the given time. Returns false if the task was cancelled first.
   let sleep: @Sendable (Instant) async -> Bool
 
-  /// The system's, on the threads of an executor.
+  /// The system clock, which sleeps on the current executor.
   static let system = UpkeepClock(
     now: { .now }, sleep: { await IOExecutor.current.wait(until: $0) == .timedOut })
 }

@@ -1,7 +1,7 @@
 import KVCore
 import KVReplica
 
-/// What a node must have before it serves a request.
+/// The prerequisites that a node must meet before it serves a request.
 extension Client.Arrival {
   var isAboutValues: Bool {
     switch self {
@@ -13,7 +13,7 @@ extension Client.Arrival {
     }
   }
 
-  /// Whether the host that was asked answers by its own copy of the keys or rules.
+  /// Returns whether the receiving host serves the request using its own copy of the access keys or rules.
   func isAnsweredBySettings(_ cluster: Cluster) -> Bool {
     switch self {
     case .s3, .request(.settings), .request(.versions): true
@@ -22,15 +22,17 @@ extension Client.Arrival {
     }
   }
 
-  /// Whether it must not be served by outdated keys and rules. A cluster that uses none asks once after a start at most.
+  /// Returns whether the request must not be served with stale access keys and rules. A cluster that uses neither
+  /// confirms them at most once after a start.
   func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
-    // A new or emptied host has no rules yet, and must not write without those that keep versions.
+    // A new or emptied host has no rules yet, and must not write until it has the rules that keep versions.
     let isFetching = exchange.isStarting && exchange.hasNews
     guard cluster.usesSettings || cluster.access.isGuarded && exchange.isStarting || isFetching else { return false }
     switch self {
     case .s3, .request(.settings): return true
     case .request(let request) where request.relayed == nil: return request.need != nil
-    // A value must not get its time from this host's clock before that has been compared with the others.
+    // A value must not be timestamped with this host's clock until that clock has been compared with the other hosts'
+    // clocks.
     case .request(.value(let request)):
       return !request.operation.isRead && (exchange.isStarting && cluster.hasExpiry || isFetching)
     case .request, .refused, .gone, .paused: return false

@@ -6,14 +6,15 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// The path of every request, from the socket to the response. Each connection holds it, so it is shared.
+/// Implements the path of every request, from the socket to the response. It is a class so that all connections share
+/// one instance.
 final class ConnectionServer: Sendable {
-  /// After so long without a request, a connection gives back the memory that serving took.
+  /// After this long without a request, a connection releases the memory that was used for serving.
   private static let pauseMax = Duration.milliseconds(20)
 
   let requests: RequestHandler
   private let disks: DiskSet
-  /// Whether it serves the `LocalPort`, on which only this process asks.
+  /// Whether this server serves the `LocalPort`, which receives requests only from this process.
   private let isLocal: Bool
   let record: RequestLog
   private let access: AccessControl
@@ -38,8 +39,8 @@ final class ConnectionServer: Sendable {
 
   /// Serves one connection until it ends.
   ///
-  /// A task keeps the memory of its deepest calls until it ends. So this one only waits, and requests are served by child tasks:
-  /// an idle connection costs the same whatever it has asked before.
+  /// A task keeps the memory of its deepest calls until it ends. This task therefore only waits, and child tasks serve
+  /// the requests, so the cost of an idle connection does not depend on its earlier requests.
   nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming Place) async {
     var client = Client(stream, place, requests.current)
     guard await isEncryptedAsOffered(&client) else { return }
@@ -52,13 +53,13 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// Serves what this host's disks ask each other, until the task is cancelled.
+  /// Serves the requests between this host's disks, until the task is cancelled.
   func serve(_ port: LocalPort, on lanes: Lanes, _ budget: DescriptorBudget) async {
     let admission = Admission()
     await withDiscardingTaskGroup { connections in
       for await socket in port.arrivals {
         let configuration = requests.current.value.configuration
-        // One client may need one for each copy.
+        // One client may need a local connection for each copy.
         let limits = budget.limits(
           connectionsMax: max(configuration.limits.connectionsMax, 256) * configuration.cluster.copies)
         guard let entered = admission.enter(limits) else { continue }
@@ -71,7 +72,8 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// Serves requests that follow each other closely. Returns the client if it pauses; nil once the connection is closed.
+  /// Serves requests that arrive in quick succession. Returns the client when it pauses, or nil once the connection is
+  /// closed.
   private func serveUntilPause(from first: Client.Arrival, _ client: consuming Client) async -> Handoff<Client>? {
     var arrival = first
     while true {
@@ -80,7 +82,8 @@ final class ConnectionServer: Sendable {
       if !isLocal, certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
       await serve(arrival, of: &client)
       guard client.isOpen else { break }
-      // The others go first. Mostly the next request comes meanwhile and need not be waited for, which takes two system calls.
+      // Let other connections run first. The next request usually arrives in the meantime, which saves the two system
+      // calls of waiting for it.
       await IOExecutor.yield()
       arrival = await client.nextRequest(pauseMax: Self.pauseMax)
     }
@@ -88,7 +91,8 @@ final class ConnectionServer: Sendable {
     return nil
   }
 
-  /// Goes through the handshake with those that begin one. False if that fails: then there is no client to answer.
+  /// Performs the TLS handshake if the client begins one. Returns false if the handshake fails, in which case no
+  /// response can be sent.
   nonisolated(nonsending) private func isEncryptedAsOffered(_ client: inout Client) async -> Bool {
     guard !isLocal, let context = certificate.context else { return true }
     do throws(StreamError) {
@@ -96,14 +100,15 @@ final class ConnectionServer: Sendable {
       record.began(client.body.stream)
       return true
     } catch {
-      // What OpenSSL has said of the reason is to get there.
+      // Close without a reset, so that OpenSSL's alert with the reason reaches the client.
       client.body.stream.setResetOnClose(false)
       if case .tls(let reason) = error { record.failedHandshake(reason, of: client) }
       return false
     }
   }
 
-  /// One request: a client that is admitted and has access is answered, and all is recorded.
+  /// Serves one request: checks admission and access, sends the response, and records the request in the log and the
+  /// metrics.
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
@@ -143,7 +148,8 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// Only here it is known who asks.
+  /// Produces the response to a request. Requests that depend on the caller's identity are handled here, because later
+  /// stages do not know it.
   nonisolated(nonsending) private func answer(
     _ request: Request, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Answer {
@@ -168,7 +174,7 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// The same for what a node asks of one of the disks of `Disks=`. Whether it may, the host decides.
+  /// Serves a node's request to one of the disks of `Disks=`. The host decides whether the request is authorized.
   nonisolated(nonsending) private func serve(
     _ request: Request, atDisk number: Int, _ host: Cluster, of client: inout Client
   ) async {
@@ -188,14 +194,15 @@ final class ConnectionServer: Sendable {
     }
   }
 
-  /// The value, if there is one that the client may read; else this node's health.
+  /// Returns the value if one exists that the client may read, and otherwise this node's health.
   nonisolated(nonsending) private func valueOrHealth(
     _ request: ValueRequest, _ route: Topology.Route, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Answer {
     _ = try await admit(.node(.health), from: caller, cluster, &client)
     do throws(ExchangeError) {
       try await access.check(.value(request), from: caller, at: client, cluster)
-      // Probes have no token. If they waited for the key's owners, one sick host would fail the probes of all.
+      // Health probes have no access key. If they waited for the key's owners, one failing host would fail the probes
+      // of all hosts.
       let isWanted = caller.name != nil ? true : await isFoundAtOnce(request.key)
       if isWanted { return try await requests.answer(.value(request), route, cluster, nil, &client.body) }
     } catch {
@@ -204,7 +211,7 @@ final class ConnectionServer: Sendable {
     return Answer(await requests.node.answer(NodeRequest(probeOfMinIO: request.key.bytes) ?? .health, cluster))
   }
 
-  /// Whether the key's owners report a value within half the time that the most impatient probes allow.
+  /// Returns whether the key's owners report a value within half of the shortest timeout that health probes use.
   nonisolated(nonsending) private func isFoundAtOnce(_ key: Key) async -> Bool {
     let (values, found) = (requests.values.singleFiles, Mailbox<Bool>())
     let isAsked = backgroundTasks.take(about: nil) { found.put((try? await values.head(key)) != nil) }
@@ -212,15 +219,15 @@ final class ConnectionServer: Sendable {
     return true
   }
 
-  /// How far a request may go that was let in.
+  /// The extent to which an admitted request is allowed.
   private enum Admitted {
     case fully
-    /// It must not change what is there.
+    /// The request may create a value, but must not change an existing one.
     case onlyCreating
   }
 
-  /// Refuses what may not be asked, and a client that there is no place for. A client that only claims to be a node, or was one, takes no
-  /// node's place.
+  /// Throws if the request is not allowed, or if there is no capacity for the client. A client that only claims to be a
+  /// node, or that used to be one, cannot use the connections that are reserved for nodes.
   nonisolated(nonsending) private func admit(
     _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Admitted {
@@ -229,10 +236,10 @@ final class ConnectionServer: Sendable {
     let isNode = doubt == nil && mark.map { cluster.mayBeNode($0.node) } ?? false
     try record.admit(&client, asPeer: isNode, cluster)
     if let doubt {
-      // A node that has connected before a reload asks once more, and then shows what counts now.
+      // A node that connected before a reload retries on a new connection, and then presents its current certificate.
       throw certificate.isOutdated(client.body.stream) ? .broken(reason: doubt.message) : .refused(doubt)
     }
-    // A part of the cluster may have what no client may.
+    // Members of the cluster may make requests that no client may make.
     if mark != nil { return .fully }
     if let failure = request.reservation { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)

@@ -5,20 +5,20 @@ import KVReplica
 import KVWire
 import Logging
 
-/// Takes connections from a listening socket and gives each a task of its own.
+/// Accepts connections from a listening socket and serves each in its own task.
 struct Listener: Sendable {
-  /// How long accepting pauses when the process or the system has no descriptor left. Connections wait in the
-  /// kernel's queue meanwhile, and those that end give theirs back.
+  /// How long accepting pauses when the process or the system has run out of descriptors. Meanwhile new connections
+  /// wait in the kernel's queue, and finished ones release their descriptors.
   private static let pause = Duration.milliseconds(100)
 
-  /// How many connections are accepted before others have a turn.
+  /// The number of connections that are accepted before yielding to other tasks.
   private static let acceptedPerTurnMax = 16
 
   let listening: ListeningSocket
   let current: CurrentCluster
   let admission: Admission
   let metrics: Metrics
-  /// How many connections there may be, by the configuration in force.
+  /// Returns the connection limits under the configuration in force.
   let limits: @Sendable (Cluster) -> Admission.Limits
   let lanes: Lanes
   let logger: Logger
@@ -32,22 +32,23 @@ struct Listener: Sendable {
     }
   }
 
-  /// Closes the socket when it returns, so that newcomers are refused by the kernel at once, or wait in the
-  /// queue if another process, such as systemd, holds the socket too.
+  /// Accepts connections until the node stops, and then closes the socket. The kernel then refuses new connections
+  /// immediately, or queues them if another process, such as systemd, also holds the socket.
   private func acceptAll(into connections: inout DiscardingTaskGroup) async {
     let socket = listening.take()
-    // Connections inherit it. To a classic client, nothing and then an end is the success of a DEL, and a value of no
-    // bytes: so until a request is answered, whatever ends its connection, were it this process's death, resets it.
+    // Connections inherit this option. A classic client takes a clean close without data for a successful DEL or for an
+    // empty value. So until a request has its response, anything that ends the connection, including the death of this
+    // process, must reset it.
     socket.setResetOnClose(listening.role == .client)
     while await accept(from: socket, into: &connections) {}
   }
 
-  /// Accepts what waits, then waits for more; false once the node stops.
+  /// Accepts pending connections, then waits for more. Returns false once the node stops.
   private func accept(
     from socket: borrowing Socket, into connections: inout DiscardingTaskGroup
   ) async -> Bool {
     do throws(SystemError) {
-      // A client that waits behind so many is accepted after others had a turn; and a node that stops accepts no more.
+      // The batch is limited so that other tasks can run, and so that a stopping node stops accepting.
       for _ in 0..<Self.acceptedPerTurnMax {
         guard let connection = try socket.accept() else { break }
         admit(connection, into: &connections)
@@ -92,14 +93,14 @@ struct Listener: Sendable {
 
   private static func drop(_ socket: consuming Socket, _ nodeName: String) {
     socket.setResetOnClose(false)
-    // A connection that cannot even take a line is closed without it.
+    // If the line cannot be sent, the connection is closed without it.
     ClassicDialect.encode(.failure(.tooManyConnections(at: nodeName))).withBytes { line in
       _ = try? socket.send(line)
     }
   }
 }
 
-/// A socket to be served, on its way to the listener that will own it.
+/// A listening socket, held until it is handed to the listener that will own it.
 package final class ListeningSocket: Sendable {
   /// Who is expected to connect.
   package enum Role: Sendable {
@@ -111,11 +112,11 @@ package final class ListeningSocket: Sendable {
 
   /// Who is expected to connect.
   package let role: Role
-  /// What it listens on, for people.
+  /// The address that the socket listens on, for display.
   package let name: String
   private let socket: Handoff<Socket>
 
-  /// A socket that has been bound, by this process or by the service manager.
+  /// Wraps a socket that this process or the service manager has bound.
   package init(_ role: Role, name: String, socket: consuming Socket) {
     self.role = role
     self.name = name

@@ -8,7 +8,7 @@ import KVWire
 import Logging
 import Synchronization
 
-/// One kvnode: starts its services, reloads and stops them. No part holds it.
+/// A running kvnode: starts, reloads and stops its services. None of its components holds a reference to it.
 package final class Node: Sendable {
   let parts: NodeParts
   private let adminAdmission = Admission()
@@ -18,28 +18,27 @@ package final class Node: Sendable {
   private let selfCheck: SelfCheck
   private let statusLine: StatusLine
   private var disks: DiskSet { parts.disks }
-  /// As `prepare` has left it.
+  /// Holds the keeper between `prepare` and `work`.
   private let diskKeeper: Mutex<DiskKeeper?>
   var current: CurrentCluster { parts.current }
   private var logger: Logger { parts.logger }
   private var executors: Executors { parts.executors }
 
-  /// Monitors keep few connections; a stuck one must not take descriptors from clients.
+  /// Monitoring needs few connections, and a stuck monitor must not take descriptors away from clients.
   private static let adminLimits = Admission.Limits(clientsMax: 32, peersMax: 0)
 
-  /// Opens the store and starts the threads; serves nothing yet.
+  /// Opens the store and starts the threads, but serves nothing yet.
   ///
   /// - Parameters:
-  ///   - configuration: The checked configuration.
-  ///   - version: What this build calls itself.
-  ///   - openFilesMax: How many descriptors the process may have.
-  ///   - logger: Where all that is to be told goes. It must not block.
-  ///   - droppedLogLines: How many lines it has had to drop.
-  ///   - stateDirectory: Where the node remembers its store, so that it serves no other in its place; nil to remember
-  ///     nothing.
-  ///   - executors: The threads; its own where none are given.
-  ///   - diskSystem: Where the disks of `Disks=` are found.
-  ///   - dial: What makes connections to other nodes.
+  /// - configuration: The validated configuration.
+  /// - version: The version string of this build.
+  /// - openFilesMax: The process's limit on open descriptors.
+  /// - logger: The destination of all log messages. It must not block.
+  /// - droppedLogLines: Returns the number of lines that the logger has dropped.
+  /// - stateDirectory: Where the node records its store's identity, so that it never serves another store. May be nil.
+  /// - executors: The threads to use. If nil, the node creates its own.
+  /// - diskSystem: Finds the disks of `Disks=`.
+  /// - dial: Opens connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,
@@ -79,14 +78,14 @@ package final class Node: Sendable {
       metadata: ["connections": "\(clientsMax)", "open_files": "\(openFilesMax)"])
   }
 
-  /// `serve` for a thread that has nothing else to do.
+  /// Runs `serve` and blocks the calling thread until it ends.
   package func run(
     _ sockets: [ListeningSocket], signals: Signals, watching files: ConfigurationFiles,
     reload: @escaping @Sendable () -> Reload, forceExit: @escaping @Sendable () -> Void
   ) {
     let watch = ConfigurationWatch(files, current, parts.configurationRecord, logger) { signals.requestReload() }
     executors.network.runToEnd {
-      // It is no child task: a file system that hangs must not keep the node from stopping.
+      // This is not a child task, because a hanging file system must not keep the node from stopping.
       let watching = Task(executorPreference: self.executors.outside) {
         var watch = watch
         await watch.run()
@@ -96,6 +95,7 @@ package final class Node: Sendable {
     }
   }
 
+  /// The events that drive the main loop in `serve`.
   private enum Event: Sendable {
     case served
     case signal(Signals.Signal?)
@@ -104,11 +104,11 @@ package final class Node: Sendable {
     case upkeepEnded
   }
 
-  /// Serves the sockets until a signal says stop, then lets running transfers finish within `DrainTimeout=`;
-  /// a second stop signal ends them at once. What is cut off ends in a reset, never as if it were complete.
+  /// Serves the sockets until a stop signal arrives, then lets running transfers finish within `DrainTimeout=`. A
+  /// second stop signal ends them immediately. An interrupted transfer ends in a reset, so it never appears complete.
   ///
-  /// `reload` reads the configuration again, or says why it cannot be used. `forceExit` must end the process; it is called
-  /// if a hung disk keeps this function from returning.
+  /// `reload` reads the configuration again, or returns the reason why it is unusable. `forceExit` must end the
+  /// process; it is called if a hung disk keeps this function from returning.
   private func serve(
     _ sockets: [ListeningSocket], signals: Signals, reload: @escaping @Sendable () -> Reload,
     forceExit: @escaping @Sendable () -> Void
@@ -171,13 +171,13 @@ package final class Node: Sendable {
     events.addTask(executorPreference: executors.outside) { [parts] in .reloaded(parts.certificate.take(reload())) }
   }
 
-  /// The node's values.
+  /// The store of the node's data directory.
   package var store: Store { parts.store }
 
-  /// Carries out what `kvctl disk` or `kvctl layout` asks for, and returns the text that it prints.
+  /// Executes a `kvctl disk` or `kvctl layout` command, and returns the text for kvctl to print.
   package func take(_ order: Order) async throws(Failure) -> String { try await admin.take(order) }
 
-  /// Serves the sockets alone, until the process stops.
+  /// Serves the sockets until the process stops, without running any background work.
   func listen(_ sockets: [ListeningSocket]) async {
     await withDiscardingTaskGroup { listeners in
       for socket in sockets {
@@ -203,7 +203,7 @@ package final class Node: Sendable {
     }
   }
 
-  /// Finds out the health and the free space and opens the disks, before anything is served.
+  /// Determines the health and the free space, and opens the disks, before anything is served.
   package func prepare() async {
     await selfCheck.begin()
     var keeper = diskKeeper.withLock { $0.take() }
@@ -211,14 +211,14 @@ package final class Node: Sendable {
     diskKeeper.withLock { [keeper] in $0 = keeper }
   }
 
-  /// Does what the node does for itself, until the task is cancelled.
+  /// Runs the node's background work until the task is cancelled.
   package func work() async {
     await withDiscardingTaskGroup { group in
       group.addTask(executorPreference: executors.network) { [localServer, parts] in
         await localServer.serve(parts.peers.local, on: parts.executors.connections, parts.budget)
       }
       group.addTask(executorPreference: executors.network) {
-        // No copy of it may stay behind: that would keep disks open.
+        // The keeper is moved out, because a remaining copy would keep disks open.
         var keeper = self.diskKeeper.withLock { $0.take() }
         await keeper?.run()
       }
@@ -235,7 +235,7 @@ package final class Node: Sendable {
     await server.connection(Stream(socket, idleTimeout: cluster.limits.idleTimeout), place)
   }
 
-  /// Takes up another configuration, as after a reload.
+  /// Adopts another configuration, as a reload does.
   package func take(_ configuration: Configuration) async {
     adopt(configuration)
     await parts.replica.reloaded()
@@ -246,7 +246,7 @@ package final class Node: Sendable {
     executors.interruptWaits()
   }
 
-  /// Asks the service manager for time, second by second, until the deadline or until all is served.
+  /// Asks the service manager for more time every second, until the deadline or until all connections have been served.
   private func drain(until deadline: Instant) async -> IOExecutor.Wakeup {
     let step = Duration.seconds(1)
     while Instant.now < deadline {

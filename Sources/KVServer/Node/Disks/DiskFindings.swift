@@ -4,13 +4,13 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// What the keeper tells the cluster, the connections and the status.
+/// Publishes the state of the disks to the cluster, the connections and the status.
 extension DiskKeeper {
   func publish() {
     let serving = runs.compactMapValues(\.node)
     for node in serving.values { node.take(configuration) }
     var leaving = Set(table.entries.filter { $1.role != .storing }.keys)
-    // An empty data directory gets no values, also while the disks are still to be mounted.
+    // An empty data directory receives no values, even while the disks are not yet mounted.
     if table.entries[0] == nil, !configuration.diskPatterns.isEmpty || !table.entries.isEmpty, !hasOwnValues {
       leaving.insert(0)
     }
@@ -18,7 +18,7 @@ extension DiskKeeper {
     host.health.lacksDisks.store(
       !reports.disks.isEmpty && !reports.disks.contains { $0.status.state.serves || $0.store != nil },
       ordering: .relaxed)
-    // They must take requests before others hear of them.
+    // The disks must accept requests before other hosts learn of them.
     disks.publish(DiskSet.Findings(serving: serving, runs: Array(runs.values), reports: reports))
     let entries = working.sorted { $0.key < $1.key }.map(\.value.parts.replica.member)
     members.set(entries, leaving: leaving, overdue: overdue)
@@ -62,8 +62,9 @@ extension DiskKeeper {
     return reports
   }
 
-  /// The mount points of empty file systems that can replace failed disks, by the disks' numbers. Each goes to the disk that was
-  /// at its path, or else to one that is out of service: adding it beside that disk would start a change that cannot end.
+  /// Returns the mount points of empty file systems that can replace failed disks, by disk number. Each is assigned to
+  /// the disk that was at its path, or else to a disk that is out of service: adding it alongside that disk would start
+  /// a layout change that cannot finish.
   private func spares(among all: [Mount]) -> [Int: String] {
     let empty = all.filter { idle[$0.device]?.isEmpty == true && conflict(of: $0, among: all) == nil }.map(\.path)
     var spares: [Int: String] = [:]
@@ -83,7 +84,7 @@ extension DiskKeeper {
     (conflict(of: mount, among: all) ?? idle[mount.device]?.complaint).map { "\(Self.shown(mount.path)) \($0)" }
   }
 
-  /// A status has limited room.
+  /// Escapes and truncates a text for the status, which has a limited size.
   static func shown(_ text: String) -> String { String(PrintableText.escape(Array(text.utf8)).prefix(160)) }
 
   private func state(of number: Int, _ entry: DiskTable.Entry, _ layout: Layout?) -> DiskStatus.State {

@@ -5,8 +5,8 @@ import KVReplica
 import KVStore
 import Logging
 
-/// The worker that finds the disks of `Disks=`, opens them, takes those out of service that fail, and tells the cluster and the
-/// status. It never touches a disk on its own threads.
+/// The worker that finds and opens the disks of `Disks=`, takes failing disks out of service, and publishes their state
+/// to the cluster and the status. It never accesses a disk on its own threads.
 struct DiskKeeper: Worker {
   /// Why a disk is out of service.
   struct Outage: Sendable {
@@ -15,18 +15,19 @@ struct DiskKeeper: Worker {
     var since = Instant.now
   }
 
-  /// A file system that was looked at, and is not in use.
+  /// A file system that has been examined and is not in use.
   struct Idle: Sendable {
-    /// Nil if the disk that it is says enough.
+    /// The reason why the file system is unused. Nil if the state of its disk already explains that.
     var complaint: String?
-    /// Nil if it is left alone until the administrator asks, or it is mounted anew.
+    /// The time at which to examine the file system again. Nil if that waits for an administrator's command or a new
+    /// mount.
     var retryAt: Instant?
     var isEmpty = false
-    /// Whether `kvctl disk add` would take it.
+    /// Whether `kvctl disk add` would accept the file system.
     var canBeAdded = false
   }
 
-  /// The threads of many disks leave much freed memory behind.
+  /// The interval at which the heap is trimmed, because the threads of many disks leave much freed memory behind.
   private static let trimPause = Duration.seconds(30)
   static let retryPause = Geometry.period(seconds: 60)
 
@@ -37,15 +38,15 @@ struct DiskKeeper: Worker {
   let disks: DiskSet
 
   var table: DiskTable
-  /// What the data directory has of it.
+  /// The table as it is stored in the data directory.
   private var saved: DiskTable
   var mounts = MountTable([])
-  /// By number.
+  /// The running disks, by disk number.
   var runs: [Int: DiskRun] = [:]
   var outages: [Int: Outage] = [:]
   var outageCounts: [Int: Int] = [:]
   var errorsSince: [Int: Instant] = [:]
-  /// By device.
+  /// The unused file systems, by device.
   var idle: [String: Idle] = [:]
   private var nextTrim = Instant.now
   private var trouble = RepeatedError()
@@ -76,7 +77,8 @@ struct DiskKeeper: Worker {
   mutating func prepare() async {
     guard isNeeded else { return }
     await scan { _ in .none }
-    // A host that has only lost its table does not know which numbers are taken.
+    // Scan first without claiming empty disks: a host that has merely lost its table does not know which numbers are
+    // taken.
     if table.entries.isEmpty { await rescan { _ in .takeIfEmpty } }
     await settle()
     await host.replica.peerRequests.catchUp(with: configuration.nodeName, host.current.value)
@@ -88,9 +90,11 @@ struct DiskKeeper: Worker {
     let (isReloaded, requests) = (disks.takeReload(), disks.takeRequests())
     guard isNeeded || isReloaded || !requests.isEmpty else { return }
     if isReloaded {
-      // No first layout is to give values to the data directory while the disks are opened.
+      // Publish first, so that a first layout does not assign values to the data directory while the disks are being
+      // opened.
       publish()
-      // An empty disk in the place of a failed one is a replacement, which needs the checks of an administrator's order.
+      // An empty disk in the place of a failed one is a replacement, which requires the checks of an administrator's
+      // command.
       await rescan { [table] in table.numbers(at: $0.path).isEmpty ? .takeIfEmpty : .retry }
     } else {
       await reopen(remountedDevices)
@@ -108,7 +112,7 @@ struct DiskKeeper: Worker {
     }
   }
 
-  /// Writes the table if it has changed, and otherwise goes back to what the disk has.
+  /// Writes the table if it has changed. If the write fails, reverts to the stored table and throws.
   mutating func save() async throws(Failure) {
     guard table != saved else { return }
     do throws(SystemError) { try await host.store.save(table) } catch {
@@ -120,13 +124,14 @@ struct DiskKeeper: Worker {
 
   mutating func complain(_ text: String) { if trouble.note(text, at: .now) { host.logger.error("\(text)") } }
 
-  /// The disks that the host reports to the cluster. One that can only be read is still a source.
+  /// The disks that the host reports to the cluster. A read-only disk is included, because values can still be copied
+  /// from it.
   var working: [Int: DiskNode] {
     runs.compactMapValues(\.node).filter { outages[$0] == nil || $1.parts.store.isOpenedReadOnly }
   }
 
-  /// The disks for which no change waits: they have been out of service for `DiskGrace=`, or an administrator has removed them while
-  /// a running change still counts on them.
+  /// The disks that layout changes no longer wait for: they have been out of service for `DiskGrace=`, or an
+  /// administrator has removed them while a running change still depends on them.
   var overdue: Set<Int> {
     let awaited = members.newest?.next?.members.map(\.name) ?? []
     let found = outages.filter { number, outage in

@@ -6,8 +6,8 @@ import KVStore
 import KVWire
 import Synchronization
 
-/// One of the disks of `Disks=` at work. It is a whole node without a port: it has a store, votes, moves and repairs, and answers
-/// what hosts and other disks ask of it. Clients are served by the host, which calls it.
+/// A running disk of `Disks=`. It is a complete node without a port: it has a store, votes, moves and repairs values,
+/// and serves requests from hosts and other disks. Clients are served by the host, which calls the disk.
 final class DiskNode: Sendable {
   let parts: NodeParts
   let requests: RequestHandler
@@ -27,12 +27,12 @@ final class DiskNode: Sendable {
     selfCheck = parts.makeSelfCheck(lanes: [], metrics: Metrics()) { _ in }
   }
 
-  /// Whether it is in its own layout, serves a request, or has values that it has not handed over.
+  /// Whether the disk is a member of its own layout, is serving a request, or has values that it has not handed over.
   var isBusy: Bool {
     if parts.current.value.topology.ownMember != nil || requests.files.visitCount.load(ordering: .relaxed) > 0 {
       return true
     }
-    // It cannot remove what it has handed over.
+    // A read-only disk cannot remove the values that it has handed over.
     if parts.store.isOpenedReadOnly { return false }
     return !parts.replica.layouts.sweeps.isEmpty || !parts.store.usage.isCounted
       || parts.store.usage.total.count.values > 0
@@ -49,27 +49,29 @@ final class DiskNode: Sendable {
   }
 }
 
-/// The life of a `DiskNode`, from opening its store to letting go of it. Its task is no child of another, which would have to wait
-/// for it if the disk hangs.
+/// The lifecycle of a `DiskNode`, from opening its store to closing it. It runs in an unstructured task, because a
+/// parent task would have to wait for it if the disk hangs.
 final class DiskRun: Sendable {
+  /// The stages of the lifecycle.
   enum Phase: Sendable {
     case opening
     case open(DiskNode)
     case stopping
-    /// With the reason, if the store could not be opened.
+    /// The run has ended. Carries the reason if the store could not be opened.
     case ended(String?)
   }
 
-  /// How the store is left.
+  /// The state in which the store is left when the run stops.
   enum Ending {
-    /// As by a kill, since requests may still be at work on it.
+    /// The store is left as after a kill, because requests may still be using it.
     case abrupt
-    /// Without what waits in `staging/`: no start will remove that.
+    /// The files in `staging/` are discarded, because no later start will remove them.
     case emptied
-    /// Marked as closed in order. No request may be left.
+    /// The store is marked as cleanly closed. No request may still be in flight.
     case closed
   }
 
+  /// The mutable state, protected by a mutex.
   private struct State {
     var phase = Phase.opening
     var task: Task<Void, Never>?
@@ -100,7 +102,7 @@ final class DiskRun: Sendable {
 
   var isHanging: Bool { node?.parts.health.isOverdue == true }
   var hasBusError: Bool { group?.hasBusError == true }
-  /// Why its store takes no changes, or took none in the end.
+  /// The reason for a failed sync, after which the store refuses changes. It remains available after the run has ended.
   var failedSync: String? { node?.parts.store.syncs.failedReason ?? state.withLock { $0.failedSync } }
 
   func stop(_ ending: Ending = .abrupt) {

@@ -17,8 +17,8 @@ extension DiskKeeper {
     }
   }
 
-  /// The disk that was at a path where an empty file system is mounted now. A change that only added the new disk would wait for
-  /// the old one for good.
+  /// Returns the number of the disk that used to be at `path`, if an empty file system is mounted there now. A layout
+  /// change that only added the new disk would wait forever for the old one.
   private mutating func failedDisk(replacedAt path: String) async -> Int? {
     guard path != host.dataPath, !table.numbers(at: path).isEmpty else { return nil }
     await scan { _ in .none }
@@ -67,7 +67,7 @@ extension DiskKeeper {
     return "\(Self.shown(path)) is the new \(name(number)), and gets its share of the values; \(Self.followUp)"
   }
 
-  /// Tries a failed disk again if its values are needed. True if it is open for reading only.
+  /// Reopens a failed disk if its values are needed. Returns true if the disk is open read-only.
   private mutating func openAsSource(_ number: Int) async -> Bool {
     guard let entry = table.entries[number], entry.role != .removed,
       host.replica.layouts.status.dependsOnDisk(named: name(number))
@@ -79,7 +79,7 @@ extension DiskKeeper {
     return runs[number]?.node?.parts.store.isOpenedReadOnly == true
   }
 
-  /// The number of the disk that is open at a path, if need be from now on.
+  /// Returns the number of the disk at `path`, opening the disk if necessary.
   private mutating func open(_ path: String, _ intent: DiskTable.Intent) async throws(Failure) -> Int {
     guard MountTable.matches(path, configuration.diskPatterns) else {
       throw Self.refusal(
@@ -121,7 +121,7 @@ extension DiskKeeper {
     throw Self.refusal("Replicas=\(list.copies) needs as many disks: add another before \(name(number)) goes")
   }
 
-  /// A disk that cannot be read may go only if nothing goes with it.
+  /// Throws if removing an unreadable disk would lose values.
   private func checkCopies(of number: Int) throws(Failure) {
     guard let layout = members.newest else { return }
     let silent = host.replica.layouts.status.absentMembers(of: layout)
@@ -130,7 +130,7 @@ extension DiskKeeper {
         && !layout.canSpare(member.member, along: silent)
     }
     guard isNeeded else { return }
-    // With one copy, each disk is a loss of its own.
+    // With one copy, the loss of each disk is independent, so no other disks are named.
     let others = layout.members.filter {
       layout.hasCopies && silent.contains($0.member) && !layout.lost.contains($0.member)
     }

@@ -6,12 +6,13 @@ import KVStore
 import Logging
 import Synchronization
 
-/// When a disk is out of service.
+/// Decides when a disk is out of service.
 extension DiskKeeper {
-  /// One failed self-check may be the host's fault, such as a lack of descriptors. Two are the disk's.
+  /// How long self-checks must keep failing before the disk is blamed. One failure may be the host's fault, such as a
+  /// lack of descriptors, but two in a row are the disk's.
   private static let errorPatience = SelfCheck.interval * 1.2
 
-  /// Finds out which disks have gone out of service, and which are back.
+  /// Determines which disks have gone out of service, and which are back in service.
   mutating func judge() {
     for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
       guard let run = runs[number] else {
@@ -33,13 +34,15 @@ extension DiskKeeper {
         runs[number] = nil
         guard let reason = reason ?? run.failedSync else { break }
         note(Outage(state: .failed, reason: reason), of: number)
-        // After a failed sync, the page cache may show what the disk does not have.
+        // After a failed sync, the page cache may hold data that is not on the disk, so the disk is not retried
+        // automatically.
         idle[run.device] = Idle(retryAt: run.failedSync == nil ? .after(Self.retryPause) : nil)
       }
     }
   }
 
-  /// Those to open again: sources that can be written, and disks with only copies, whose values can move only from a source.
+  /// The remounted devices to reopen: read-only sources that have become writable, and disks that hold only copies,
+  /// whose values can move only if the disk is opened as a source.
   var remountedDevices: [String] {
     outages.keys.compactMap { runs[$0] }.filter { run in
       guard run.failedSync == nil, let store = run.node?.parts.store, store.isRemounted.load(ordering: .relaxed) else {
@@ -69,7 +72,7 @@ extension DiskKeeper {
     errorsSince[number] = since
     guard failedSync != nil || Instant.now.since(since) >= Self.errorPatience else { return }
     note(Outage(state: .failed, reason: reason), of: number)
-    // Without other copies, what it can still read is worth more than that it can be unmounted.
+    // Without other copies, keeping the remaining values readable matters more than allowing the disk to be unmounted.
     guard members.newest?.current.copies != 1 else { return }
     if node.parts.store.isOpenedReadOnly, host.replica.layouts.status.dependsOnDisk(named: name(number)) { return }
     run.stop()

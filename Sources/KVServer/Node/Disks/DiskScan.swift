@@ -4,7 +4,7 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// From the mounted file systems to open stores.
+/// Scans the mounted file systems and opens their stores.
 extension DiskKeeper {
   typealias Mount = MountTable.Mount
 
@@ -13,7 +13,7 @@ extension DiskKeeper {
     Array(mounts.disks(matching: configuration.diskPatterns).prefix(2 * MemberName.diskNumbers.count))
   }
 
-  /// Why a mount cannot be a disk, whatever is on it.
+  /// Returns the reason why a mount cannot be a disk regardless of its contents, or nil if it can be one.
   func conflict(of mount: Mount, among all: [Mount]) -> String? {
     if mount.device == mounts.mount(holding: configuration.dataDirectory)?.device { return "holds DataDirectory=" }
     return all.first { $0.device == mount.device }.flatMap {
@@ -21,12 +21,14 @@ extension DiskKeeper {
     }
   }
 
-  /// Also looks at what was left alone so far.
+  /// Like `scan`, but also reopens the file systems for which `intent` is not `.none`, even if they were skipped
+  /// before.
   mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
     await reopen(matching.filter { intent($0) != .none }.map(\.device), intent)
   }
 
-  /// Only a store that is opened again takes changes again, or becomes a source if its file system has turned read-only.
+  /// Stops the failed stores on the given devices, and scans these devices again. A store must be reopened to accept
+  /// changes again, or to become a source after its file system has turned read-only.
   mutating func reopen(_ devices: [String], _ intent: (Mount) -> DiskTable.Intent = { _ in .none }) async {
     let readOnly = runs.values.filter {
       devices.contains($0.device)
@@ -42,8 +44,8 @@ extension DiskKeeper {
     await scan(intent)
   }
 
-  /// Looks at the file systems that are new, and opens those that are this host's disks or become so. It waits for all of them, so
-  /// that the cluster hears of them together and moves values once.
+  /// Examines new file systems, and opens those that are or become this host's disks. Waits for all of them, so that
+  /// the cluster learns of them together and moves values only once.
   mutating func scan(_ intent: (Mount) -> DiskTable.Intent) async {
     do { mounts = try system.mounts() } catch { return complain("the mounted file systems cannot be listed: \(error)") }
     let all = matching
@@ -56,7 +58,7 @@ extension DiskKeeper {
     }
     guard !new.isEmpty else { return }
     let sights = await look(at: new)
-    // A host without a table does not know the numbers of disks that it cannot read.
+    // A host without a table does not know the numbers of the disks that it cannot read.
     let mayTake = sights.count == new.count || !table.entries.isEmpty
     var claimed: [(number: Int, mount: Mount, id: String)] = []
     for sight in sights {
@@ -76,12 +78,12 @@ extension DiskKeeper {
     await DiskSet.wait { !opening.contains(where: \.isOpening) }
   }
 
-  /// What is on a file system.
+  /// The contents found on a file system.
   private struct Sight {
     let mount: Mount
     let content: DiskContent
     let serialNumber: String?
-    /// What the cluster knows its store by, and the last layout that it has followed.
+    /// The ID by which the cluster knows the store. `layout` is the last layout that the store followed.
     let disk: DiskID?
     let layout: Layout?
 
@@ -90,7 +92,7 @@ extension DiskKeeper {
     init(_ mount: Mount) throws {
       var content = try DiskFiles.content(of: mount.path)
       let found = try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: mount.path))
-      // The label keeps the name that its host had at first.
+      // The label keeps the host's original name, so the current name is taken from the layout.
       if case .store(let label) = content,
         let member = found?.contents.record.known?.lists.last?.members.first(where: { $0.disk == found?.disk })
       {
@@ -101,7 +103,8 @@ extension DiskKeeper {
     }
   }
 
-  /// Those that can be read. The latest come first, so that neither an empty disk nor a replaced one gets their numbers.
+  /// Examines the mounts and returns the readable ones. Those with the newest layout come first, so that neither an
+  /// empty disk nor a replaced one takes their numbers.
   private mutating func look(at mounts: [Mount]) async -> [Sight] {
     let results = await mounts.concurrentMap(on: host.executors.network) { [threads] mount in
       await threads.perform(on: mount.device) { try Sight(mount) }
@@ -113,7 +116,8 @@ extension DiskKeeper {
     return sights.sorted { $0.version > $1.version }
   }
 
-  /// Which disk a file system is; nil if none. An empty one gets its label here.
+  /// Returns the number and ID of the disk that a file system holds, or nil if it is not to be used. An empty file
+  /// system is labelled here.
   private mutating func claim(_ sight: Sight, _ intent: DiskTable.Intent, taken: [Int]) async throws -> (
     Int, id: String
   )? {
@@ -168,7 +172,7 @@ extension DiskKeeper {
       let loan = try threads.lend(to: mount.device)
       let configuration = configuration.ofDisk(number, in: DiskFiles.storePath(on: mount.path))
       let run = DiskRun(device: mount.device, loan) { [host, info] in
-        // It may have been unmounted since it was looked at.
+        // The file system may have been unmounted since it was examined.
         guard try DiskFiles.content(of: mount.path).label?.id == id else { throw SystemError.absent(call: "open") }
         return try DiskNode(configuration, id: id, of: host, info, loan.executors)
       }
@@ -180,7 +184,7 @@ extension DiskKeeper {
     }
   }
 
-  /// A file system that cannot be read is taken for the disk that was there last.
+  /// Records that a file system cannot be used. The failure is attributed to the disk that was last mounted there.
   private mutating func noteFailure(of mount: Mount, _ error: any Error) {
     let found = table.entries.first { $1.path == mount.path && $1.device == mount.source && runs[$0] == nil }
     idle[mount.device] = Idle(

@@ -4,11 +4,11 @@ import KVReplica
 import Logging
 import Synchronization
 
-/// What the rest of the node sees of the disks of `Disks=`, and its way to the `DiskKeeper`, which alone changes them.
+/// The rest of the node's view of the disks of `Disks=`, and its channel to the `DiskKeeper`, which alone changes them.
 final class DiskSet: Sendable {
-  /// What the keeper has found out last.
+  /// The state that the keeper last published.
   struct Findings: Sendable {
-    /// Those that take requests, by number.
+    /// The disks that accept requests, by number.
     var serving: [Int: DiskNode] = [:]
     var runs: [DiskRun] = []
     var reports = DiskReports()
@@ -16,14 +16,14 @@ final class DiskSet: Sendable {
 
   typealias Request = (order: DiskOrder, reply: Mailbox<Result<String, Failure>>)
 
-  /// The data directory's handler holds this set.
+  /// A weak reference to the data directory's handler, which itself holds this set.
   private struct Host { weak var requests: RequestHandler? }
 
   private static let requestsMax = 32
-  /// Less than kvctl waits.
+  /// How long to wait for a command's result. This is shorter than kvctl's timeout.
   private static let orderTimeout = Duration.seconds(50)
 
-  /// There is an order, or another configuration.
+  /// Signalled when a command arrives or the configuration is reloaded.
   let news = Event()
   private let findings = Mutex(Findings())
   private let requests = Mutex<[Request]>([])
@@ -33,14 +33,14 @@ final class DiskSet: Sendable {
   var reports: DiskReports { findings.withLock { $0.reports } }
   var serving: [DiskNode] { findings.withLock { $0.serving }.sorted { $0.key < $1.key }.map(\.value) }
 
-  /// The handler of a disk that takes requests. The data directory has the number 0.
+  /// Returns the handler of a disk that accepts requests. The data directory has the number 0.
   subscript(number: Int) -> RequestHandler? {
     number == 0 ? host.withLock { $0.requests } : findings.withLock { $0.serving[number]?.requests }
   }
 
   func setDataDirectory(_ requests: RequestHandler) { host.withLock { $0.requests = requests } }
 
-  /// A store that is let go of closes its files, so the old findings end outside the lock.
+  /// Replaces the findings. The old ones are released outside the lock, because releasing a store closes its files.
   func publish(_ new: Findings) { _ = findings.withLock { exchange(&$0, with: new) } }
 
   func noteReload() {
@@ -50,7 +50,7 @@ final class DiskSet: Sendable {
 
   func takeReload() -> Bool { isReloaded.exchange(false, ordering: .relaxed) }
 
-  /// Has the keeper carry an order out, and says what came of it.
+  /// Submits a command to the keeper, and returns the text of its result.
   func take(_ order: DiskOrder) async throws(Failure) -> String {
     let reply = Mailbox<Result<String, Failure>>()
     let isTaken = requests.withLock { requests in
@@ -67,14 +67,15 @@ final class DiskSet: Sendable {
 
   func takeRequests() -> [Request] { requests.withLock { exchange(&$0, with: []) } }
 
-  /// Leaves the stores in order, but for those that hang. Nothing is served any more.
+  /// Closes the stores cleanly, except for those that hang. Call this only after serving has stopped.
   func close() async {
     let runs = findings.withLock { $0.runs }.filter { $0.node != nil }
     for run in runs { run.stop(.closed) }
     await Self.wait { runs.allSatisfy(\.hasEnded) }
   }
 
-  /// Ends the process after a while. A task that waits for a disk cannot be cancelled, and would keep the node from stopping.
+  /// Forces the process to exit if it has not stopped after a timeout. A task that waits for a disk cannot be
+  /// cancelled, and would keep the node from stopping.
   func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger, _ forceExit: @escaping @Sendable () -> Void) {
     guard !reports.disks.isEmpty else { return }
     Task(executorPreference: threads) {
@@ -84,7 +85,7 @@ final class DiskSet: Sendable {
     }
   }
 
-  /// Waits for something that disks do, as long as they may take.
+  /// Polls until `isDone` returns true, for at most the time that a disk operation may take.
   static func wait(until isDone: () -> Bool) async {
     let deadline = Instant.after(DiskThreads.patience)
     while !isDone(), Instant.now < deadline,

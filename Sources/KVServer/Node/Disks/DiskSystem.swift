@@ -3,10 +3,10 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// What a node needs of the machine for its disks. A simulation stands in for it.
+/// The services of the operating system that a node needs for its disks. The simulation substitutes its own.
 package struct DiskSystem: Sendable {
   let mounts: @Sendable () throws -> MountTable
-  /// Gives a disk its own threads, beside those of the host.
+  /// Creates a disk's own threads, in addition to those of the host.
   let threads: @Sendable (Executors) throws -> Executors
 
   package init(
@@ -17,9 +17,10 @@ package struct DiskSystem: Sendable {
   }
 }
 
-/// Threads for disks. They live as long as the process, so those of a disk that has gone are kept for the next.
+/// A pool of threads for disks. Threads live as long as the process, so those of a departed disk are reused for the
+/// next disk.
 final class DiskThreads: Sendable {
-  /// The threads of one disk, until this is let go of.
+  /// One disk's use of a set of threads. The threads return to the pool when the loan is released.
   final class Loan: Sendable {
     let executors: Executors
     private let lender: DiskThreads
@@ -37,11 +38,12 @@ final class DiskThreads: Sendable {
     }
   }
 
+  /// The error for a disk that does not respond in time.
   struct Hanging: Error, CustomStringConvertible {
     var description: String { "it does not answer" }
   }
 
-  /// How long a look at a disk may take. One that has spun down needs half of that.
+  /// How long examining a disk may take. A disk that has spun down needs half of this time.
   static let patience = Duration.seconds(20)
 
   private let make: @Sendable () throws -> Executors
@@ -49,7 +51,8 @@ final class DiskThreads: Sendable {
 
   init(_ make: @escaping @Sendable () throws -> Executors) { self.make = make }
 
-  /// Fails while the device has threads already, so one that hangs does not take more and more.
+  /// Lends threads to a device. Throws while the device already has threads, so that a hanging disk cannot accumulate
+  /// them.
   func lend(to device: String) throws -> Loan {
     let executors = try state.withLock { state in
       guard !state.devices.contains(device) else { throw Hanging() }
@@ -60,7 +63,7 @@ final class DiskThreads: Sendable {
     return Loan(executors, self, device)
   }
 
-  /// Makes calls that may never return, and waits for them only so long.
+  /// Runs calls that may never return on the device's threads, and waits at most `patience` for the result.
   func perform<Outcome: Sendable>(on device: String, _ calls: @escaping @Sendable () throws -> Outcome) async -> Result<
     Outcome, any Error
   > {
