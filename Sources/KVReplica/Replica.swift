@@ -2,23 +2,27 @@ import KVLinux
 import KVStore
 import Logging
 
-/// The node as a member of the cluster: it agrees with the others on one layout, and keeps values where that says.
+/// The node as a member of the cluster: it agrees with the other nodes on one layout, and stores values where that
+/// layout places them.
 ///
-/// From a changed `[Peers]` to values in their new places:
-/// 1. `Heartbeat` tells the other hosts what this host's file asks for and how it is; `PeerReports` keeps what they tell.
-/// 2. `LayoutWorker` has the next layout decided if `LayoutPlan` says that one is due and that it is this host's turn.
-/// 3. `LayoutStore` votes about it, writes the decided layout and has the node follow it. The order of these steps ensures that a key
-///    never has the owners of two layouts at the same time.
-/// 4. `GroupMover` fetches the groups that this host is to own: it asks a majority of the present owners for their keys, page by page,
-///    and finds out what is decided, key by key (`GroupSurvey`). `KeySync` has a round settle what the owners do not agree on, and
-///    brings the bytes at the pace that `MovePace` allows.
-/// 5. A group switches once a majority of its next owners has all of it, and so has every other one that is there; one that is not is
-///    waited for ten minutes. `GroupSweeper` then removes what has become others'.
+/// The steps from a changed `[Peers]` to values in their new places:
+/// 1. `Heartbeat` sends this host's desired members and its state to the other hosts. `PeerReports` stores their
+///    reports.
+/// 2. `LayoutWorker` proposes the next layout if `LayoutPlan` says that one is due and that this host is the proposer.
+/// 3. `LayoutStore` votes on the proposal, writes the decided layout and puts it in force. The order of these steps
+///    ensures that a key never has the owners of two layouts at the same time.
+/// 4. `GroupMover` fetches the groups that this host is to own. It lists the keys of a majority of the present owners,
+///    page by page, and determines each key's chosen value (`GroupSurvey`). `KeySync` runs a round where the owners
+///    disagree, and fetches the bytes at the rate that `MovePace` allows.
+/// 5. A group switches once a majority of its next owners has all of it, and so does every other next owner that
+///    responds. An absent owner is waited for ten minutes. `GroupSweeper` then removes the copies that now belong to
+///    others.
 ///
-/// A disk is its id: a host that comes back with another disk is a change of the list, which no file has to ask for if there are copies.
+/// A disk is identified by its id. A host that returns with a different disk therefore changes the member list, and if
+/// values have copies, no configuration file has to request that change.
 package struct Replica: Sendable {
   package let layouts: LayoutStore
-  /// The host's access keys and rules. A further disk shares this instance with its host.
+  /// The host's access keys and rules. An additional disk shares this instance with its host.
   package let settings: SettingsExchange
   package let settingsGate: SettingsGate
   /// The state that other hosts and disks have reported to this disk.
@@ -31,11 +35,12 @@ package struct Replica: Sendable {
   /// This replica as one of its host's disks.
   package let member: HostMembers.Entry
   private let exchange: Heartbeat
-  /// What it does in the background.
+  /// The replica's background workers, each with its threads.
   package let workers: [PlacedWorker]
   private let executors: Executors
 
-  /// With `host`, this is one of the host's further disks, which leaves the greetings to it.
+  /// Assembles the replica of one store. If `host` is given, this is one of that host's additional disks, and the host
+  /// sends its heartbeats.
   package init(
     _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
     _ peers: PeerClient,

@@ -4,43 +4,46 @@ import KVLinux
 import KVWire
 import Synchronization
 
-/// Which hosts are slow, this one included, and what requests do about it: they ask these last, and hardly wait for them.
+/// Tracks which hosts are slow, including this one. Requests ask slow hosts last, and wait for them only briefly.
 package final class SlowPeers: Sendable {
-  /// How long a healthy host is waited for at least, once a majority is done.
+  /// The minimum time to wait for a healthy host once a majority has finished.
   package static let patienceMin = Duration.seconds(2)
-  /// The same for a slow one.
+  /// The minimum time to wait for a slow host once a majority has finished.
   private static let slowPatienceMin = Duration.milliseconds(2)
-  /// Beyond that the rest get this share of the time so far; or, if their backlog keeps growing, so many times that time.
+  /// The wait for the remaining owners, as a multiple of the time that the majority took. `awaitedShare` applies to a
+  /// slow host whose backlog keeps growing.
   private static let patienceShare = 0.25
   private static let awaitedShare = 9.0
-  /// A slow host is sent so many values at a time, and none for a while after it was left out. More would only queue.
+  /// The maximum number of concurrent uploads to a slow host; more would only queue. After it was left out of an
+  /// upload, it gets none for `offerPause`.
   private static let offersMax = 2
   private static let offerPause = Duration.seconds(1)
-  /// How many bytes of small values one of its disks is sent at a time.
+  /// The maximum number of bytes of small values that may be in flight to one disk of a slow host.
   private static let acceptBytesMax = 64 << 10
   private static let stallMin = Duration.milliseconds(250)
 
+  /// The speed measurements of all hosts, and the transfers in flight to them.
   struct State {
     var speeds = PeerSpeeds()
     var own = OwnSlowness()
-    /// Of the hosts that are slow, or were lately.
+    /// The backlog trends of the hosts that are slow or were recently.
     var trends: [String: BacklogTrend] = [:]
-    /// The slow hosts, by the last judgement.
+    /// The names of the slow hosts and disks, as of the last evaluation.
     var names: Set<String> = []
     fileprivate var offerCounts: [String: Int] = [:]
     var nextOffers: [String: Instant] = [:]
-    /// When each host last kept a small request waiting for long.
+    /// When each host last delayed a small request for a long time.
     var stalls: [String: Instant] = [:]
     var unanswered = UnansweredAccepts()
 
     fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
   }
 
-  /// A value on its way to another owner. It counts for as long as this object lives.
+  /// An upload to another owner. It counts towards that owner's limit for as long as this object lives.
   package final class Offer: Sendable {
     private let peers: SlowPeers
     package let peer: Peer
-    /// How much longer than usual a slow host is waited for. Now and then it must be able to show how fast it is.
+    /// Extra time to wait for a slow host, granted occasionally so that it can show whether it has recovered.
     package let extraPatience: Duration
 
     fileprivate init(_ peers: SlowPeers, _ peer: Peer, isTrial: Bool) {
@@ -51,7 +54,8 @@ package final class SlowPeers: Sendable {
       peers.state.withLock { $0.offerCounts[peer.name] = $0.offerCounts[peer.name].flatMap { $0 > 1 ? $0 - 1 : nil } }
     }
 
-    /// For how long the host may hold up the bytes of the others, which have needed so long; nil unless it is slow.
+    /// Returns how long the host may delay the upload to the other owners, which has taken `elapsed` so far. Returns
+    /// nil unless the host is slow.
     package func holdMax(after elapsed: Duration) -> Duration? {
       guard peers.isSlow(peer.name) else { return nil }
       return peers.patience(with: peer.name, after: elapsed) + extraPatience
@@ -73,7 +77,7 @@ package final class SlowPeers: Sendable {
     if byteCount == 0 { noteWait(waited, for: peer) }
   }
 
-  /// Records a wait for which the peer may not be to blame. After a long one, `SpeedWatch` probes its host.
+  /// Records a wait that the peer may not have caused. After a long wait, `SpeedWatch` probes the peer's host.
   func noteWait(_ waited: Duration, for peer: Peer) {
     if waited >= Self.stallMin { state.withLock { $0.stalls[peer.host] = .now } }
   }
@@ -92,23 +96,24 @@ package final class SlowPeers: Sendable {
     state.withLock { $0.unanswered.end(at: member, byteCount: byteCount, isAnswered: isAnswered) }
   }
 
-  /// Whether a slow member has enough small values to accept.
+  /// Returns whether a slow member has reached its limit of small values in flight.
   func isBusy(_ member: Member) -> Bool {
     state.withLock { $0.unanswered.byteCount(at: member) >= Self.acceptBytesMax }
   }
 
-  /// The members on slow hosts. Nearly always there is none.
+  /// Returns the members on slow hosts. The result is nearly always empty.
   func members(of layout: Layout) -> [Member] {
     let names = state.withLock { $0.names }
     return names.isEmpty ? [] : layout.members.filter { names.contains($0.name) }.map(\.member)
   }
 
-  /// Whether the next such request to a slow peer is to be made as if it were healthy.
+  /// Returns whether the next request of this kind should treat a slow peer as healthy, to test whether it has
+  /// recovered.
   func takeTrial(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
     state.withLock { $0.speeds.takeTrial(measure, of: peer.name, at: .now) }
   }
 
-  /// How long a host is waited for once a majority is done, which took so long.
+  /// Returns how long to wait for a host after a majority has finished in `elapsed`.
   package func patience(with name: String, after elapsed: Duration) -> Duration {
     state.withLock { state in
       let share = state.isAwaited(name) ? Self.awaitedShare : Self.patienceShare
@@ -116,7 +121,8 @@ package final class SlowPeers: Sendable {
     }
   }
 
-  /// Until when the rest are waited for, if a majority was done at the end of that span. Some have extra time.
+  /// Returns the deadline for the remaining owners, given the time span in which a majority finished and each owner's
+  /// extra time.
   package func deadline(for rest: [(name: String, extraPatience: Duration)], after span: ClosedRange<Instant>)
     -> Instant
   {
@@ -125,10 +131,11 @@ package final class SlowPeers: Sendable {
       by: rest.map { patience(with: $0.name, after: elapsed) + $0.extraPatience }.max() ?? .zero)
   }
 
-  /// Whether writers wait for a slow host, because its backlog keeps growing.
+  /// Returns whether writers wait for a slow host, because its backlog keeps growing.
   func isAwaited(_ name: String) -> Bool { state.withLock { $0.isAwaited(name) } }
 
-  /// Nil if a slow host has enough to do, unless no majority can do without it.
+  /// Registers an upload to the peer. Returns nil if the peer is slow and busy, unless `isNeeded` says that there is no
+  /// majority without it.
   package func offer(to peer: Peer, isNeeded: Bool = false) -> Offer? {
     let (name, now) = (peer.name, Instant.now)
     let isTrial: Bool? = state.withLock { state in
@@ -147,17 +154,18 @@ package final class SlowPeers: Sendable {
     }
   }
 
-  /// Takes note that another host finds this one slow, or one of its disks. A sync takes so long there.
+  /// Records that another host considers this host, or one of its disks, slow. `syncMicroseconds` is the usual sync
+  /// time of the named disk.
   func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int) {
     state.withLock { $0.own.take(note, about: name, syncMicroseconds: syncMicroseconds, at: .now) }
   }
 
-  /// What the status says of one of this host's further disks.
+  /// Returns the problems to report for one of this host's additional disks.
   package func problems(ofDisk name: String) -> [Problem] {
     state.withLock { [$0.own.problem(ofDisk: name, at: .now)].compactMap(\.self) }
   }
 
-  /// What the status says of this host.
+  /// The problems to report for this host: its own slowness, and the slow peers that delay its writes.
   package var problems: [Problem] {
     let (own, awaited) = state.withLock { state in
       (state.own, state.trends.filter { [state] in state.isAwaited($0.key) }.sorted { $0.key < $1.key })

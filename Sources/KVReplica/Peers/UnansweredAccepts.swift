@@ -1,14 +1,15 @@
 import KVCluster
 import KVCore
 
-/// The ACCEPTs that are on their way to each member. On an overloaded disk they queue until their timeout, and so show neither in the times
-/// of its answers nor in its backlog.
+/// Counts the ACCEPTs in flight to each member. On an overloaded disk they queue until they time out, so they appear
+/// neither in its response times nor in its backlog.
 struct UnansweredAccepts {
+  /// The ACCEPTs in flight to one member.
   private struct Queue {
     var count = 0
-    /// The bytes of the values that travel with them.
+    /// The total size of the values that the ACCEPTs carry.
     var byteCount = 0
-    /// Whether it was there at the end of the last period, and has had no answer since.
+    /// Whether ACCEPTs were in flight at the end of the last period, and none has been answered since.
     var isStuck = false
   }
 
@@ -23,7 +24,7 @@ struct UnansweredAccepts {
     queues[member]?.byteCount += byteCount
   }
 
-  /// An ACCEPT has been answered, or has failed.
+  /// Records that an ACCEPT has been answered or has failed.
   mutating func end(at member: Member, byteCount: Int, isAnswered: Bool) {
     guard var queue = queues[member] else { return }
     (queue.count, queue.byteCount) = (queue.count - 1, queue.byteCount - byteCount)
@@ -31,7 +32,7 @@ struct UnansweredAccepts {
     queues[member] = queue.count > 0 ? queue : nil
   }
 
-  /// Returns the members that have owed an answer for the whole period, and given none.
+  /// Starts a new period. Returns the members that had ACCEPTs in flight throughout the last one, and answered none.
   mutating func endPeriod() -> [Member] {
     defer { queues = queues.mapValues { Queue(count: $0.count, byteCount: $0.byteCount, isStuck: true) } }
     return queues.filter(\.value.isStuck).map(\.key)

@@ -1,20 +1,20 @@
 import KVCore
 import KVLinux
 
-/// A peer whose host name stands for no address now, and why.
+/// A peer whose host name does not resolve, with the error.
 package struct UnresolvedPeer: CustomStringConvertible, Sendable {
-  /// How many are told one by one.
+  /// The maximum number of peers that are reported individually.
   private static let toldMax = 10
   private static let threadCount = 8
 
   package let peer: Peer
   package let error: ResolveError
 
-  /// One line, for the operator who has written the list.
+  /// A one-line message for the administrator who wrote the peer list.
   package var description: String { "[Peers] \(peer): \(error)" }
 
-  /// Tells of the names in the peer list that stand for nothing. They are looked up at once and nothing waits for one longer
-  /// than for a connection, so that a name server that is down holds nothing up for long.
+  /// Resolves the names in the peer list, and passes the messages about failures to `tell`. The lookups run
+  /// concurrently and time out like a connection, so a name server that is down causes only a short delay.
   package static func look(_ configuration: Configuration, _ tell: @escaping @Sendable (String) -> Void) {
     let peers = configuration.peers.filter { if case .name = $0.address.host { true } else { false } }
     guard !peers.isEmpty else { return }
@@ -28,7 +28,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
     }
   }
 
-  /// A line for each of the first few, and one for the rest.
+  /// Returns a message for each of the first few peers, and one summary for the rest.
   package static func lines(_ unresolved: [UnresolvedPeer]) -> [String] {
     let lines = unresolved.prefix(toldMax).map(\.description)
     let rest = unresolved.count - lines.count
@@ -37,7 +37,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
 }
 
 extension PeerNames {
-  /// Those of the peers whose names stand for no address, in the order given.
+  /// Returns the peers whose names do not resolve, in the given order.
   func unresolved(_ peers: [Peer], within timeout: Duration) async -> [UnresolvedPeer] {
     await withTaskGroup(of: (Int, UnresolvedPeer)?.self) { group in
       for (index, peer) in peers.enumerated() {

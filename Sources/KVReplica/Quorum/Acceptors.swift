@@ -6,24 +6,26 @@ import KVLinux
 import KVStore
 import KVWire
 
-/// Asks the owners of a key for their votes, this node's own disk among them.
+/// Requests votes from the owners of a key, and answers such requests for this node's own disk.
 package struct Acceptors: Sendable {
-  /// What came of asking one owner.
+  /// The result of a request to one owner.
   package enum Reply: Sendable {
     case answer(RegisterAnswer, member: Member)
-    /// It has a later layout.
+    /// The owner has a newer layout than the coordinator.
     case staleLayout
-    /// It gives no vote: its disk is none of the layout's, or may have gone back, or it has not come as far yet.
+    /// The owner abstains: its disk is not in the layout, may have been restored, or does not have the coordinator's
+    /// layout yet.
     case aside
-    /// It cannot be reached, or gave no answer in time.
+    /// The owner is unreachable, or did not respond in time.
     case silence
 
     var isSilence: Bool { if case .silence = self { true } else { false } }
 
-    /// What the answer to a question for that member means to a coordinator with that layout.
+    /// Interprets the response to a request that was sent to `asked` under `layout`.
     init(_ answer: ReadAnswer?, of asked: Member, _ layout: Layout) {
       switch answer {
-      // A replacement answers under its predecessor's name, for whose own answer no round must wait.
+      // A replacement disk responds under its predecessor's name. Treat that as silence, so that no round waits for the
+      // predecessor.
       case .register(_, let member)? where member != asked && layout.name(of: member) == layout.name(of: asked):
         self = .silence
       case .register(let answer, let member)?: self = .answer(answer, member: member)
@@ -38,10 +40,11 @@ package struct Acceptors: Sendable {
   let registers: Registers
   package let store: Store
   package let peers: PeerClient
-  /// What repair looks at.
+  /// The queue of keys to repair.
   package let missed: RepairQueue
 
-  /// Asks one owner. `source` has the bytes that the request is about, if they do not come along.
+  /// Sends a request to one owner. If the request does not carry the value's bytes, `source` is the member that has
+  /// them.
   nonisolated(nonsending) package func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, source: Member?,
     content: SmallContent? = nil
@@ -54,8 +57,8 @@ package struct Acceptors: Sendable {
     return Reply(ReadAnswer(answer), of: member, layout)
   }
 
-  /// The answer to another node. What that one says was missed here, and is not so easily made up for, this node sees to by
-  /// itself: bytes may come for longer than a coordinator waits for an answer.
+  /// Handles a request from another node. If a LEARN cannot be applied at once, the key is queued for this node's own
+  /// repair, because fetching the bytes may take longer than a coordinator waits for the response.
   nonisolated(nonsending) func takeFromOther(_ question: RegisterQuestion) async -> NodeAnswer {
     guard case .learn = question.request else { return await take(question) }
     let answer = await take(
@@ -68,13 +71,14 @@ package struct Acceptors: Sendable {
     return answer
   }
 
-  /// This node's own answer. It answers only coordinators with the same layout.
+  /// Returns this disk's vote. The disk votes only for coordinators that have the same layout.
   nonisolated(nonsending) package func take(_ question: RegisterQuestion) async -> NodeAnswer {
     if let answer = voteAtOnce(question) { return answer }
     return await voteOnDisk(question)
   }
 
-  /// The same of several questions. Those that need the disk go to it together, so that the file system can share a sync.
+  /// Handles a batch of requests from another node. Those that need the disk run concurrently, so that the file system
+  /// can share a sync.
   nonisolated(nonsending) func takeFromOther(_ questions: [RegisterQuestion]) async -> [ReadAnswer] {
     let isStoring = questions.contains { $0.request.descriptor != nil }
     return await peers.backgroundTasks.complete(
@@ -83,11 +87,11 @@ package struct Acceptors: Sendable {
     ) { ReadAnswer(await takeFromOther(questions[$0])) }.map { $0 ?? .busy }
   }
 
-  /// How long a slow key may hold up the other votes of its batch. It is then asked about alone.
+  /// How long a slow key may delay the other votes of its batch. Its vote is then requested again on its own.
   static let promisePatience = Duration.milliseconds(50)
   static let acceptancePatience = Duration.milliseconds(500)
 
-  /// Nil if the answer takes the disk, or is a refusal.
+  /// Returns this disk's vote from memory. Returns nil if the vote needs the disk or would be a refusal.
   func voteAtOnce(_ question: RegisterQuestion) -> NodeAnswer? {
     guard question.request.descriptor == nil else { return nil }
     let group = question.key.slot.group
@@ -109,13 +113,14 @@ package struct Acceptors: Sendable {
       return await fetch(descriptor, of: question.key, from: source, current.value)
     }
     guard let answer else { return await refusal(of: question) }
-    // A slow host is left to fetch what it misses by itself.
+    // A slow host is given no source, and fetches the missing value later by repair.
     if answer == .lacksBytes, question.source == nil, case .accept = question.request { missed.note(question.key) }
     return .register(answer, member)
   }
 
-  /// The answer to a request by another layout. If it is to accept a value by an earlier one, it says what is held instead:
-  /// which proves that this disk has not accepted the value and never will, so that it can be written anew.
+  /// Returns the response to a request under a different layout. For an ACCEPT under an earlier layout, the response
+  /// reports the ballot that is held instead. That proves that this disk has not accepted the value and never will, so
+  /// the write can be retried.
   private func refusal(of question: RegisterQuestion) async -> NodeAnswer {
     let group = question.key.slot.group
     if case .accept(let ballot, _) = question.request, layouts.mayVote,
@@ -129,13 +134,13 @@ package struct Acceptors: Sendable {
     return .otherLayout(layouts.known?.version ?? 0)
   }
 
-  /// What this node holds of a key, where telling it takes no disk.
+  /// Returns this disk's state of a key, or nil if reading it needs the disk.
   package func answerAtOnce(_ question: ReadQuestion) -> ReadAnswer? {
     guard let member = voter(about: question.key, { isCurrent(question) }) else { return otherLayout }
     return registers.readAtOnce(question.key) { isCurrent(question) }.map { .register($0, member) }
   }
 
-  /// What this node holds of several keys.
+  /// Returns this disk's state of several keys.
   nonisolated(nonsending) package func take(_ questions: [ReadQuestion]) async -> [ReadAnswer] {
     var all = questions.map(answerAtOnce)
     let left = questions.enumerated().compactMap { place, question in
@@ -143,7 +148,7 @@ package struct Acceptors: Sendable {
     }
     if !left.isEmpty {
       let read = await registers.readNow(left.map(\.1.key)) { index in
-        // The disk may have lost its vote while the question has waited for a thread.
+        // The disk may have lost its vote while the request waited for a thread.
         let (_, question, member) = left[index]
         return voter(about: question.key) { isCurrent(question) } == member
       }
@@ -158,7 +163,7 @@ package struct Acceptors: Sendable {
 
   private var otherLayout: ReadAnswer { .otherLayout(layouts.known?.version ?? 0) }
 
-  /// This node's own disk where it has a vote about the key, for coordinators with the same layout.
+  /// Returns this disk's member if it may vote on the key and the coordinator has the same layout.
   private func voter(about key: Key, _ isCurrent: () -> Bool) -> Member? {
     guard layouts.mayVote, let layout = layouts.known, isCurrent(),
       let member = current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
@@ -168,7 +173,7 @@ package struct Acceptors: Sendable {
 }
 
 extension RegisterQuestion {
-  /// A request by that layout. Only one that stores something takes the content along.
+  /// Creates a request under the given layout. `content` is included only if the request stores a value.
   init(_ request: RegisterRequest, _ key: Key, _ layout: Layout, source: Member?, content: SmallContent?) {
     self.init(
       version: layout.version, epoch: layout.groups[key.slot.group].epoch, key: key, request: request, source: source,

@@ -1,9 +1,10 @@
 import KVCluster
 import KVCore
 
-/// Questions that a majority cannot answer, because bytes are deleted on the answer.
+/// Queries that need all owners rather than a majority, because data is deleted on the basis of the result.
 extension Acceptors {
-  /// What each owner of a key holds, without those whose disks are gone for good; nil if one does not say.
+  /// Returns the version that each owner of a key holds, excluding disks that are permanently gone. Returns nil if any
+  /// owner does not respond.
   package func holdings(of key: Key) async -> [AcceptedVersion?]? {
     guard let layout = layouts.known else { return nil }
     let (lostVotes, heard) = (layouts.heard.lostVotes, layouts.hellos)
@@ -18,8 +19,8 @@ extension Acceptors {
     return holdings.isEmpty ? nil : holdings
   }
 
-  /// Whether no owner holds a value of the key that the others lack. One that a single owner has accepted, or that only the latest
-  /// backup has, may yet come into force.
+  /// Returns whether all owners hold the same value of the key, or all hold none. A value that only one owner has
+  /// accepted, or that only the latest backup has, may still be chosen.
   package func isUnanimous(about key: Key) async -> Bool {
     guard layouts.known?.hasCopies == true else { return true }
     guard let holdings = await holdings(of: key) else { return false }

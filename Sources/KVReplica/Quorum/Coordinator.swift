@@ -7,7 +7,8 @@ import KVStore
 ///
 /// A class, so that it is not copied into the frames of each request.
 package final class Coordinator: Sendable {
-  /// How long a round waits before it begins anew, doubled each time; a random part of it, so that two do not go on in step.
+  /// The base of the backoff before a round is retried. The backoff doubles with each attempt, and is randomized so
+  /// that two rounds do not retry in lockstep.
   private static let pauseMicroseconds = 500
 
   package let acceptors: Acceptors
@@ -18,7 +19,7 @@ package final class Coordinator: Sendable {
   package let backgroundTasks: BackgroundTasks
   let readings = ReadCoalescer()
   package var missed: RepairQueue { acceptors.missed }
-  /// Two rounds of one node about one key would only outbid each other.
+  /// Serializes this node's rounds for each key, since two concurrent rounds would only outbid each other.
   let turns = KeyLocks()
 
   init(
@@ -29,15 +30,16 @@ package final class Coordinator: Sendable {
     (self.store, self.network, self.backgroundTasks) = (store, network, backgroundTasks)
   }
 
-  /// What came of a round.
+  /// The outcome of a round, with details about the owners.
   package struct Result: Sendable {
     package let outcome: Round.Outcome
-    /// Whether the write may have been taken somewhere, where the outcome is not certain.
+    /// Whether some owner may have accepted the write, if the outcome is uncertain.
     let mayBeWritten: Bool
     /// The owners that have voted for the outcome without having its bytes.
     var withoutBytes: [Member] = []
     var wasOutbid = false
-    /// The owners that could not get the bytes of a proposal although another one has them, with the number of these bytes.
+    /// The owners that could not fetch the bytes of a proposal although another owner has them, each with the size of
+    /// the value.
     var unsupplied: [Member: Int] = [:]
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
@@ -45,26 +47,28 @@ package final class Coordinator: Sendable {
       self.mayBeWritten = mayBeWritten
     }
 
-    /// What can be said of a round that cannot go on.
+    /// Creates the result of a round that cannot continue.
     init(_ round: Round) {
       self.init(outcome: round.mayBeWritten ? .unknown : .notWritten, mayBeWritten: round.mayBeWritten)
     }
   }
 
-  /// Where the bytes are that a round is about.
+  /// The location of the bytes of the value that a round proposes.
   package struct Bytes: Sendable {
-    /// The member that has them.
+    /// The member that has the bytes.
     package let source: Member?
-    /// They themselves, where they are few.
+    /// The bytes themselves, if the value is small.
     package var content: SmallContent?
-    /// Whether an owner may do without them: if it has no room, or they are lost and the key has versions.
+    /// Whether an owner may accept the value without its bytes: if it has no free space, or if the bytes are lost and
+    /// the key has versions.
     var mayLackBytes = false
 
-    /// There are none, or the owner that holds what is found has them.
+    /// No location: either there are no bytes, or they are on the owner that holds the value that the round finds.
     package static let none = Bytes(source: nil)
   }
 
-  /// Runs a round in the layout, when no other of this node's is about the key. `bytes` are those of what is written.
+  /// Runs a round under `layout`, after any other round of this node for the key has finished. `bytes` locates the
+  /// value to write.
   nonisolated(nonsending) package func run(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false
   ) async -> Result {
@@ -73,7 +77,8 @@ package final class Coordinator: Sendable {
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
-  /// Has the owners accept a chosen value again, for a caller that holds the key's turn. False if too few did.
+  /// Makes the owners accept a chosen value again. The caller must hold the key's lock. Returns false if too few owners
+  /// accepted it.
   nonisolated(nonsending) func confirmInTurn(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
     let result = await runInTurn(.renewal(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
     return if case .chosen = result.outcome { true } else { false }
@@ -82,7 +87,7 @@ package final class Coordinator: Sendable {
   nonisolated(nonsending) private func runInTurn(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {
-    // A disk that may have gone back must not use a ballot twice. The request that asks looks again.
+    // A disk that may have been restored must not reuse a ballot. The caller retries after `.moved`.
     guard layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
     var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
     var talk = RoundTalk(self, key, layout)
@@ -90,12 +95,13 @@ package final class Coordinator: Sendable {
     while true {
       guard !effects.isEmpty else {
         guard let event = await talk.next() else {
-          // What was proposed may have been accepted.
+          // The proposal may have been accepted.
           _ = round.step(.moved)
           return Result(round)
         }
         effects = round.step(event)
-        // That owner would refuse the ACCEPT too, and the write would have to wait for the slowest of the others.
+        // Retry with a higher ballot: the owner that outbid the PREPARE would also refuse the ACCEPT, and the write
+        // would then wait for the slowest of the others.
         if effects.isEmpty, purpose.write != nil, talk.isAtFirstPrepare, talk.wasOutbid {
           effects = round.step(.timedOut)
         }
@@ -111,7 +117,7 @@ package final class Coordinator: Sendable {
         talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
       case .sendWithoutBytes(let request, let members):
         talk.send(request, to: members, Bytes(source: nil, mayLackBytes: true), isWrite: false)
-      // An owner that lacks bytes has tried to fetch them before it says so.
+      // An owner that reports missing bytes has already tried to fetch them.
       case .supply(_, let member):
         if round.holder != nil { unsupplied[member] = proposedBytes }
         effects += round.step(.unsupplied(member))
@@ -120,7 +126,7 @@ package final class Coordinator: Sendable {
         if case .chosen(let held?) = outcome, held.descriptor.isTombstone { missed.noteDeleted(key) }
         if case .chosen(let held?) = outcome, purpose.write != nil { await talk.awaitSpread(of: held) }
         if case .chosen = outcome { await talk.awaitLaggards() }
-        // An owner that gives no vote yet may do so in a moment.
+        // An owner that abstains may be able to vote in a moment.
         let isPassing = outcome == .notWritten && talk.hasAside
         var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
         (result.withoutBytes, result.wasOutbid, result.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)

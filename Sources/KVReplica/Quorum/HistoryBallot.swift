@@ -2,18 +2,19 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// One ballot for a key and its old versions. Each of them is a register of its own, and can be written once at that ballot.
+/// One ballot that covers a key and its old versions. Each of them is a separate register, and can be written once at
+/// this ballot.
 ///
-/// Every change of a history begins with promises for the key, so the ballots order all changes. What a change writes late, to an old
-/// version, is outbid by what a later change has written there.
+/// Every change of a history begins with promises for the key, so the ballots order all changes. A delayed write to an
+/// old version is outbid by whatever a later change has written there.
 struct HistoryBallot {
-  /// Why the change must begin again.
+  /// The reason why the change must start again.
   enum Interruption: Error {
-    /// Too few owners have agreed. `isTried` says that some may have accepted what was proposed.
+    /// Too few owners agreed. `isTried` is true if some may have accepted the proposal.
     case failed(above: Ballot, isTried: Bool, hasAside: Bool)
-    /// The owners are others by now.
+    /// The key's owners have changed.
     case moved(isTried: Bool)
-    /// The ballot was used up to make something certain first.
+    /// The ballot was used for a preliminary write, such as completing a value that only some owners held.
     case spent
 
     var isTried: Bool {
@@ -24,7 +25,7 @@ struct HistoryBallot {
     }
   }
 
-  /// What a register holds.
+  /// The value that was found in a register.
   struct Found {
     let descriptor: ValueVersion
     /// An owner that has the bytes.
@@ -38,15 +39,18 @@ struct HistoryBallot {
   let coordinator: Coordinator
   let layout: Layout
   let ballot: Ballot
-  /// Whether the change deletes a key or a version. It must then succeed beside a full owner, as it may be what frees room.
+  /// Whether the change deletes a key or a version. Such a change must succeed despite a full owner, since it may be
+  /// what frees space.
   let acceptsMarks: Bool
 
-  /// What is chosen, once a quorum has promised the ballot. What only some owners hold is made certain first.
+  /// Returns the register's chosen value, once a quorum has promised the ballot. A value that only some owners hold is
+  /// first proposed to a quorum, which spends the ballot.
   nonisolated(nonsending) func chosen(_ key: Key) async throws(Interruption) -> Found? {
     try await prepare(key).found
   }
 
-  /// What is chosen, and at which ballot. For an absent key that is the quorum's highest floor.
+  /// Returns the chosen value, as `chosen` does, with its ballot. For an absent key, the ballot is the quorum's highest
+  /// floor.
   nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: Found?, ballot: Ballot) {
     var round = Round(.certainty, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))
@@ -60,7 +64,7 @@ struct HistoryBallot {
     }
   }
 
-  /// Has a quorum accept a version. Unless it `isNew`, it changes nothing that clients see.
+  /// Makes a quorum accept a version. `isNew` is false if that changes nothing that clients can see.
   nonisolated(nonsending) func accept(
     _ descriptor: ValueVersion, for key: Key, _ bytes: Coordinator.Bytes, isNew: Bool
   ) async throws(Interruption) {
@@ -76,14 +80,15 @@ struct HistoryBallot {
     }
   }
 
-  /// Has a tombstone of this ballot forgotten. A sole owner does so at once, as it runs no repair.
+  /// Schedules the purge of the tombstone that was written at this ballot. A sole owner purges it at once, since it
+  /// runs no repair.
   nonisolated(nonsending) func forget(_ key: Key) async {
     let view = layout.view(of: key.slot)
     guard view.voters.count == 1, !view.isMoving else { return coordinator.missed.noteDeleted(key) }
     _ = await coordinator.answers(to: .purge(ballot), key, of: view.voters, layout)
   }
 
-  /// Drives a round until it ends, or would propose what it has found.
+  /// Drives a round until it finishes or, unless `isProposing`, until it would propose the value that it has found.
   nonisolated(nonsending) private func run(
     _ round: inout Round, _ first: [Round.Effect], _ key: Key, _ bytes: Coordinator.Bytes, isProposing: Bool = false
   ) async throws(Interruption) -> Round.Effect {

@@ -4,16 +4,17 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// A change of a key that has versions: the only way in which such a key, or one of its old versions, is written.
-/// docs/internals/replication.md explains the rules.
+/// A change of a key that has versions. This is the only way in which such a key, or one of its old versions, is
+/// written. docs/internals/replication.md explains the rules.
 ///
-/// The key's register alone says which version is current. An old-version key with the current version's number counts for nothing, so
-/// a version can be stored there before it is replaced, and may stay there after it has come back.
+/// Only the key's own register determines which version is current. An old-version key with the current version's id is
+/// ignored. A version can therefore be stored there before it is replaced, and may stay there after it has become
+/// current again.
 struct HistoryChange {
   typealias Interruption = HistoryBallot.Interruption
   typealias Found = HistoryBallot.Found
 
-  /// How often a ballot may be used up for what has to come first.
+  /// The maximum number of ballots that may be spent on preliminary writes.
   private static let spentMax = 8
 
   let coordinator: Coordinator
@@ -25,15 +26,15 @@ struct HistoryChange {
   let policy: VersionPolicy
   /// Whether the policy may be off only because this host has lost the rules.
   let mayLackRules: Bool
-  /// A time that has certainly come, by the clocks of most hosts.
+  /// Returns a time that has certainly passed, according to the clocks of most hosts.
   let passedTime: () -> HTTPDate?
   var mayBeWritten: Bool
   /// The ballot of the first attempt that an owner may have accepted; nil if another coordinator has tried first.
   var triedBallot: Ballot?
-  /// The keys that have got a tombstone in this attempt.
+  /// The keys for which this attempt has written a tombstone.
   var deleted: [Key] = []
 
-  /// The order for a lock has a deletion's descriptor too.
+  /// Whether the change deletes something. A lock change also carries a deletion's descriptor, but does not count.
   private var isRemoving: Bool { if case .lock? = order.change { false } else { order.isDeletion } }
 
   nonisolated(nonsending) mutating func run() async -> WriteReport {
@@ -59,7 +60,7 @@ struct HistoryChange {
     }
     if mayBeWritten { return .unknown }
     if await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
-    // An owner that gives no vote yet may do so in a moment.
+    // An owner that abstains may be able to vote in a moment.
     return hasAside ? .moved(mayBeWritten: false) : .notWritten
   }
 
@@ -67,7 +68,7 @@ struct HistoryChange {
     -> WriteReport
   {
     let (current, foundBallot) = try await registers.prepare(key)
-    // The same version proves nothing here: it comes back if its successor is removed.
+    // Compare ballots, not versions: a version becomes current again if its successor is removed.
     let isUndecided = triedBallot.map { foundBallot < $0 } ?? false
     let report =
       switch order.change ?? .write(VersionTerms()) {
@@ -77,19 +78,21 @@ struct HistoryChange {
       case .remove(let removal): try await remove(removal, current, registers)
       case .lock(let number, let change, let bypasses): try await lock(number, change, bypasses, current, registers)
       }
-    // A removal that finds its version gone has what it wanted. Any other refusal may be due to an earlier attempt.
+    // A removal that finds its version gone has reached its goal. Any other refusal may have been caused by an earlier
+    // attempt.
     guard mayBeWritten, case .declined(let refusal) = report else { return report }
     if case .remove? = order.change, refusal != .locked { return report }
     return .unknown
   }
 
-  /// Whether the owners have failed because of a value that was stored before its key had versions.
+  /// Returns whether the value's fields leave no space for a version record, which explains why the owners failed. This
+  /// can happen to a value that was stored before its key had versions.
   nonisolated(nonsending) private func hasNoRoomForRecord() async -> Bool {
     guard let head = await coordinator.store.files.heads(of: [key])[0] else { return false }
     return head.fields.encoded.count > coordinator.store.versionFieldsBytesMax
   }
 
-  /// Keeps a change that some owners have accepted at a lower ballot from taking effect after this one.
+  /// Fences the key: keeps a change that some owners have accepted at a lower ballot from taking effect after this one.
   nonisolated(nonsending) mutating func fence(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
   {
     guard let current else { return try await delete(key, registers, isNew: false) }
@@ -107,7 +110,8 @@ struct HistoryChange {
 
 /// PUT and DELETE.
 extension HistoryChange {
-  /// `isUndecided` says that an earlier attempt has certainly not been chosen.
+  /// Writes a new version or a deletion over `current`. `isUndecided` is true if an earlier attempt was certainly not
+  /// chosen.
   nonisolated(nonsending) private mutating func write(
     _ terms: VersionTerms, over current: Found?, isUndecided: Bool, _ registers: HistoryBallot
   ) async throws(Interruption) -> WriteReport {
@@ -131,7 +135,7 @@ extension HistoryChange {
     try await registers.accept(written, for: key, bytes, isNew: true)
     if written.isTombstone { deleted.append(key) }
     if let superseded = previous?.nullNumber, superseded != record?.nullNumber, policy.keepSeconds == nil {
-      // It is hidden already. If this fails, it expires.
+      // The superseded version is already hidden. If its removal fails, it expires later.
       try? await removeSuperseded(superseded, registers)
     }
     return record.map { .versioned($0, isNew: true) } ?? .done(existed: current?.value != nil)
@@ -143,7 +147,8 @@ extension HistoryChange {
     return !isNeedless && order.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
   }
 
-  /// What has come of an earlier attempt of this write, or of the client's; nil if the write is still to be made.
+  /// Returns the outcome of an earlier attempt of this write, or of the client's earlier request. Returns nil if the
+  /// write must still be made.
   nonisolated(nonsending) func earlierOutcome(_ found: Found?, of key: Key, _ registers: HistoryBallot)
     async throws(Interruption) -> WriteReport?
   {
@@ -152,7 +157,7 @@ extension HistoryChange {
       return mayBeWritten ? .unknown : nil
     }
     guard isOwn || found.descriptor.hasContent(of: order.descriptor) else { return .repeatedOtherwise }
-    // If no owner has the bytes, those that have come now are as good.
+    // If no owner has the earlier write's bytes, write again with the identical bytes of this request.
     guard isOwn || found.holder != nil else { return nil }
     // A write is acknowledged only if a quorum has its bytes.
     try await registers.accept(found.descriptor, for: key, isOwn ? bytes : found.bytes, isNew: false)
@@ -164,7 +169,7 @@ extension HistoryChange {
     async throws(Interruption)
   {
     guard var record = current.record, let old = key.oldVersion(record.number) else {
-      // Its number must be chosen first, or two attempts would keep it under two.
+      // The version's id must be chosen first, or two attempts would keep it under two different ids.
       let numbered = current.descriptor.with(current.firstRecord(at: registers.ballot))
       try await registers.accept(numbered, for: key, current.bytes, isNew: false)
       throw .spent
@@ -189,10 +194,10 @@ extension HistoryBallot {
 }
 
 extension HistoryBallot.Found {
-  /// Nil for a deletion.
+  /// The descriptor if it is a value, or nil for a deletion.
   var value: ValueVersion? { descriptor.kind == .value ? descriptor : nil }
 
-  /// The record of a value that was stored before its key had versions.
+  /// Returns the record for a value that was stored before its key had versions.
   func firstRecord(at ballot: Ballot) -> VersionRecord {
     var record = VersionRecord(number: VersionNumber(ballot), storedAtMilliseconds: descriptor.committedAtMilliseconds)
     (record.isNull, record.nullNumber) = (true, record.number)
@@ -207,26 +212,28 @@ extension Coordinator.Bytes {
 extension ValueVersion {
   var committedAtMilliseconds: Int64 { max(committedAtNanoseconds, 0) / 1_000_000 }
 
-  /// An old version has no record if its file was copied without attributes.
+  /// Returns the record of an old version, or a substitute if it has none because its file was copied without
+  /// attributes.
   package func record(asOldVersion number: VersionNumber) -> VersionRecord {
     versionRecord ?? VersionRecord(number: number, storedAtMilliseconds: committedAtMilliseconds)
   }
 
-  /// The same bytes as another version.
+  /// Returns a copy that refers to the same bytes, with a different version record.
   func with(_ record: VersionRecord?, committedAtNanoseconds time: Int64? = nil) -> ValueVersion {
     ValueVersion(
       upload: upload, kind: kind, valueBytes: valueBytes, committedAtNanoseconds: time ?? committedAtNanoseconds,
       checksum: checksum, request: request, versionRecord: record)
   }
 
-  /// An old marker is a value of no bytes, so that it is listed and is no tombstone.
+  /// Returns this version in the form that an old-version key stores. A delete marker becomes an empty value, so that
+  /// it is listed and is not a tombstone.
   fileprivate func asOldVersion(_ record: VersionRecord) -> ValueVersion {
     ValueVersion(
       upload: upload, kind: .value, valueBytes: valueBytes, committedAtNanoseconds: committedAtNanoseconds,
       checksum: record.isMarker ? Checksum().value : checksum, versionRecord: record)
   }
 
-  /// A tombstone, or with a record a marker.
+  /// Returns a tombstone, or a delete marker if `record` is given.
   package static func deletion(_ upload: VersionID, _ nanoseconds: Int64, _ record: VersionRecord? = nil)
     -> ValueVersion
   {

@@ -1,16 +1,17 @@
 import KVCluster
 import KVCore
 
-/// Changes of one version that is named: its removal, its lock and its fields.
+/// Changes of one specific version: removing it, locking it and amending its fields.
 extension HistoryChange {
-  /// A version, and the register that counts for it.
+  /// A version, and the key of the register that is authoritative for it.
   private struct Target {
     let key: Key
     let found: Found
     let record: VersionRecord
   }
 
-  /// Nil if there is no such version. Without a number, a current value without a record is meant.
+  /// Finds the version with the given id, or returns nil if there is none. A nil id means a current value that has no
+  /// record.
   nonisolated(nonsending) private func target(_ number: VersionNumber?, _ current: Found?, _ registers: HistoryBallot)
     async throws(Interruption) -> Target?
   {
@@ -26,7 +27,7 @@ extension HistoryChange {
     async throws(Interruption) -> WriteReport
   {
     guard let target = try await target(removal.number, current, registers) else {
-      // A value without a record may have got one meanwhile.
+      // A value without a record may have been given one meanwhile.
       return .declined(removal.number == nil ? .outdated : .absent)
     }
     guard order.condition.holds(target.found.value) else { return .refused(exists: true) }
@@ -42,7 +43,7 @@ extension HistoryChange {
       try await delete(key, registers, isNew: true)
     case .current(let number?) where target.key == key && number != target.record.number:
       guard let predecessor = try await self.target(number, current, registers) else { return .declined(.outdated) }
-      // A removal of the predecessor that some owners have accepted must not take effect any more.
+      // Fence the predecessor, so that a removal that some owners have accepted can no longer take effect.
       try await registers.accept(
         predecessor.found.descriptor, for: predecessor.key, predecessor.found.bytes, isNew: false)
       try await deleteKeptCopy(of: target, registers)
@@ -53,12 +54,13 @@ extension HistoryChange {
     return .versioned(target.record, isNew: true)
   }
 
-  /// A write that has failed, or is still on its way, may have kept the current version. It would be an old one after its removal.
+  /// Deletes the copy of the current version under its old-version key, which a failed or in-flight write may have
+  /// stored. That copy would otherwise remain as an old version after the removal.
   nonisolated(nonsending) private mutating func deleteKeptCopy(of target: Target, _ registers: HistoryBallot)
     async throws(Interruption)
   {
     guard target.found.record != nil, let old = key.oldVersion(target.record.number) else { return }
-    // If that write takes effect after all, this is the removal.
+    // If that write takes effect after all, this deletion is what removes the version.
     try await delete(old, registers, isNew: true)
     mayBeWritten = true
   }
@@ -83,7 +85,7 @@ extension HistoryChange {
     guard let lock = record.lock.changed(by: change, at: passedTime(), bypassesGovernance: bypassesGovernance) else {
       return .declined(.locked)
     }
-    // Another client may have changed it back since.
+    // An earlier attempt may have succeeded, and another client may have changed the lock back since.
     if mayBeWritten, lock != record.lock { return .unknown }
     record.lock = lock
     if target.key != key { try await fence(current, registers) }
@@ -91,7 +93,7 @@ extension HistoryChange {
     return .versioned(record, isNew: true)
   }
 
-  /// Stores the same bytes with other fields, as the same version.
+  /// Replaces a version's fields, keeping its bytes and its id.
   nonisolated(nonsending) mutating func amend(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
     -> WriteReport
   {

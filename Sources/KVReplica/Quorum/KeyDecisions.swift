@@ -2,21 +2,21 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// What is decided about a key, as far as that can be found out.
+/// The result of determining a key's chosen value.
 package enum Decision: Sendable {
-  /// This, or nothing, and who may have it.
+  /// The chosen value, or nil if there is none, and the owners that may have its bytes.
   case chosen(AcceptedVersion?, holders: [Member])
   /// Too few owners answer.
   case unavailable
-  /// The owners that answer come to no decision.
+  /// The owners that respond did not reach a decision.
   case unsettled
 }
 
-/// Finds out what is decided about keys. A test can stand in for it.
+/// Determines the chosen values of keys. This is a protocol so that tests can replace it.
 package protocol KeyDecisions: Sendable {
-  /// Whether what lies on this node's disk counts.
+  /// Whether this node's disk may vote, so that its contents can be trusted.
   var mayVote: Bool { get }
-  /// What is decided about a key; a round settles it where its owners differ.
+  /// Returns a key's chosen value. Runs a round if the owners disagree.
   func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision
 }
 
@@ -39,8 +39,11 @@ extension Coordinator: KeyDecisions {
     }
   }
 
-  /// No round can succeed while an only copy moves off a read-only disk. But nothing is chosen without that disk, and the next owner gets
-  /// at least what it holds. The next owner must answer too, or it might have taken over already.
+  /// Reads a key whose only copy is moving off a read-only disk, when no round can succeed. Returns nil for any other
+  /// key.
+  ///
+  /// The read is safe because nothing can be chosen without that disk, and the next owner gets at least what the disk
+  /// holds. The next owner must also respond, since it might already have taken over.
   private func readFromReadOnlySource(_ key: Key, _ layout: Layout) async throws(StaleLayout) -> Decision? {
     let view = layout.view(of: key.slot)
     guard view.owners.count == 1, view.nextOwners?.count == 1, view.voters.count == 2,
@@ -52,14 +55,14 @@ extension Coordinator: KeyDecisions {
     return .chosen(held, holders: held.map { reading.holders(of: $0.ballot) } ?? [])
   }
 
-  /// How often the owners are asked before a round settles it. Mostly a write is under way, which is through in a moment, and
-  /// whose own round this one would outbid.
+  /// The number of quorum reads before a round is run. Owners usually disagree because a write is in flight, which
+  /// finishes shortly and whose round a reader's round would outbid.
   private static let readingsMax = 5
 
-  /// What a round makes certain.
+  /// Runs a round to determine a key's chosen value.
   package func settle(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
-    // No other disk may ever have run a round at the same ballot.
+    // Only a member may run a round, because no two disks may ever use the same ballot.
     guard current.value.topology.ownMember != nil else { return .unavailable }
     let result = await runForReader(key, layout)
     let view = layout.view(of: key.slot)
@@ -67,7 +70,7 @@ extension Coordinator: KeyDecisions {
     case .chosen(let held):
       return .chosen(held, holders: view.voters.filter { !result.withoutBytes.contains($0) })
     case .moved: throw StaleLayout()
-    // A new owner has no room, so the group is about to be set back.
+    // A new owner has no free space, so the group's move is about to be reverted.
     case .notWritten where !result.unsupplied.keys.allSatisfy(view.owners.contains): throw StaleLayout()
     case .refused, .notWritten, .unknown: return .unsettled
     }
@@ -77,8 +80,9 @@ extension Coordinator: KeyDecisions {
   private static let readerPatience = Duration.seconds(5)
   private static let readerPauseMax = Duration.seconds(1)
 
-  /// Readers on several hosts outbid each other, and on a busy disk an attempt takes longer than a round pauses. So a reader that has
-  /// lost stands back for about as long as it has tried.
+  /// Runs a reader's round, and retries it if it is outbid. Readers on several hosts outbid each other, and on a busy
+  /// disk an attempt takes longer than a round's own backoff. A reader that has lost therefore backs off for up to as
+  /// long as it has been trying.
   private func runForReader(_ key: Key, _ layout: Layout) async -> Result {
     let began = Instant.now
     var result = await run(.reading, key, layout)

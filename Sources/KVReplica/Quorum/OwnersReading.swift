@@ -1,14 +1,14 @@
 import KVCluster
 import KVCore
 
-/// What the owners of a key hold, all of them that could be asked.
+/// The result of reading a key from all its owners, rather than from a quorum.
 struct OwnersReading: Sendable {
   package let outcome: Reading.Outcome
-  /// The deletion that all of them hold.
+  /// The ballot of the tombstone that all owners hold, if there is one.
   let deletionOfAll: Ballot?
-  /// What is held at the highest ballot, decided or not.
+  /// The version with the highest ballot, whether or not it is chosen.
   let highest: AcceptedVersion?
-  /// Those that gave no answer that says anything.
+  /// The owners that gave no usable response.
   let silent: [Member]
   private let held: [Member: AcceptedVersion]
 
@@ -30,10 +30,10 @@ struct OwnersReading: Sendable {
     (deletionOfAll, highest, self.silent, self.held) = (reading.deletionOfAll, reading.highest, silent, held)
   }
 
-  /// What a member holds.
+  /// Returns the version that a member holds.
   package func held(by member: Member) -> AcceptedVersion? { held[member] }
 
-  /// Those that hold the same, with its bytes.
+  /// Returns the owners that hold the version with this ballot, including its bytes.
   package func holders(of ballot: Ballot) -> [Member] {
     held.filter { $0.value.ballot == ballot && $0.value.hasBytes }.map(\.key).sorted()
   }

@@ -2,20 +2,21 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// What the owners of a key are asked, and what they answer: at first as many are asked as may be enough, and the others once these take
-/// their time or do not help. Answers may come when no caller waits for them any more.
+/// Sends a request to the owners of a key and collects their responses. At first only enough owners for a quorum are
+/// asked, and the others only if those are slow or do not suffice. Responses may still arrive after the caller has
+/// stopped waiting.
 struct QuorumCall<Answer: Sendable> {
-  /// What came of waiting.
+  /// The result of waiting for a response.
   enum News {
     case answer(Answer)
-    /// The owners that were asked have had their time.
+    /// The deadline for the responses has passed.
     case timedOut
-    /// The node stops.
+    /// The node is stopping.
     case cancelled
   }
 
   typealias Listener = @Sendable (Answer) -> Void
-  /// Asks one of them, and hands over the answer once.
+  /// Sends the request to one owner, and calls the listener exactly once with the response.
   typealias Question = (Member, @escaping Listener) -> Void
 
   /// How long the owners that are asked first may take by default before the others are asked as well.
@@ -26,7 +27,7 @@ struct QuorumCall<Answer: Sendable> {
   /// The owners that have not been asked yet.
   private var others: (members: [Member], timeout: Duration, question: Question)?
 
-  /// Asks members, and others later if that turns out to be needed.
+  /// Sends the request to `members` now, and to `others` after `patience` or when `askOthers` is called.
   mutating func ask(
     _ members: [Member], then others: [Member] = [], after patience: Duration = patience, within timeout: Duration,
     _ question: @escaping Question
@@ -42,16 +43,16 @@ struct QuorumCall<Answer: Sendable> {
     ask(members, within: timeout, question)
   }
 
-  /// No other owner needs to be asked.
+  /// Cancels the pending request to the owners that have not been asked yet.
   mutating func spareOthers() { others = nil }
 
-  /// Stops waiting for answers after that time.
+  /// Stops waiting for responses after `duration`, and asks no further owners.
   mutating func end(after duration: Duration) { (others, deadline) = (nil, .after(duration)) }
 
-  /// Adds an answer.
+  /// Injects a response, as if an owner had sent it.
   func tell(_ answer: Answer) { answers.put(answer) }
 
-  /// The next answer, as long as one may come.
+  /// Waits for the next response until the deadline.
   nonisolated(nonsending) mutating func next() async -> News {
     while true {
       switch await answers.next(until: deadline) {
@@ -65,7 +66,7 @@ struct QuorumCall<Answer: Sendable> {
 }
 
 extension Coordinator {
-  /// Asks an owner, which may take long.
+  /// Sends a request to an owner without waiting, and passes the reply to `tell`.
   func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
@@ -84,7 +85,8 @@ extension Coordinator {
     if !isTaken { tell(.silence) }
   }
 
-  /// What each of these owners answers; `.silence` for one that does not in time.
+  /// Sends a request to all `members`, and returns their replies. The reply is `.silence` for a member that does not
+  /// respond in time.
   func answers(
     to request: RegisterRequest, _ key: Key, of members: [Member], _ layout: Layout
   ) async -> [Member: Acceptors.Reply] {

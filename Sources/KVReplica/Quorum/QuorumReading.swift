@@ -3,8 +3,8 @@ import KVCore
 import KVLinux
 
 extension Coordinator {
-  /// Asks the owners of a key what they hold: as many as may be enough, and all where these do not agree, or take their
-  /// time.
+  /// Reads a key's state from a quorum of its owners. The remaining owners are asked too if the first ones disagree or
+  /// are slow.
   package nonisolated(nonsending) func read(_ key: Key, _ layout: Layout, _ cluster: Cluster) async throws(StaleLayout)
     -> Reading.Outcome
   {
@@ -13,7 +13,7 @@ extension Coordinator {
     let own = cluster.topology.ownMember
     let (asked, others) = view.firstAsked(
       by: own, avoiding: acceptors.peers.health.unhealthy(among: view.voters, cluster.topology))
-    // This node's own disk mostly answers without a wait, while the questions to others are on their way.
+    // Ask the local disk last: it usually answers at once, while the requests to the others are in flight.
     let ownLast = asked.filter { $0 != own } + asked.filter { $0 == own }
     var call = QuorumCall<Reply>()
     call.ask(
@@ -32,7 +32,7 @@ extension Coordinator {
           {
             missed.note(key, at: member)
           }
-          // An owner that has no vote yet may have one in a moment.
+          // An owner that abstains may be able to vote in a moment.
           if outcome == .unavailable, hasAside { throw StaleLayout() }
           return outcome
         }
@@ -43,7 +43,7 @@ extension Coordinator {
     }
   }
 
-  /// What came of asking a member.
+  /// A reply, and the member that was asked.
   private typealias Reply = (reply: Acceptors.Reply, asked: Member)
 
   private func ask(
@@ -66,9 +66,10 @@ extension Coordinator {
 }
 
 extension View {
-  /// The owners that a coordinator asks first: its own disk and those after it, as many as make a quorum. Unhealthy ones come last.
+  /// Splits the owners into the quorum that a coordinator asks first, and the rest. The quorum is the coordinator's own
+  /// disk and those after it. Unhealthy owners come last.
   func firstAsked(by own: Member?, avoiding unhealthy: [Member]) -> (asked: [Member], others: [Member]) {
-    // By number, so that a host asks the same other host about most keys, in larger batches.
+    // Sort by member number, so that a host asks the same peer about most keys, in larger batches.
     let voters = isMoving ? voters : voters.sorted()
     guard !isMoving, let own, let index = voters.firstIndex(of: own) else { return (voters, []) }
     let inTurn = Array(voters[index...] + voters[..<index]).putting(last: unhealthy)
@@ -83,7 +84,7 @@ extension [Member] {
 }
 
 extension Reading {
-  /// Takes what came of asking one owner; nil while more may come.
+  /// Records one owner's reply. Returns the outcome, or nil if more replies are needed.
   fileprivate mutating func take(_ reply: Acceptors.Reply, of asked: Member) -> Outcome? {
     guard case .answer(let answer, let member) = reply else { return take(.unable, asked: asked, member: asked) }
     return take(answer, asked: asked, member: member)

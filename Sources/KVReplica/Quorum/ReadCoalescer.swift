@@ -4,26 +4,28 @@ import Synchronization
 
 /// Coalesces concurrent quorum reads of a key (`JointQuestion`).
 ///
-/// Each waiting reader has a connection, of which there are only so many.
+/// The number of waiting readers is bounded, because each has a connection.
 final class ReadCoalescer: Sendable {
-  /// Readers with different layouts ask different owners.
+  /// Identifies the reads that may be coalesced. It includes the layout version, because readers with different layouts
+  /// ask different owners.
   struct Question: Hashable, Sendable {
     package let key: Key
     package let layoutVersion: UInt64
   }
 
+  /// Whether a reader must run the read itself, or has received another reader's result.
   private enum Turn {
-    /// This reader asks for all.
+    /// This reader runs the read for all waiting readers.
     case asks
     case told(Result<Decision, StaleLayout>)
   }
 
   private typealias Joint = JointQuestion<CheckedContinuation<Turn, Never>>
 
-  /// What a reader asks.
+  /// The reads in progress, with their waiting readers.
   private let questions = Mutex<[Question: Joint]>([:])
 
-  /// What `decide` finds out, whichever reader runs it.
+  /// Returns the result of `decide`, which either this reader or a concurrent one runs.
   package nonisolated(nonsending) func decision(
     about question: Question, _ decide: nonisolated(nonsending) () async throws(StaleLayout) -> Decision
   ) async throws(StaleLayout) -> Decision {
@@ -41,13 +43,13 @@ final class ReadCoalescer: Sendable {
     return try decision.get()
   }
 
-  /// How many wait for the next question.
+  /// Returns the number of readers that are waiting for the next read.
   package func waitingCount(for question: Question) -> Int { questions.withLock { $0[question]?.waitingCount ?? 0 } }
 
   nonisolated(nonsending) private func turn(_ question: Question) async -> Turn {
     if questions.withLock({ $0[question, default: Joint()].take() }) { return .asks }
     return await withCheckedContinuation { continuation in
-      // The reader that was at it may be through by now.
+      // The reader that was running the read may have finished by now.
       let isFree = questions.withLock { questions in
         if questions[question, default: Joint()].take() { return true }
         questions[question]?.wait(continuation)

@@ -2,10 +2,10 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// What a round says to the owners of its key, and hears from them.
+/// Sends a round's requests to the owners of its key, and turns their responses into the round's events.
 ///
-/// A promise is asked of as many as are enough, and of the others where one of these does not give it, or takes its time, or
-/// where that has led to nothing before. What is written goes to all at once, or in the order that `AcceptOrder` says.
+/// The first PREPARE goes only to a quorum, and to the other owners if one of those refuses or is slow. Later PREPAREs
+/// go to all owners. An ACCEPT goes to all at once, or in the order that `AcceptOrder` specifies.
 struct RoundTalk {
   /// How long slow owners are waited for once a healthy one has outbid a request.
   private static let outbidPatience = Duration.milliseconds(250)
@@ -18,24 +18,24 @@ struct RoundTalk {
   private let began = Instant.now
   /// The slow owners that have not answered the write's ACCEPT.
   private var unanswered: [Member] = []
-  /// The slow owners that were not sent it, until repair knows of that.
+  /// The slow owners that were not sent the ACCEPT, and have not been queued for repair yet.
   private var busy: [Member] = []
-  /// The answers to the last ACCEPT, if a quorum may lie on one host or in one zone.
+  /// The responses to the last ACCEPT, tracked if a quorum may be on one host or in one zone.
   private var spread: SpreadWait?
   private var call = QuorumCall<News>()
   private var lastRequest: RegisterRequest?
   /// Whether nothing but the first PREPARE has been sent.
   private(set) var isAtFirstPrepare = false
-  /// The last ACCEPT, if it is about what was there.
+  /// The last ACCEPT, if it proposes the existing value again.
   private var confirmation: RegisterRequest?
-  /// What the owners are being asked to accept.
+  /// The write's current ACCEPT, with its bytes and the order in which the owners get it.
   private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptOrder)?
-  /// Whether an owner gives no vote now.
+  /// Whether an owner has abstained.
   private(set) var hasAside = false
-  /// Whether another round has come in between.
+  /// Whether another round has outbid this one.
   private(set) var wasOutbid = false
 
-  /// What came of asking an owner, and whether it gives no vote now.
+  /// The event for an owner's reply, and whether the owner abstained.
   private typealias News = (event: Round.Event, isAside: Bool)
 
   init(_ coordinator: Coordinator, _ key: Key, _ layout: Layout) {
@@ -43,8 +43,8 @@ struct RoundTalk {
     slow = coordinator.acceptors.peers.slow.members(of: layout)
   }
 
-  /// Asks members, whose answers may come when the round is over. `isWrite` says whether that is about what is to be written,
-  /// and not about what was there.
+  /// Sends a request to members, whose responses may arrive after the round has ended. `isWrite` is true if the request
+  /// is for the new value rather than the existing one.
   mutating func send(
     _ request: RegisterRequest, to members: [Member], _ bytes: Coordinator.Bytes, isWrite: Bool
   ) {
@@ -69,8 +69,9 @@ struct RoundTalk {
     ask(request, first, then: others, bytes)
   }
 
-  /// A small value travels with its ACCEPT, and these would queue on a slow owner's link until its greetings fail. So an owner that
-  /// has enough of them is asked only if another fails or hangs. Repair brings it the value otherwise.
+  /// Sends an ACCEPT, limiting the load on the `spared` slow owners. A small value is sent within its ACCEPT, and these
+  /// would queue on a slow owner's link until its heartbeats fail. An owner that has too many in flight is therefore
+  /// asked only if another owner fails or hangs, and otherwise gets the value by repair.
   private mutating func propose(
     _ request: RegisterRequest, to members: [Member], sparing spared: [Member], _ bytes: Coordinator.Bytes
   ) {
@@ -81,8 +82,9 @@ struct RoundTalk {
     ask(request, members.filter { !spared.contains($0) }, then: busy, after: SlowPeers.patienceMin, bytes)
   }
 
-  /// The slow owners, if a quorum of others answers. They are not told where to fetch the bytes: a fetch for each write would
-  /// swamp them, while repair goes at their pace. A second attempt tells them.
+  /// Returns the slow owners, if a quorum of other owners responds. They are not given a source for the bytes, because
+  /// a fetch for each write would overload them, while repair runs at their pace. A second attempt does give them the
+  /// source.
   private func dispensable(among members: [Member]) -> [Member] {
     guard !slow.isEmpty, spread == nil else { return [] }
     let (view, layouts) = (layout.view(of: key.slot), coordinator.layouts)
@@ -90,7 +92,8 @@ struct RoundTalk {
       ? members.filter(slow.contains) : []
   }
 
-  /// Stops waiting for owners that do not even answer greetings, so that a full owner is asked for its vote alone without delay.
+  /// Stops waiting for owners that do not even answer heartbeats, so that a full owner is asked without delay to vote
+  /// without the bytes.
   mutating func giveUpSilentOwners() {
     guard let request = confirmation.take() else { return }
     for member in layout.view(of: key.slot).voters where coordinator.layouts.isSilent(member) {
@@ -98,7 +101,7 @@ struct RoundTalk {
     }
   }
 
-  /// Waits until an owner on another host or in another zone has the write too, as long as one answers.
+  /// Waits until an owner on another host or in another zone also has the write, as long as such an owner responds.
   nonisolated(nonsending) mutating func awaitSpread(of chosen: AcceptedVersion) async {
     guard layout.hasMajorityInOnePlace else { return }
     let request = RegisterRequest.accept(chosen.ballot, chosen.descriptor)
@@ -123,7 +126,7 @@ struct RoundTalk {
     }
   }
 
-  /// What happened next; nil if the node stops.
+  /// Returns the round's next event, or nil if the node is stopping.
   nonisolated(nonsending) mutating func next() async -> Round.Event? {
     switch await call.next() {
     case .answer(let (event, isAside)):
@@ -136,7 +139,8 @@ struct RoundTalk {
       case .answer(.done, _, _, _): for member in exchange(&busy, with: []) { coordinator.missed.note(key, at: member) }
       default: call.askOthers()
       }
-      // A higher ballot is quicker than a slow owner. Meanwhile the round holds up the key's writes, whose senders give up on it.
+      // Retrying with a higher ballot is quicker than waiting for a slow owner. A waiting round blocks the key's other
+      // writes, whose senders would time out.
       if case .answer(.outbid, lastRequest, let asked, _) = event, !slow.contains(asked),
         layout.view(of: key.slot).voters.contains(where: slow.contains)
       {
@@ -196,7 +200,8 @@ struct RoundTalk {
     }
   }
 
-  /// The owners that have not answered by then are not waited for. An owner that accepts a value may have to fetch it.
+  /// Returns how long to wait for the owners' responses. An ACCEPT gets longer, because an owner may have to fetch the
+  /// value.
   private func timeout(of request: RegisterRequest) -> Duration {
     let limits = coordinator.current.value.limits
     return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout
@@ -204,6 +209,6 @@ struct RoundTalk {
 }
 
 extension Acceptors.Reply {
-  /// An owner that has not taken what was proposed may lack it for good.
+  /// Whether the owner accepted the proposal. An owner that did not may lack the value until it is repaired.
   fileprivate var isDone: Bool { if case .answer(.done, _) = self { true } else { false } }
 }

@@ -2,12 +2,14 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The wait of a chosen write for a copy beyond the host or zone that has its quorum. It delays the answer, and never changes it.
+/// Makes a chosen write wait for a copy outside the host or zone that holds its quorum. The wait delays the response,
+/// but never changes it.
 struct SpreadWait {
-  /// How soon it is noticed that an awaited host has fallen silent.
+  /// The interval between checks whether an awaited host has become silent.
   static let pollPause = Duration.milliseconds(100)
 
-  /// An owner learns a layout with the next greeting. If it gives no vote after that, it has another reason.
+  /// How long to wait for an owner that abstains. An owner learns a layout with the next heartbeat, so a longer
+  /// abstention has another cause.
   private static let layoutPatience = Duration.seconds(2)
 
   let request: RegisterRequest
@@ -20,17 +22,17 @@ struct SpreadWait {
   private var answers: [Member: RegisterAnswer] = [:]
   private var isStale = false
 
-  /// Begins when the ACCEPT is sent.
+  /// Starts the wait. Call this when the ACCEPT is sent.
   init(_ request: RegisterRequest, _ key: Key, _ layout: Layout, _ coordinator: Coordinator) {
     (self.request, self.key, self.layout, self.coordinator) = (request, key, layout, coordinator)
     (layouts, current) = (coordinator.layouts, coordinator.current)
     let limits = current.value.limits
-    // The host that has handed the write over waits twice as long.
+    // The host that delegated the write waits twice as long.
     deadline = .after(
       request.descriptor?.valueBytes ?? 0 > SmallContent.bytesMax ? limits.idleTimeout / 2 : limits.connectTimeout)
   }
 
-  /// `isAside` says that the owner has yet to learn the layout.
+  /// Records an owner's response. `isAside` is true if the owner has not learned the layout yet.
   mutating func note(_ event: Round.Event, isAside: Bool) {
     isStale = isStale || isAside || event == .moved
     if case .answer(let answer, to: request, let asked, _) = event { answers[asked] = answer }
@@ -39,10 +41,12 @@ struct SpreadWait {
   /// Whether an owner elsewhere has yet to answer, and none has the write.
   var awaitsAnswer: Bool { !isStale && Instant.now < deadline && lacking.contains { answers[$0] == nil } }
 
-  /// Whether an owner elsewhere may take the write by repair: it has another layout, or was killed and refuses all ballots below its horizon.
+  /// Whether an owner elsewhere refused the write but may get it by repair. Either it has a different layout, or it was
+  /// killed and refuses all ballots below its horizon.
   var wasRefused: Bool { lacking.contains { if case .outbid? = answers[$0] { true } else { isStale } } }
 
-  /// Has an owner elsewhere repair the key, unless one has the write or none takes values.
+  /// Asks an owner elsewhere to repair the key, and waits for that. Returns early if such an owner has the write, or
+  /// none accepts writes.
   nonisolated(nonsending) func awaitRepair() async {
     var (end, isConfirmed) = (deadline, false)
     while Instant.now < end, let layout = layouts.known {
@@ -53,7 +57,7 @@ struct SpreadWait {
     reportLack()
   }
 
-  /// Has the status name the host that answers and lacks the write, if there is one.
+  /// Reports in the status the host that responds but lacks the write, if there is one.
   func reportLack() {
     let holders = answers.isEmpty ? [current.value.topology.ownMember].compactMap(\.self) : accepting
     guard let member = awaited(beside: holders, layout).first,
@@ -62,7 +66,8 @@ struct SpreadWait {
     layouts.status.noteMissedSpread(to: host)
   }
 
-  /// Returns whether the awaited owner gives votes; nil if there is nothing to wait for.
+  /// Asks an owner elsewhere to repair the key. Returns whether that owner is voting, or nil if there is nothing to
+  /// wait for.
   nonisolated(nonsending) private func askForRepair(_ layout: Layout, _ isConfirmed: inout Bool) async -> Bool? {
     guard case .accept(let ballot, _) = request else { return nil }
     let reached = layouts.status.reachedMembers(of: layout)
@@ -81,7 +86,8 @@ struct SpreadWait {
       return holders.isEmpty && isStale ? false : nil
     }
     _ = await coordinator.acceptors.peers.ask(.look(key), of: member, current.value)
-    // This disk's own repair would wait for the key's turn, which the write holds. A further round would outbid the fetch of the bytes.
+    // This disk's own repair would wait for the key's lock, which the write holds. Confirm only once, since a further
+    // round would outbid the one that fetches the bytes.
     if !isConfirmed, member == current.value.topology.ownMember {
       isConfirmed = await coordinator.confirmInTurn(key, atLeast: ballot, layout)
     }

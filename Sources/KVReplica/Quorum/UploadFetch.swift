@@ -6,15 +6,16 @@ import KVLinux
 import KVStore
 import KVWire
 
-/// The fetch of a whole version: for a vote, a move, a repair or a composed value.
+/// Fetching a whole version from another member, for a vote, a move, a repair or a composed value.
 extension Acceptors {
-  /// Stages the bytes that another member has. False if they are unavailable or damaged. If a client waits, there is no `pace`.
+  /// Fetches a version's bytes from `source` and stages them. Returns false if they are unavailable or damaged. Pass no
+  /// `pace` if a client is waiting.
   package func fetch(
     _ descriptor: ValueVersion, of key: Key, from source: Member, _ cluster: Cluster, pace: MovePace? = nil
   ) async -> Bool {
     guard source != cluster.topology.ownMember, let peer = cluster.topology.peer(of: source) else { return false }
     return await store.receiving(from: .cluster) {
-      // A version that is being kept, or comes back, may lie only under its other key there.
+      // A version that is being kept or promoted may be stored only under its other key on the source.
       for stored in [key, descriptor.twin(of: key)].compactMap(\.self)
       where (try? await receive(descriptor, of: key, storedAs: stored, from: peer, cluster, pace)) != nil {
         return true
@@ -23,13 +24,13 @@ extension Acceptors {
     }
   }
 
-  /// Fails as a relayed GET would, or as a PUT.
+  /// Downloads and stages the bytes. Throws the errors of a relayed GET or of a PUT.
   private func receive(
     _ descriptor: ValueVersion, of key: Key, storedAs stored: Key, from peer: Peer, _ cluster: Cluster,
     _ pace: MovePace?
   ) async throws(ExchangeError) {
     let request = ValueRequest(.read, blob: descriptor.upload, of: stored)
-    // First, so that a full disk does not have its source begin the value again and again.
+    // Stage the file first, so that a full disk does not make the source start sending the value repeatedly.
     var staged = try mappingStoreErrors(request) { () throws(StoreError) in
       try store.writer.stage(key, byteCount: descriptor.valueBytes)
     }
@@ -44,7 +45,7 @@ extension Acceptors {
       into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil }, moved: { await pace?.moved($0) })
     guard isWhole else { throw .broken(reason: "\(peer) has not sent all") }
     do throws(StoreError) {
-      // Requests about the key wait while its file is made durable; so most of that is done before.
+      // Sync a large value now, because requests for the key must wait while its commit makes the file durable.
       let isLarge = descriptor.valueBytes > SmallContent.bytesMax
       _ = try await staged.seal(value.fields, expected: descriptor, isDurable: isLarge)
     } catch {
@@ -53,7 +54,7 @@ extension Acceptors {
     }
   }
 
-  /// Has the source verify its copy. If it misses this, its next check finds the damage.
+  /// Asks the source to verify its copy. If the request is lost, the source's next scrub finds the damage.
   private func reportDamage(of descriptor: ValueVersion, _ key: Key, over link: PeerLink, _ cluster: Cluster) async {
     let request = ValueRequest(.verify, blob: descriptor.upload, of: key)
     _ = try? await link.text(

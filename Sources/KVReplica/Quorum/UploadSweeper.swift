@@ -2,13 +2,13 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The remover of staged bytes that no round will decide about: their write was overtaken or given up, its key has moved, or the
-/// node that brought them is gone.
+/// The worker that removes staged bytes on which no round will decide: their write was superseded or abandoned, its key
+/// has moved, or the node that sent them is gone.
 ///
-/// Age alone does not tell. A large value may be copied to new owners for hours before its round, so the node that took the
-/// upload in is asked.
+/// Age alone is not enough to identify them, since a large value may be copied to new owners for hours before its
+/// round. The worker therefore asks the node that received the upload.
 struct UploadSweeper: Worker {
-  /// Several questions in a row must go unanswered before a lease ends.
+  /// A fraction of the lease, so that several consecutive requests must go unanswered before a lease expires.
   let pace = WaitingUploads.lease / 6
 
   let store: Store
@@ -17,10 +17,10 @@ struct UploadSweeper: Worker {
   let network: IOExecutor
   var waiting = WaitingUploads()
 
-  /// It runs on the disk's threads.
+  /// Renews the leases of uploads in progress, and removes the expired ones. Runs on the disk's threads.
   mutating func step() async {
     let now = Instant.now
-    // It is tried again; the store's health reports a disk that fails.
+    // The next step retries. A failing disk is reported by the store's health check.
     guard (try? store.staging.look(for: &waiting, at: now)) != nil else { return }
     let inProgress = await inProgress(waiting.uploads(seenBefore: now))
     waiting.renew(inProgress, at: now)

@@ -5,20 +5,19 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// Has the owners of a key decide about a write. The first of them that answers and is not slow runs the round, whichever node was asked: rounds of
-/// several nodes about one key would outbid each other.
+/// Submits writes to the owners of a key. The first owner that responds and is not slow runs the round, whichever node
+/// received the request, because rounds of several nodes for one key would outbid each other.
 package struct Writes: Sendable {
-  /// What is to be written.
+  /// A write to be decided, with its conditions.
   package struct Order: Sendable {
     package let key: Key
     package let descriptor: ValueVersion
-    /// The bytes, where they are few; else this node has them.
+    /// The bytes of a small value. If nil, any bytes are staged on this node.
     package let content: SmallContent?
     package let preconditions: Preconditions
-    /// As in `WriteOrder`.
+    /// The change of the key's versions, as in `WriteOrder`.
     package let change: VersionChange?
 
-    /// What is to be written to a key, and when.
     package init(
       key: Key, descriptor: ValueVersion, content: SmallContent?, preconditions: Preconditions, change: VersionChange?
     ) {
@@ -29,7 +28,7 @@ package struct Writes: Sendable {
     var isDeletion: Bool { descriptor.kind == .deletion }
     var condition: WriteCondition { WriteCondition(preconditions, for: isDeletion ? .delete : .put) }
 
-    /// Whether it is more than a write of the key's value.
+    /// Whether the write involves the key's versions, rather than only its value.
     fileprivate var needsHistory: Bool {
       guard case .write(let terms)? = change else { return change != nil || key.isOldVersion }
       return terms.needsHistory || key.isOldVersion
@@ -43,8 +42,8 @@ package struct Writes: Sendable {
   let settingsGate: SettingsGate
   package let coordinator: Coordinator
 
-  /// Has the owners decide about a write, again if the layout changes; never returns `.moved`. `prepare` is called before each
-  /// attempt. It may take long, and the layout may change meanwhile.
+  /// Submits a write to the owners, and retries it if the layout changes. Never returns `.moved`. `prepare` is called
+  /// before each attempt; it may take long, and the layout may change meanwhile.
   nonisolated(nonsending) package func decide(_ order: Order, preparing prepare: (Cluster) async -> Void) async
     -> WriteReport
   {
@@ -60,7 +59,8 @@ package struct Writes: Sendable {
     return report ?? (mayBeWritten ? .unknown : .notWritten)
   }
 
-  /// An owner that gives no answer may have written it all the same; one that could not has not, and nor will it.
+  /// Offers the write to one owner after another. An owner that does not respond may still have written it, whereas an
+  /// owner that reports `.notWritten` has not and never will.
   nonisolated(nonsending) private func decide(_ order: Order, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool)
     async -> WriteReport
   {
@@ -98,12 +98,13 @@ package struct Writes: Sendable {
     return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)
   }
 
-  /// Whether it is worth asking: one that hangs takes connections and answers nothing, and one with another disk has no vote.
+  /// Returns whether the owner's disk has reported recently. Other owners are not worth asking: a hung host accepts
+  /// connections but never responds, and a host with a different disk has no vote.
   private func isHeard(_ owner: Member, _ layout: Layout) -> Bool {
     layout.members.contains { $0.member == owner && reports.hasReportedLately($0.disk) }
   }
 
-  /// Decides about a write that another owner has received. It must use the same layout.
+  /// Runs the round for a write that another node has delegated. That node must have the same layout.
   nonisolated(nonsending) package func take(_ order: WriteOrder) async -> NodeAnswer? {
     let group = order.key.slot.group
     guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,
@@ -120,7 +121,7 @@ package struct Writes: Sendable {
     return .written(await run(mine, layout, bytes, mayBeWritten: order.mayBeWritten))
   }
 
-  /// Nothing is deleted where there is nothing.
+  /// Runs the round for a write on this node. A deletion of an absent key writes nothing.
   nonisolated(nonsending) private func run(
     _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
@@ -166,21 +167,22 @@ package struct Writes: Sendable {
     } ?? (mayBeWritten ? .unknown : .notWritten)
   }
 
-  /// Whether this host knows of no rule for a key, and too few others confirm that.
+  /// Returns whether this host knows no versioning rule for the key, and too few other hosts confirm that its settings
+  /// are current.
   nonisolated(nonsending) private func mayLackRules(for key: Key) async -> Bool {
     guard versionPolicy(of: key).isOff, !settings.isConfirmed else { return false }
     await settings.confirm()
     return !settings.isConfirmed && !settings.isVouched(for: key.slot, byOne: false, current.value.topology)
   }
 
-  /// By the host's copy of the rules, also if one of its disks asks.
+  /// Returns the key's version policy from the host's copy of the rules, which the host's additional disks also use.
   private func versionPolicy(of key: Key) -> VersionPolicy {
     VersionPolicy(of: key.bytes, settings.copy.current.value.versionRules)
   }
 }
 
 extension WriteCondition {
-  /// Whether it holds for what a key's owners agree on.
+  /// Returns whether the condition holds for the value that the key's owners agree on.
   package func holds(_ present: ValueVersion?) -> Bool {
     let state = present.map { descriptor in
       ValueState(

@@ -29,7 +29,7 @@ struct BacklogWorker: Worker {
     }
     if layouts.known?.hasCopies == false { record.queue.withBacklog { $0 = RepairBacklog() } }
     noteSilentHosts()
-    // A key stays overdue while the disk has no vote, whose return is not always an event.
+    // A key stays overdue while the disk has no vote, and regaining the vote does not always signal an event.
     pace = record.queue.withBacklog { $0.nextDue }.map(RepairLoop.pause(until:)) ?? Self.idlePace
   }
 
@@ -42,13 +42,14 @@ struct BacklogWorker: Worker {
     let outcome = await repair.repair(key, layout)
     record.obstacle = obstacle(outcome, layout)
     let news = record.queue.withBacklog { $0.finish(key, outcome, at: .now) }
-    // This worker may be busy with a large value when the key is due again.
+    // Wake the other workers, because this one may be busy with a large value when the key is due again.
     record.queue.changes.signal()
     guard let news else { return }
     repair.logger.warning("cannot repair the copies of a key, will retry: \(news)", metadata: ["key": "\(key)"])
   }
 
-  /// A key that waits for a silent host is not tried, so no attempt gives the reason.
+  /// Records silent hosts as the obstacle. A key that waits for a silent host is not attempted, so no attempt would
+  /// report the reason.
   private func noteSilentHosts() {
     guard let layout = layouts.known, record.obstacle == nil, record.behindCount > 0,
       let reason = obstacle(.waiting(for: Array(layouts.silentMembers(of: layout))), layout)
@@ -69,7 +70,7 @@ struct BacklogWorker: Worker {
 }
 
 extension RepairStatus {
-  /// Takes note of a key that is not done with; whether that is so.
+  /// Queues the key for another attempt unless its repair is done. Returns whether it was queued.
   func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
     let now = Instant.now
     let (kind, due): (RepairBacklog.Kind, Instant)

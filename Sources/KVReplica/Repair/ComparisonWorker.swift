@@ -5,10 +5,11 @@ import Logging
 
 /// The worker that starts a `GroupComparison`: after a change of the layout or a restore, when an owner is back, and every ten minutes.
 struct ComparisonWorker: Worker {
-  /// How long after a comparison the next one begins, and how long after one that was cut short.
+  /// The interval between comparisons. `retryPause` applies after an incomplete one.
   private static let comparisonPause = Geometry.period(seconds: 600)
   private static let retryPause = Geometry.period(seconds: 60)
-  /// The same at first after a restore, when other owners may get their votes a moment later.
+  /// The initial retry interval after a restore. It is short because other owners may regain their votes a moment
+  /// later.
   private static let restoredRetryPause = Duration.seconds(2)
 
   private let comparison: GroupComparison
@@ -31,7 +32,7 @@ struct ComparisonWorker: Worker {
   mutating func step() async {
     pace = Self.idlePace
     guard let layout = layouts.known, layout.hasCopies, current.value.topology.ownMember != nil else { return }
-    // The return of the vote is not always an event.
+    // Poll, because regaining the vote does not always signal an event.
     guard layouts.mayVote else { return pace = RepairLoop.shortestPause }
     await compareIfDue(layout)
     let awaitsRestore = layouts.status.needsComparison && layout.next == nil
@@ -48,7 +49,7 @@ struct ComparisonWorker: Worker {
     guard isDue || !returned.isEmpty else { return }
     if layout.next == nil { version = layout.version }
     let summary = await comparison.pass(with: isDue ? nil : returned)
-    // An owner that was left out, even for a while, is compared with as soon as it answers.
+    // An owner that was skipped, even for part of the pass, is compared as soon as it responds.
     silentBefore.formUnion(summary.leftOut)
     if isDue { due = .after(Self.comparisonPause) }
     if summary.isCutShort { due = min(due, .after(Self.retryPause)) }

@@ -3,15 +3,16 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// Compares what this node holds with what the other owners hold, group by group, and repairs the keys of which it holds less.
-/// The others do the same, so that whatever differs is seen by the owner that lacks something.
+/// Compares this disk's keys with those of the other owners, group by group, and repairs the keys for which this disk
+/// is behind. Every owner does this, so each difference is found by the owner that is behind.
 struct GroupComparison: Sendable {
   /// How many keys are repaired at a time.
   private static let width = 4
-  /// How long a group's owners are let alone at least after it was compared, and how much of the time is for others.
+  /// The minimum pause after a group. While the node serves clients, the pause is `servingPart` times as long as the
+  /// group's comparison took.
   private static let pause = Duration.milliseconds(2)
   private static let servingPart = 3
-  /// How often a group's deletions are listed anew because there are more.
+  /// The maximum number of times that a group's tombstones are listed, if one listing does not hold them all.
   private static let listingsMax = 1000
 
   package let layouts: LayoutStore
@@ -22,19 +23,20 @@ struct GroupComparison: Sendable {
   package let network: IOExecutor
   let sharedDigests: SharedDigests
 
-  /// What came of one pass.
+  /// The result of one pass over all groups.
   struct Summary: Equatable, Sendable {
     var repaired = 0
     var forgotten = 0
-    /// Keys that are left to be looked at again.
+    /// The number of keys that were queued for another attempt.
     package var left = 0
-    /// Owners that were not asked, as they are silent.
+    /// The owners that were skipped because they are silent.
     var leftOut: Set<Member> = []
-    /// Whether an owner could not be asked, though it is not known to be silent, or the layout was changing.
+    /// Whether the pass is incomplete, because an owner that is not known to be silent could not be asked, or the
+    /// layout was changing.
     var isCutShort = false
   }
 
-  /// Goes through all groups, with these members alone or with all.
+  /// Compares all groups with the `wanted` members, or with all owners if that is nil.
   package func pass(with wanted: Set<Member>?) async -> Summary {
     let before = record.counts
     var summary = Summary()
@@ -75,7 +77,8 @@ struct GroupComparison: Sendable {
     return summary
   }
 
-  /// The `SharedDigests` of each partner, as it has told them during this pass; none if it has not.
+  /// The `SharedDigests` that each partner has reported during this pass. The list is empty if the partner did not
+  /// report them.
   private typealias Told = [Member: (version: UInt64, numbers: [UInt64])]
 
   private func number(of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ told: inout Told) async
@@ -91,13 +94,13 @@ struct GroupComparison: Sendable {
     return numbers[group]
   }
 
-  /// Clients go first.
+  /// Pauses after a group, for longer if the node is serving clients.
   private func rest(after work: Duration) async {
     let share = metrics.servesClients ? work * Self.servingPart : .zero
     _ = await IOExecutor.current.wait(until: .after(max(Self.pause, min(share, .seconds(10)))))
   }
 
-  /// Who owns slots of a group that this node owns too, and which.
+  /// Returns the other owners of this disk's slots in a group, each with the slots that they share.
   private static func partners(_ own: Member, _ views: [View]) -> [(Member, SlotSet)] {
     var partners: [Member: SlotSet] = [:]
     for (place, view) in views.enumerated() where view.owners.contains(own) {
@@ -106,7 +109,8 @@ struct GroupComparison: Sendable {
     return partners.sorted { $0.key < $1.key }
   }
 
-  /// `kept` is this disk's digest of the group, for as long as all partners agree with it.
+  /// Compares the given slots with one partner, and repairs the keys that are behind. `kept` caches this disk's digest
+  /// of the group for as long as all partners agree with it.
   private func compare(
     _ group: Int, _ slots: SlotSet, _ kept: inout GroupDigest?, with partner: Member, _ layout: Layout,
     _ summary: inout Summary
@@ -134,7 +138,7 @@ struct GroupComparison: Sendable {
       }
       summary.left += await mend(await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
-      // A page that does not go on is no page of the protocol, and would be asked for again and again.
+      // A page that does not advance violates the protocol, and would be requested forever.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }
       behind = last.key
     }
@@ -144,12 +148,12 @@ struct GroupComparison: Sendable {
     await repair.coordinator.acceptors.peers.ask(question, of: partner, current.value)
   }
 
-  /// Nil if the disk does not give it; the store's health tells why.
+  /// Returns this disk's summary of a group, or nil after a disk error, which the store's health check reports.
   private func contents(of group: Int) async -> GroupSummary? {
     try? await repair.coordinator.store.groupFiles.summary(of: group)
   }
 
-  /// Repairs keys, a few at a time; how many are left for later.
+  /// Repairs keys, a few at a time. Returns the number that are left for later.
   private func mend(_ keys: [Key], _ layout: Layout) async -> Int {
     await keys.concurrentMap(atOnce: Self.width, on: network) { key in
       if Task.isCancelled { return 1 }
@@ -158,7 +162,8 @@ struct GroupComparison: Sendable {
     }.reduce(0, +)
   }
 
-  /// Forgets what was deleted long enough ago, where this node is the first owner that answers.
+  /// Purges the tombstones that are old enough, for the keys of which this disk is the first owner and no owner is
+  /// silent.
   private func forgetDeletions(
     of group: Int, _ own: Member, _ views: [View], _ layout: Layout, _ summary: inout Summary
   ) async {
@@ -181,7 +186,7 @@ extension LayoutStore {
     return Set(layout.members.lazy.map(\.member).filter { topology.isSilent($0, silent) })
   }
 
-  /// Whether a member gave no answer when all were asked last.
+  /// Returns whether a member did not respond in the last round of heartbeats.
   func isSilent(_ member: Member) -> Bool { current.value.topology.isSilent(member, silent) }
 }
 

@@ -4,8 +4,8 @@ import KVLinux
 import KVStore
 import Logging
 
-/// Brings the owners of a key to the same state, and forgets deletions that all of them hold. What this node lacks it fetches
-/// (`KeySync`); what others lack they are told, and fetch it themselves.
+/// Brings the owners of a key to the same state, and purges tombstones that all of them hold. This node fetches a
+/// version that it lacks (`KeySync`). Other owners are notified of a version that they lack, and fetch it themselves.
 struct KeyRepair: Sendable {
   private static let attemptsMax = 4
 
@@ -16,19 +16,19 @@ struct KeyRepair: Sendable {
   let layoutStatus: LayoutStatus
   let record: RepairStatus
   let logger: Logger
-  /// One at a time repairs a key, so that its bytes come once.
+  /// Serializes the repairs of each key, so that its bytes are fetched only once.
   private let turns = KeyLocks()
 
   var coordinator: Coordinator { sync.coordinator }
   private var acceptors: Acceptors { coordinator.acceptors }
 
-  /// Repairs a key by a layout: what is found is told under it, and under no newer one.
+  /// Repairs a key under `layout`. The result is sent to the owners under that layout, never under a newer one.
   func repair(_ key: Key, _ layout: Layout) async -> Outcome {
     await turns.withTurn(of: key) { await repairInTurn(key, layout) } ?? .postponed
   }
 
   private func repairInTurn(_ key: Key, _ layout: Layout) async -> Outcome {
-    // What came is kept until the end: a round may be over before this node's disk has taken part.
+    // Keep fetched bytes until the end, because a round may finish before this node's disk has taken part.
     var fetched: Set<VersionID> = []
     let outcome = await repair(key, layout, &fetched)
     for upload in fetched { await coordinator.store.blobs.dropUpload(upload, of: key) }
@@ -49,13 +49,13 @@ struct KeyRepair: Sendable {
       case .chosen(nil, _, _): return .done
       case .chosen(let held?, let holders, let behind):
         if behind.contains(own) {
-          // Its bytes, which may be many, do not come twice for one try.
+          // Return after a failure, so that one repair does not fetch a large value twice.
           let failure = await learn(HeldKey(key, held), from: holders, over: reading.held(by: own), layout, &fetched)
           if let failure { return await outcome(failing: failure, held.descriptor) }
         } else if toldOthers {
           return .done
         } else {
-          // What they cannot learn at once they note, and look at by themselves.
+          // An owner that cannot learn the version at once queues the key for its own repair.
           let replies = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
           let silent = behind.filter { replies[$0]?.isSilence == true }
           guard silent.isEmpty else { return .waiting(for: silent) }
@@ -80,21 +80,21 @@ struct KeyRepair: Sendable {
     return .lacksRoom(byteCount: version.valueBytes, lack)
   }
 
-  /// All that answered hold the same.
+  /// Finishes the repair of a key on which all responding owners agree, and purges its tombstone if that is due.
   private func settled(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
     if !reading.silent.isEmpty, reading.highest != nil { return .waiting(for: reading.silent) }
     guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.descriptor else { return .done }
     let age = Duration.nanoseconds(Instant.wallNanoseconds - deletion.committedAtNanoseconds)
-    // A clock that is ahead does not keep it for ever.
+    // A timestamp from a clock that is far ahead must not keep the tombstone forever.
     if age >= .zero - RepairQueue.deletionAge, age < RepairQueue.deletionAge {
       return .notBefore(.after(RepairQueue.deletionAge - max(age, .zero)))
     }
     return await forget(ballot, key, layout, view)
   }
 
-  // MARK: What is missed
+  // MARK: Missed versions
 
-  /// Has this node hold what is decided. Returns why it does not.
+  /// Makes this disk accept a chosen version. Returns the reason for a failure, or nil on success.
   private func learn(
     _ missed: HeldKey, from holders: [Member], over had: AcceptedVersion?, _ layout: Layout,
     _ fetched: inout Set<VersionID>
@@ -115,7 +115,7 @@ struct KeyRepair: Sendable {
     }
   }
 
-  /// Stages the bytes of a missed version. Returns why that failed.
+  /// Stages the bytes of a missed version. Returns the reason for a failure, or nil on success.
   private func bring(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<VersionID>) async -> String? {
     guard missed.descriptor.kind == .value else { return nil }
     switch await sync.bring(missed, from: holders) {
@@ -127,9 +127,9 @@ struct KeyRepair: Sendable {
     return nil
   }
 
-  // MARK: What is undecided
+  // MARK: Undecided versions
 
-  /// Has the owners decide where they hold different things. Returns why they do not.
+  /// Runs a round for a key whose owners hold different versions. Returns the reason for a failure, or nil on success.
   private func settle(
     _ key: Key, _ layout: Layout, _ own: Member, _ reading: OwnersReading, isFirst: Bool,
     _ fetched: inout Set<VersionID>
@@ -137,7 +137,8 @@ struct KeyRepair: Sendable {
     guard let highest = reading.highest else { return await decide(key, layout, .certainty) }
     let holders = reading.holders(of: highest.ballot)
     if !holders.contains(own) {
-      // A round hears of it that is run by the owner that holds it: its own word comes first.
+      // Ask the holders to repair the key too: a round that a holder runs is certain to see the version, because its
+      // own vote comes first.
       if !isFirst { await haveLook(key, holders) }
       if let obstacle = await bring(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
     }
@@ -157,15 +158,16 @@ struct KeyRepair: Sendable {
   private func haveLook(_ key: Key, _ members: [Member]) async {
     let cluster = current.value
     for member in members {
-      // An owner that does not hear it finds the difference when it compares.
+      // An owner that misses this message finds the difference in its next comparison.
       _ = await acceptors.peers.ask(.look(key), of: member, cluster)
     }
   }
 
-  // MARK: What was deleted
+  // MARK: Tombstones
 
-  /// A round may have been promised something by an owner that did not hold the deletion yet. Once all have promised more,
-  /// holding it, it gets nothing from them any more, and the deletion can be forgotten.
+  /// Purges a tombstone, after all owners have promised a higher ballot while they hold it. An earlier round may have a
+  /// promise from an owner that did not hold the tombstone yet. After the new promises, no owner accepts anything from
+  /// that round, so the purge is safe.
   private func forget(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
     await coordinator.turns.withTurn(of: key) {
       guard let promises = await promises(above: deletion, key, layout, view) else {
@@ -178,7 +180,7 @@ struct KeyRepair: Sendable {
       guard missing.isEmpty else { return .waiting(for: missing) }
       let answers = await coordinator.answers(to: .purge(deletion), key, of: view.voters, layout)
       record.countForgotten()
-      // An owner that has not done it holds a file of no bytes, which the next comparison settles.
+      // An owner that has not purged the tombstone keeps an empty file, which the next comparison handles.
       let late = view.voters.filter { voter in
         if case .answer(.done, member: voter) = answers[voter] { return false }
         return true
@@ -187,8 +189,8 @@ struct KeyRepair: Sendable {
     } ?? .postponed
   }
 
-  /// Asks all owners for a promise; nil if there is no ballot. An owner that was killed promises nothing below its horizon, which
-  /// is far ahead of the clocks: so a ballot that is outbid is followed by one above that.
+  /// Asks all owners for a promise. Returns nil if no ballot is available. An owner that was killed promises nothing
+  /// below its horizon, which is far ahead of the clocks, so an outbid ballot is retried once with a higher one.
   private func promises(
     above deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View
   ) async -> [Member: Acceptors.Reply]? {
@@ -204,6 +206,6 @@ struct KeyRepair: Sendable {
 }
 
 extension RepairBacklog.Outcome {
-  /// The key is to be looked at again soon, whichever owners answer.
+  /// Retry the key soon, regardless of which owners respond.
   fileprivate static let postponed = waiting(for: [])
 }

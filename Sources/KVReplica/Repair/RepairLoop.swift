@@ -4,21 +4,22 @@ import KVLinux
 import Logging
 import Synchronization
 
-/// Sees to it that all owners of the keys of this node hold the same: it looks at keys of which it is known that one may hold
-/// less, and from time to time compares all that it has with what the others have. An owner fetches what it lacks; the others only
-/// tell it.
+/// Anti-entropy: keeps the owners of this disk's keys in the same state. It repairs the keys for which an owner is
+/// known to be behind, and periodically compares all keys with the other owners. An owner fetches what it lacks itself;
+/// the others only notify it.
 ///
-/// - `RepairQueue` has the keys of which a round or a GET has seen that an owner lacks something, that were deleted, or whose bytes a
-///   check found damaged.
-/// - `KeyRepair` mends one key. It asks all owners. Those that missed what is decided are told, by the layout by which they were asked. If
-///   an owner holds something newer than the others agree on, a round settles it. A deletion that all hold is forgotten once all have
-///   promised a ballot above it.
-/// - `GroupComparison` finds all other differences: it compares a digest of each slot (`GroupDigest`), and the keys of slots
-///   whose digests differ.
+/// - `RepairQueue` holds the keys for which a round or a GET has seen an owner that is behind, the keys that were
+///   deleted, and those whose bytes a scrub found damaged.
+/// - `KeyRepair` repairs one key. It asks all owners, and notifies those that missed the chosen version, under the
+///   layout in which they were asked. If an owner holds something newer than the others agree on, a round decides. A
+///   tombstone that all owners hold is purged once all have promised a higher ballot.
+/// - `GroupComparison` finds all other differences. It compares a digest of each slot (`GroupDigest`), and then the
+///   keys of the slots whose digests differ.
 package struct RepairLoop: Sendable {
-  /// Under load every write may queue a key, and each look at the queue takes its lock.
+  /// The minimum pause of the repair workers. Under load every write may queue a key, and each check of the queue takes
+  /// its lock.
   static let shortestPause = Duration.milliseconds(250)
-  /// How many keys are looked at at a time: one with many bytes does not hold up the others.
+  /// The number of keys that are repaired concurrently, so that a large value does not delay the others.
   private static let width = 4
 
   package let record: RepairStatus
@@ -43,6 +44,6 @@ package struct RepairLoop: Sendable {
       + [ComparisonWorker(comparison, layouts: layouts, current: current)]
   }
 
-  /// The pause of a worker whose next work is due at that time.
+  /// Returns the pause for a worker whose next work is due at the given time.
   static func pause(until due: Instant) -> Duration { min(max(due.since(.now), shortestPause), BacklogWorker.idlePace) }
 }

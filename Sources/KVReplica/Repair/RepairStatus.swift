@@ -11,9 +11,9 @@ package final class RepairStatus: Sendable {
     var obstacle: String?
   }
 
-  /// What was done since the start.
+  /// The totals of repair work since the node started.
   package struct Counts: Equatable, Sendable {
-    /// Values and deletions that were missed here, or whose bytes were damaged.
+    /// The number of repaired values and deletions, which this disk had missed or whose bytes were damaged.
     var mended = 0
     var fetchedBytes = 0
     var forgotten = 0
@@ -23,7 +23,6 @@ package final class RepairStatus: Sendable {
   let queue: RepairQueue
   private let state = Mutex(State())
 
-  /// Nothing has happened yet.
   package init(_ queue: RepairQueue) { self.queue = queue }
 
   func countMended() { state.withLock { $0.counts.mended += 1 } }
@@ -33,25 +32,26 @@ package final class RepairStatus: Sendable {
 
   package var counts: Counts { state.withLock { $0.counts } }
 
-  /// How comparing what this node has with what others have gets on, while it does.
+  /// The progress of the running comparison, or nil if none is running.
   package var progress: String? {
     get { state.withLock { $0.progress } }
     set { state.withLock { $0.progress = newValue } }
   }
 
-  /// Why the key that was looked at last could not be repaired; nil if it was.
+  /// The reason why the most recent repair of a key failed, or nil if it succeeded.
   var obstacle: String? {
     get { state.withLock { $0.obstacle } }
     set { state.withLock { $0.obstacle = newValue } }
   }
 
-  /// How many keys have an owner that may hold less than the others.
+  /// The number of keys for which an owner may be behind the others.
   package var behindCount: Int { queue.withBacklog { $0.behindCount } }
 
-  /// How many values lack their copy on this host because it has no room for them.
+  /// The number of values that lack their copy on this disk because it has no free space for them.
   package var lackingRoomCount: Int { queue.withBacklog { $0.lackingRoomCount } }
 
-  /// The keys that are behind in a sentence, since when and why; nil if there is none.
+  /// A status line that says how many keys are behind, since when and why, followed by the progress of a comparison.
+  /// Nil if there is nothing to report.
   package var text: String? {
     let (count, since, isIncomplete) = queue.withBacklog { ($0.behindCount, $0.behindSince, $0.isIncomplete) }
     let (progress, obstacle) = state.withLock { ($0.progress, $0.obstacle) }
@@ -65,7 +65,7 @@ package final class RepairStatus: Sendable {
   }
 }
 
-/// Those of all disks of a host.
+/// The repair metrics, summed over all disks of a host.
 extension [RepairStatus] {
   package func write(to text: inout PrometheusText) {
     let sum = { (count: (RepairStatus) -> Int) in Double(map(count).reduce(0, +)) }

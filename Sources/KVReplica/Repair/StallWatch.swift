@@ -4,7 +4,8 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// The worker that reports this disk's work if it stands still. It judges by progress alone, so it also finds causes that nothing else names.
+/// The worker that reports when this disk's moves, sweeps, layout changes or repairs stall. It checks only for
+/// progress, so it also detects causes that nothing else reports.
 struct StallWatch: Worker {
   let pace = Self.idlePace
 
@@ -44,7 +45,7 @@ struct StallWatch: Worker {
     return "a move waits for values from their present owners\(silence)"
   }
 
-  /// Nil if the other next owners are enough.
+  /// Returns the message for a move that waits for this read-only disk, or nil if the other next owners are enough.
   private func stalledByReadOnlyDisk(_ layout: Layout) -> String? {
     let idle = layouts.plan.readOnlyDisks(of: layout).union(layouts.status.absentMembers(of: layout))
     guard layout.next?.keepsMajorities(without: idle) == false,
@@ -70,7 +71,7 @@ struct StallWatch: Worker {
 
   private mutating func stalledRepair() -> String? {
     let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.behindSince })
-    // Bytes that are fetched for one failing attempt after another are no progress.
+    // Bytes that are fetched for repeatedly failing attempts do not count as progress.
     let byteCount = repair.obstacle == nil ? counts.fetchedBytes : 0
     guard repairs.observe(since.map { [Int($0.nanoseconds), counts.mended, byteCount] }, at: .now) else {
       return nil

@@ -1,6 +1,6 @@
 import KVCore
 
-/// Asks other hosts for their settings before a request would have to.
+/// The worker that renews the settings lease in the background, so that requests need not wait for a renewal.
 struct LeaseRenewal: Worker {
   let exchange: SettingsExchange
 

@@ -8,25 +8,27 @@ import Synchronization
 
 /// This host's copy of the access keys and rules: in force through `CurrentCluster`, and durable in the data directory.
 package final class SettingsCopy: Sendable {
+  /// The copy in memory (`wanted`), the copy on disk (`saved`), and what is known about their origin.
   private struct State {
     var wanted: SettingsCopyFile
     var saved: SettingsCopyFile
-    /// The era of the settings that came from a backup, while the data directory has its mark.
+    /// The era of the settings that were restored from a backup, while the data directory has its restore mark.
     var restoredEra: UInt64?
     var generation = 0
     var hasSeenVersions = false
     var trouble = RepeatedError()
   }
 
-  /// The host's view, also if one of its disks asks.
+  /// The host's cluster snapshot, which the host's additional disks also use for the settings.
   package let current: CurrentCluster
-  /// Other settings are in force, or more is known about them.
+  /// Signalled when the settings in force change, or become known or unknown.
   package let changes = Event()
   private let store: Store
   private let logger: Logger
   private let state: Mutex<State>
 
-  /// A file that cannot be used allows nothing. The record and the other hosts have what it said.
+  /// Reads the file `settings`. If the file is unusable, the settings count as unknown and allow nothing until they are
+  /// fetched from the settings record or another host.
   init(_ store: Store, _ current: CurrentCluster, _ logger: Logger) throws(SystemError) {
     var file = SettingsCopyFile()
     do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
@@ -52,39 +54,40 @@ package final class SettingsCopy: Sendable {
     doubtIfEmpty()
   }
 
-  /// Whether the cluster may have rules that this host has lost. Reading the record, or another host's copy, ends that.
+  /// Whether the cluster may have rules that this host has lost. Reading the settings record, or another host's copy,
+  /// clears this.
   package var isUnknown: Bool { state.withLock { $0.wanted.isUnknown } }
 
-  /// Whether the host was restored from a backup, and the settings have begun no era since.
+  /// Whether the host was restored from a backup, and no new era of the settings has begun since.
   package var isRestored: Bool { state.withLock { $0.restoredEra == $0.wanted.version.stamp.era } }
 
-  /// Whether nothing may expire until the administrator says so.
+  /// Whether expiry is paused until the administrator resumes it.
   package var isExpiryPaused: Bool {
     let (isRestored, settings) = (isRestored, version.settings)
     return settings.isExpiryPaused || isRestored && settings.removesByTime
   }
 
-  /// Forgets a restore of which the cluster need not know.
+  /// Removes the restore mark, for a restore that the cluster need not know about.
   package func forgetRestore() async { await store.changingLayout { removeRestoreMark() } }
 
-  /// If the mark stays, the next start pauses expiry again.
+  /// Removes the restore mark. If that fails, the next start pauses expiry again.
   private func removeRestoreMark() {
     guard state.withLock({ $0.restoredEra.take() }) != nil else { return }
     try? RestoreMark.remove(in: store.dataDirectory.root)
   }
 
-  /// Takes note of a sign that the host has lost its copy.
+  /// Marks the settings as unknown if this copy is empty. Called on a sign that the host has lost its copy.
   func doubtIfEmpty() {
     state.withLock { if $0.wanted.version == .none { $0.wanted.isUnknown = true } }
     changes.signal()
   }
 
-  /// Takes note that the record has nothing later than this copy.
+  /// Records that the settings record has nothing newer than this copy.
   package func noteKnown() {
     if state.withLock({ exchange(&$0.wanted.isUnknown, with: false) }) { changes.signal() }
   }
 
-  /// When tokens were last used at this host.
+  /// When each access key was last used on this host.
   package var uses: TokenUses {
     var uses = state.withLock { $0.wanted.uses }
     uses.keep(current.value.access.tokens)
@@ -101,10 +104,11 @@ package final class SettingsCopy: Sendable {
     state.withLock { ($0.saved.version.stamp, $0.saved.isUnknown) == ($0.wanted.version.stamp, $0.wanted.isUnknown) }
   }
 
-  /// It changes when this host joins a cluster. What was read before must not get into that one.
+  /// A counter that increases when this host joins a cluster, so that settings read before cannot be adopted into that
+  /// cluster.
   package var generation: Int { state.withLock { $0.generation } }
 
-  /// Puts a version in force unless a later one is. False if the one in force is not durable.
+  /// Puts a version in force unless a later one already is. Returns false if the version in force is not durable.
   @discardableResult
   package func adopt(_ version: SettingsVersion, since generation: Int? = nil) async -> Bool {
     let earlier = state.withLock { state -> SettingsVersion? in
@@ -116,22 +120,22 @@ package final class SettingsCopy: Sendable {
       return exchange(&state.wanted.version, with: version)
     }
     if let earlier {
-      // Every host logs them, so that a change is on record even if the host that made it is killed.
+      // Every host logs the changes, so that they are on record even if the host that made them is killed.
       for (change, author) in version.news(since: earlier) { logger.record(change, by: author) }
       changes.signal()
     }
     return isDurable ? true : await save()
   }
 
-  /// Writes the file if anything has changed. False if that fails.
+  /// Writes the file if anything has changed. Returns false if the write fails.
   @discardableResult
   package func save() async -> Bool {
     if state.withLock({ $0.wanted == $0.saved }) { return true }
     return await store.changingLayout { write() }
   }
 
-  /// Drops what this host had before it joined a cluster, where its expiry would delete the values of others. Called while the layout
-  /// is changed. False if that is not durable.
+  /// Discards the settings that this host had before it joined a cluster, where their expiry rules would delete the
+  /// values of other hosts. The caller must hold the layout lock. Returns false if the change is not durable.
   func forget() -> Bool {
     let hadSettings = state.withLock { state in
       state.generation += 1

@@ -5,16 +5,16 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// Keeps the hosts' copies of the settings equal, and knows whether this host's is the latest (`SettingsLease`). In a small, healthy
-/// cluster the greetings do all of that, and nothing is sent from here.
+/// Keeps the hosts' copies of the settings equal, and tracks whether this host's copy is the latest (`SettingsLease`).
+/// In a small, healthy cluster the heartbeats do all of that, and this type sends nothing.
 package final class SettingsExchange: Sendable {
   /// How long a request waits for a host that may have later settings, and a change for a host to store it.
   private static let patience = Duration.seconds(3)
-  /// How long a write waits for the clocks of how many hosts.
+  /// How long a write waits for the clocks of up to `comparedHostsMax` other hosts.
   private static let clockPatience = Duration.seconds(1)
   private static let comparedHostsMax = 4
 
-  /// What each greeting needs of the cluster.
+  /// The facts about the cluster that each heartbeat needs, cached for one snapshot.
   private struct View {
     let cluster: Cluster
     let storing: StoringHosts
@@ -31,18 +31,18 @@ package final class SettingsExchange: Sendable {
     var view: View?
     var lease = SettingsLease()
     var clocks = ClockReadings()
-    /// How this host's clock was set when it was last compared with the others.
+    /// The setting of this host's clock when it was last compared with the others.
     var comparedClock: ClockSetting?
-    /// The hosts that have told of later settings.
+    /// The hosts that have reported later settings.
     var ahead: Set<String> = []
-    /// The latest settings that a host has told of which stores nothing.
+    /// The latest settings that a host without values has reported.
     var unproven = SettingsStamp.none
     /// The hosts that are being asked, and until when requests wait for each.
     var asking: [String: Instant] = [:]
-    /// The settings for which the leases of absent hosts have been waited out.
+    /// The latest settings for which the leases of absent hosts have been waited out.
     var waitedOut = SettingsStamp.none
 
-    /// Forgets hosts that have left.
+    /// Returns the view of a snapshot, and forgets hosts that have left.
     mutating func follow(_ cluster: Cluster) -> View {
       if let view, view.cluster === cluster { return view }
       let view = View(cluster)
@@ -55,13 +55,13 @@ package final class SettingsExchange: Sendable {
   }
 
   package let copy: SettingsCopy
-  /// A host has told of later settings.
+  /// Signalled when a host reports later settings.
   package let news = Event()
   private let answered = Event()
   private let peers: PeerClient
   private let clock: StampClock
   private let state = Mutex(State())
-  /// Each request looks at these.
+  /// Atomics, because every request reads them.
   private let leaseEndNanoseconds = Atomic<Int64>(0)
   private let hasAsked = Atomic(false)
 
@@ -76,7 +76,8 @@ package final class SettingsExchange: Sendable {
 
   package var isConfirmed: Bool { Instant.now.nanoseconds < leaseEndNanoseconds.load(ordering: .acquiring) }
 
-  /// Asks the other hosts for later settings, and waits until enough have answered. Those that are known to hang are not waited for.
+  /// Asks the other hosts for later settings, and waits until enough have answered. Hosts that are known to hang are
+  /// not waited for.
   package func confirm() async {
     renew()
     while true {
@@ -90,7 +91,8 @@ package final class SettingsExchange: Sendable {
     if copy.current.value.topology.layout != nil { hasAsked.store(true, ordering: .relaxed) }
   }
 
-  /// Whether so many of a slot's owners are this host or vouch for its copy. Without a lease, a request must need no other.
+  /// Returns whether a majority of a slot's owners (or one, if `byOne`) is this host or vouches for its copy. Without a
+  /// lease, a request must depend on no other owner.
   package func isVouched(for slot: Slot, byOne: Bool, _ topology: Topology) -> Bool {
     let (owners, now) = (topology.ownerNames(of: slot).map(MemberName.host(of:)), Instant.now)
     let count = state.withLock { state in
@@ -99,10 +101,10 @@ package final class SettingsExchange: Sendable {
     return count > (byOne ? 0 : owners.count / 2)
   }
 
-  /// Whether the rules of this copy may delete anything now.
+  /// Whether the rules in this copy may delete values now.
   package var allowsExpiry: Bool { isConfirmed && !copy.isUnknown && !copy.isExpiryPaused }
 
-  /// A time of day that has certainly come; nil if no other host's clock is known.
+  /// A wall-clock time that has certainly passed, or nil if no other host's clock is known.
   package var passedTime: HTTPDate? {
     let isOnlyHost = storing.others.isEmpty
     return state.withLock {
@@ -111,7 +113,7 @@ package final class SettingsExchange: Sendable {
     .map(HTTPDate.init(nanosecondsSince1970:))
   }
 
-  /// Asks the other hosts for their time, once after this one's clock has jumped.
+  /// Asks other hosts for their time, unless this host's clock has not jumped since the last comparison.
   nonisolated(nonsending) func compareClocks() async {
     let (own, now) = (Instant.wallNanoseconds, Instant.now)
     if state.withLock({ $0.comparedClock?.holds(own, at: now) == true }) { return }
@@ -128,10 +130,11 @@ package final class SettingsExchange: Sendable {
 
   // MARK: Between hosts
 
-  /// What this host tells.
+  /// This host's settings stamp and clock, as it reports them to other hosts.
   var note: SettingsNote { SettingsNote(stamp: copy.version.stamp, clockNanoseconds: Instant.wallNanoseconds) }
 
-  /// Takes note of what a host of this cluster has told, in an answer if `askedAt` is given. An earlier release tells nothing.
+  /// Records a report from a host of this cluster. `askedAt` is set if the report is a response. `note` is nil for an
+  /// earlier release.
   func hear(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
     let own = copy.version.stamp
     let told = note?.stamp ?? own
@@ -153,7 +156,7 @@ package final class SettingsExchange: Sendable {
     if own < told { news.signal() }
   }
 
-  /// The answer to a host of this cluster; nil if the settings that it has sent cannot be stored.
+  /// Handles a request from a host of this cluster. Returns nil if the settings that it sent cannot be stored.
   func answer(_ note: SettingsNote, of host: String) async -> SettingsNote? {
     if let version = note.version, await !copy.adopt(version) { return nil }
     hear(note, of: host, askedAt: nil)
@@ -162,7 +165,7 @@ package final class SettingsExchange: Sendable {
     return answer
   }
 
-  /// Sends the questions that are due, without waiting for the answers.
+  /// Sends the lease requests that are due, without waiting for the responses.
   func renew() {
     let cluster = copy.current.value
     let due = update { state in
@@ -188,7 +191,7 @@ package final class SettingsExchange: Sendable {
     }
   }
 
-  /// Whether a host has told of later settings that are not here yet.
+  /// Whether a host has reported later settings that have not been fetched yet.
   package var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
 
   /// The hosts that store values.
@@ -197,14 +200,14 @@ package final class SettingsExchange: Sendable {
     return state.withLock { $0.follow(cluster).storing }
   }
 
-  /// Later settings than this copy, of a host that stores nothing. Backups leave such hosts out, so only the record can show whether
-  /// these are new, or were abandoned by a restore.
+  /// The stamp of later settings that a host without values has reported. Backups omit such hosts, so only the settings
+  /// record can show whether these are new or were abandoned by a restore.
   package var unprovenStamp: SettingsStamp? {
     let stamp = state.withLock { $0.unproven }
     return copy.version.stamp < stamp && storing.includesOwn ? stamp : nil
   }
 
-  /// False unless the host has answered, and knows settings.
+  /// Exchanges settings with a host. Returns false unless it responded and supports settings.
   private func ask(_ question: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
     let askedAt = Instant.now
     switch await peers.reply(to: .settings(question), of: peer, cluster) {
@@ -224,7 +227,7 @@ package final class SettingsExchange: Sendable {
     return state.withLock { state in
       let view = state.follow(cluster)
       let result = change(&state)
-      // The list of hosts may change.
+      // Limit the lease even if no other host must vouch, because the list of hosts may change.
       let end = state.lease.end(among: view.storing).map { min($0, .after(SettingsLease.duration)) }
       leaseEndNanoseconds.store(end?.nanoseconds ?? 0, ordering: .releasing)
       if end != nil { hasAsked.store(true, ordering: .relaxed) }
@@ -240,7 +243,8 @@ package final class SettingsExchange: Sendable {
 
   // MARK: All hosts
 
-  /// Has all hosts use this one's copy. Returns those that have not stored it, once none of them can serve by an earlier one.
+  /// Sends this host's copy to all hosts. Returns the hosts that have not stored it, once none of them can still serve
+  /// with an earlier copy.
   package func publish(_ subject: String) async throws(Failure) -> [String] {
     let (cluster, version) = (copy.current.value, copy.version)
     var note = SettingsNote(stamp: version.stamp, clockNanoseconds: Instant.wallNanoseconds)
@@ -269,7 +273,7 @@ package final class SettingsExchange: Sendable {
     }.absent
   }
 
-  /// When tokens were last used at any host, and the hosts that have not said so.
+  /// Returns when each access key was last used on any host, and the hosts that did not respond.
   package func allUses() async -> (uses: TokenUses, absent: [String]) {
     let cluster = copy.current.value
     let (answers, absent) = await askAll(cluster) { [peers] peer in
