@@ -2,10 +2,11 @@ import KVCluster
 import KVCore
 import KVReplica
 
-/// What a host without a lease may still allow by its copy of the keys and rules, which may lack a revocation.
+/// Decides which requests a host without a lease may still allow. Its copy of the access keys and rules may be missing
+/// a revocation.
 ///
-/// It goes on with what needs no host that it has not heard from. Anything else would fail, unless the others come back in the middle of
-/// the request.
+/// The host continues to allow requests that need only hosts that it has heard from. Any other request would fail
+/// anyway, unless the other hosts came back in the middle of it.
 struct AccessInDoubt {
   let caller: Caller
   let isOwnHost: Bool
@@ -15,7 +16,8 @@ struct AccessInDoubt {
   private var configured: Access { cluster.configuration.access }
   private var isKeyOfCluster: Bool { caller.name.map { configured.tokens.token(named: $0) == nil } ?? false }
 
-  /// A request without needs names its keys later, and may be about any.
+  /// Returns whether a request with these needs may proceed. A request without needs names its keys later, so it may
+  /// concern any key.
   func allows(_ needs: [Need]) -> Bool {
     guard needs.isEmpty else { return needs.allSatisfy(allows) }
     return caller.name == nil ? !configured.isGuarded || cluster.access.publicGrants == .none : !isKeyOfCluster

@@ -2,34 +2,36 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The limits on connections. Clients and peers are counted apart, so that neither can shut the other out.
+/// Enforces the limits on connections. Clients and peers are counted separately, so that neither can shut the other
+/// out.
 ///
-/// Only its first request shows whether a connection is a peer's. So past the limit of clients a few connections may wait
-/// undecided. One rule holds for all roles: if there is no room, the connection that has been idle longest gives way.
+/// Only a connection's first request shows whether it comes from a peer, so a few undecided connections may wait beyond
+/// the limit for clients. One rule applies to all roles: at the limit, the connection that has been idle longest is
+/// evicted.
 final class Admission: Sendable {
-  /// How many connections there may be.
+  /// The maximum numbers of connections.
   struct Limits: Sendable, Equatable {
     let clientsMax: Int
     let peersMax: Int
   }
 
-  /// What the clients' requests may hold in memory.
+  /// The memory budget that all clients' requests share.
   let memory = MemoryBudget()
   fileprivate let table = Mutex(ConnectionTable())
 
-  /// How many connections are being served: of clients, and of peers.
+  /// The numbers of client and peer connections that are being served.
   var counts: (clients: Int, peers: Int) { table.withLock { ($0[.client].count, $0[.peer].count) } }
 
   /// How many connections are being served.
   var servedCount: Int { table.withLock { $0[.client].count + $0[.peer].count } }
 
-  /// A place for a new connection; nil if so many come at once that none can be given.
+  /// Returns a place for a new connection, or nil if so many connections arrive at once that none is available.
   func enter(_ limits: Limits) -> Place? {
     let interrupter = Interrupter()
     return evicting { $0.enter(interrupter, limits) }.map { Place(self, limits, $0, interrupter) }
   }
 
-  /// Changes the table, and then wakes the connection that had to give way.
+  /// Changes the table, and then wakes the connection that the change evicted, if any.
   fileprivate func evicting<Result: Sendable>(_ change: (inout ConnectionTable) -> Result) -> Result {
     let (result, evicted) = table.withLock { (change(&$0), $0.evicted.take()) }
     evicted?.interrupt()
@@ -37,14 +39,17 @@ final class Admission: Sendable {
   }
 }
 
-/// The open connections, by their numbers.
+/// The open connections, indexed by connection number.
 private struct ConnectionTable {
+  /// The kind of a connection, which determines the limit that it counts against.
   enum Role: Int, CaseIterable {
     case client, peer, undecided
-    /// A peer that has found no place but a client's. It keeps that only until a client needs it.
+    /// A peer that occupies a client's place because no peer's place was free. It keeps the place only until a client
+    /// needs it.
     case guest
   }
 
+  /// The connections of one role.
   struct Pool {
     var count = 0
     var idle = IdleQueue()
@@ -52,19 +57,20 @@ private struct ConnectionTable {
     var leavingCount = 0
   }
 
+  /// The state of one connection.
   struct Entry {
     let role: Role
     let interrupter: Interrupter
     var idleSince = Instant(nanoseconds: 0)
     var isEvicted = false
 
-    /// The pool that counts it.
+    /// The pool in which the connection is counted.
     var pool: Role { role == .guest ? .client : role }
   }
 
   private static let undecidedMax = 32
   private static let leavingMax = 32
-  /// A client that asks more often than this keeps its place.
+  /// The minimum idle time before a client can be evicted. A client that sends requests more often keeps its place.
   private static let clientIdleMin = Duration.seconds(1)
 
   private(set) var entries: [Entry] = []
@@ -86,7 +92,8 @@ private struct ConnectionTable {
     return number
   }
 
-  /// Gives a connection the role that its request shows. Returns what wakes it from now on; nil if there is no room.
+  /// Assigns a connection the role that its request shows. Returns the connection's interrupter from now on, or nil if
+  /// the limit for that role has been reached.
   mutating func settle(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant) -> Interrupter? {
     guard resume(number) else { return nil }
     let entry = entries[number]
@@ -101,7 +108,7 @@ private struct ConnectionTable {
     let pool: Role = role == .peer && self[.peer].count < limits.peersMax ? .peer : .client
     guard pool == .peer || entry.pool == .client || self[.client].count < limits.clientsMax else { return nil }
     release(number)
-    // An undecided connection may have been evicted just as its request came.
+    // An undecided connection may have been evicted just as its request arrived.
     entries[number] = Entry(
       role: role == pool ? role : .guest, interrupter: entry.isEvicted ? Interrupter() : entry.interrupter)
     pools[pool.rawValue].count += 1
@@ -142,7 +149,7 @@ private struct ConnectionTable {
   }
 }
 
-/// A connection's place among the others, given back when it goes away.
+/// A connection's entry in `Admission`, which is released when this value is destroyed.
 struct Place: ~Copyable, Sendable {
   private let admission: Admission
   private let limits: Admission.Limits
@@ -157,23 +164,24 @@ struct Place: ~Copyable, Sendable {
     self.interrupter = interrupter
   }
 
-  /// What the clients' requests may hold in memory.
+  /// The memory budget that all clients' requests share.
   var memory: MemoryBudget { admission.memory }
 
-  /// Whether its first request has yet to show if there is room for it.
+  /// True while the connection is over the limit for clients and waits for its first request to be admitted or refused.
   var isUndecided: Bool { admission.table.withLock { $0.entries[number].role == .undecided } }
 
-  /// Says whether a request came from a peer or from a client. False if there is no room for that.
+  /// Records whether a request came from a peer or from a client. Returns false if there is no place for that role.
   mutating func settle(asPeer isPeer: Bool, at now: @autoclosure () -> Instant = .now) -> Bool {
     let settled = admission.evicting { $0.settle(number, as: isPeer ? .peer : .client, limits, now) }
     if let settled { interrupter = settled }
     return settled != nil
   }
 
-  /// Says that the connection is idle until its next request.
+  /// Marks the connection as idle until its next request.
   mutating func rest(at now: Instant = .now) { admission.table.withLock { $0.rest(number, at: now) } }
 
-  /// Says that the next request is there. False if the connection was evicted meanwhile.
+  /// Marks the connection as active because its next request has arrived. Returns false if the connection was evicted
+  /// in the meantime.
   func resume() -> Bool { admission.table.withLock { $0.resume(number) } }
 
   deinit { admission.table.withLock { [number] in $0.leave(number) } }

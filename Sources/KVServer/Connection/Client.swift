@@ -5,28 +5,30 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// The other end of an accepted connection: reads its requests and writes its responses, in its dialect.
+/// An accepted connection: reads the client's requests and writes the responses, in the client's dialect.
 struct Client: ~Copyable {
-  /// What came instead of, or as, the next request.
+  /// The result of waiting for the next request.
   ///
-  /// It is boxed: a request is large, and idle connections would hold room for one.
+  /// The enum is boxed because a request is large, and idle connections would otherwise reserve memory for one.
   indirect enum Arrival {
     case request(Request)
-    /// Something in the dialect of S3, whether it can be done or not.
+    /// A request in the S3 dialect, whether valid or not.
     case s3(S3Arrival)
-    /// Bytes that are no request, or one past all limits; the connection ends after the answer if it must.
+    /// Input that is not a valid request, or that exceeds the limits. If necessary, the connection is closed after the
+    /// response.
     case refused(Failure)
-    /// Nothing will come: the client left, or an idle connection has served its time.
+    /// No request will arrive: the client has left, or the connection was idle for too long.
     case gone
-    /// Nothing has come within the time given. The connection stays open.
+    /// Nothing arrived within the given time. The connection stays open.
     case paused
   }
 
-  /// What a request shows, so that it is known who sends it. Most show nothing, and many connections wait.
+  /// The credentials that a request presents to identify its sender. This is a class to keep connections small, since
+  /// most requests present none and many connections are idle.
   final class Shown: Sendable {
-    /// That of a client.
+    /// A client's credential.
     let credential: Credential
-    /// That of another node.
+    /// Another node's signature.
     let signature: PeerSignature?
 
     init(_ credential: Credential) { (self.credential, signature) = (credential, nil) }
@@ -37,7 +39,7 @@ struct Client: ~Copyable {
     }
   }
 
-  /// A request under a name that is not known to be this node's.
+  /// Describes a request that was sent to a host name that is not known to belong to this node.
   final class UnknownName: Sendable {
     let refusal: Failure
     let isRead: Bool
@@ -45,15 +47,15 @@ struct Client: ~Copyable {
     init(_ refusal: Failure, isRead: Bool) { (self.refusal, self.isRead) = (refusal, isRead) }
   }
 
-  /// What an answer follows from besides the request itself.
+  /// The inputs, apart from the request itself, that affect the response.
   struct AnswerManner {
-    /// What it carries for scripts of other sites.
+    /// The CORS fields that the response carries for scripts of other sites.
     var fields = HTTPFields()
-    /// The folder that a browser is led to if there is no such value.
+    /// The folder that a browser is redirected to if the value does not exist.
     var folder: String?
-    /// Whether the node's health is the answer if the client can read no such value.
+    /// Whether to respond with the node's health if there is no such value that the client may read.
     var isHealthProbe = false
-    /// Whether it is a preflight that a rule allows.
+    /// Whether the request is a CORS preflight that a rule allows.
     var isPreflightOfRule = false
     /// Whether only a public rule allows the request.
     var isOfPublic = false
@@ -71,15 +73,16 @@ struct Client: ~Copyable {
   private var life = ClientLife()
   private let peer: SocketAddress?
   private var place: Place
-  /// As it was when the connection began.
+  /// The cluster snapshot from when the connection was accepted.
   private let cluster: Cluster
-  /// Rules about origins change while a browser keeps its connection.
+  /// The live cluster, needed because CORS rules can change while a browser keeps its connection open.
   private let current: CurrentCluster
-  /// What the answer to the current request follows from besides; nothing until its head has been read.
+  /// The options for the response to the current request. They have their defaults until the request's head has been
+  /// read.
   private var manner = AnswerManner()
-  /// What the current request shows.
+  /// The credentials that the current request presents.
   private(set) var shown: Shown?
-  /// The current request, where a client of S3 sent it: it is answered as S3 would.
+  /// The current request if an S3 client sent it, in which case the response has S3's format.
   private var s3: S3Arrival?
 
   init(_ stream: consuming Stream, _ place: consuming Place, _ current: CurrentCluster) {
@@ -91,28 +94,28 @@ struct Client: ~Copyable {
 
   private var limits: Limits { cluster.limits }
 
-  /// The other side's address, for log lines.
+  /// The remote address, for log lines.
   var address: String { peer?.description ?? "a closed connection" }
 
-  /// The other side's address without the port, where it is known.
+  /// The remote address without the port, if it is known.
   var ipAddress: IPAddress? { peer?.address }
 
-  /// This side's address, without the port. Where it is the other side's too, both are one host.
+  /// The local address without the port. If it equals the remote address, the client is on this host.
   var localAddress: IPAddress? { body.stream.local?.address }
 
   /// Whether another request may follow.
   var isOpen: Bool { life.isOpen }
 
-  /// Whether the current request is for a path at which tools made for MinIO ask for the node's health.
+  /// Whether the current request is for a path that tools made for MinIO use as a health probe.
   var probesHealth: Bool { manner.isHealthProbe }
 
-  /// Set if the current request was sent to such a name.
+  /// Set if the current request was sent to a host name that is not known to belong to this node.
   var unknownName: UnknownName? { manner.unknownName }
 
-  /// How the client speaks, once that is known.
+  /// The client's dialect, once it is known.
   var dialect: Dialect? { life.dialect }
 
-  /// Goes through the handshake, if the client begins one.
+  /// Performs the TLS handshake if the client begins one.
   mutating func acceptTLS(_ context: TLSContext) async throws(StreamError) {
     try await body.stream.acceptTLS(context, until: .after(limits.headerTimeout), by: place.interrupter)
   }
@@ -135,7 +138,7 @@ struct Client: ~Copyable {
       }
       if case .s3(let asked)? = arrival { s3 = asked }
       body.awaitsContinue = life.awaitsContinue
-      // A client of S3 expects something else, and one of the classic dialect nothing.
+      // An S3 client expects a different kind of progress report, and a classic client expects none.
       body.hearsProgress = life.takesInterimAnswers && s3 == nil
       if let arrival { return place.resume() ? arrival : .gone }
       guard body.stream.unread.isEmpty else {
@@ -144,14 +147,15 @@ struct Client: ~Copyable {
       return leave(inOrder: true)
     } catch {
       if pauseMax != nil, error == .timedOut, body.stream.unread.isEmpty { return .paused }
-      // A client that has said nothing is told nothing: its next request may be on its way, and would take that for an answer.
+      // If no byte has arrived, send no error: the client's next request may be in flight, and the client would take
+      // the error for its response.
       guard error == .timedOut, !body.stream.unread.isEmpty else { return leave(inOrder: isFirst) }
       return refuse(Failure(.timedOut, "no complete request within \(limits.headerTimeout) (HeaderTimeout=)"))
     }
   }
 
-  /// Says that the request is another node's or a client's own. False if there are too many of them: then the next
-  /// answer is the last.
+  /// Admits the request as a peer's or a client's. Returns false if the limit for that role has been reached, in which
+  /// case the next response is the connection's last.
   mutating func isAdmitted(asPeer isPeer: Bool) -> Bool {
     if !isPeer { body.memory = MemoryShare(of: place.memory) }
     if place.settle(asPeer: isPeer) { return true }
@@ -159,13 +163,14 @@ struct Client: ~Copyable {
     return false
   }
 
-  /// Has the answer to the current request leave out what a public rule does not open.
+  /// Makes the response to the current request omit everything that a public rule does not expose.
   mutating func answerAsToPublic() { manner.isOfPublic = true }
 
-  /// Has the connection end with the answer to the current request.
+  /// Closes the connection after the response to the current request.
   mutating func closeAfterAnswer() { life.closeAfterAnswer() }
 
-  /// Tells a client that its answer will take a while. One of S3 expects the answer's beginning, and then blanks.
+  /// Notifies the client that its response will take a while. An S3 client receives the beginning of the response,
+  /// followed by whitespace.
   nonisolated(nonsending) mutating func sendProgress() async throws(StreamError) {
     guard let s3 else { return try await body.sendProgress() }
     if life.isAnswering { return try await body.stream.send(S3Arrival.blank) }
@@ -175,7 +180,8 @@ struct Client: ~Copyable {
     perform(life.sent())
   }
 
-  /// Sends a response; where it is a value, its bytes go along or must follow, until `endValue`.
+  /// Sends a response. The bytes of a value are either passed in `value`, or must be sent afterwards and followed by
+  /// `endValue`.
   nonisolated(nonsending) mutating func send(_ response: Response, value: [UInt8]? = nil) async throws(StreamError) {
     let isFollowed = if case .value(let head) = response { value == nil && !head.offsets.isEmpty } else { false }
     if let s3, life.isAnswering { return try await sendRest(of: response, s3) }
@@ -186,8 +192,9 @@ struct Client: ~Copyable {
       case .classic: ClassicDialect.encode(response) + (value ?? [])
       case .http: encode(response, exchange, value ?? [])
       }
-    // A head waits for the first bytes of its value. In a packet of its own it would wake the client for nothing; a value of
-    // 128 MiB from memory took a third longer then. A kernel that encrypts would hold it back for as long as none come.
+    // A head is held back until the first bytes of its value. In a packet of its own it would wake the client
+    // needlessly, which made a 128 MiB value from memory take a third longer. With encryption the head is sent at once,
+    // because kernel TLS would hold it back for as long as no bytes follow.
     try await body.stream.send(bytes, more: life.isAnswering && !body.stream.isEncrypted)
     perform(life.sent())
   }
@@ -207,14 +214,14 @@ struct Client: ~Copyable {
       withBareTags: exchange.wantsBareTags, isOfPublic: manner.isOfPublic, value: value)
   }
 
-  /// The whole value is with the kernel, which delivers it. Until then the connection ends in a reset, whatever ends it: a
-  /// process that dies must not leave its client with a clean end of half a value.
+  /// Records that the whole value has been passed to the kernel, which will deliver it. Until this call, anything that
+  /// ends the connection resets it: if the process dies, the client must not see a clean close after half a value.
   mutating func endValue() { perform(life.sentValue()) }
 
-  /// Sees to it that the connection ends in a reset: what was sent is not whole.
+  /// Makes the connection end in a reset, because the response is incomplete.
   mutating func abandon() { life.abandon() }
 
-  /// Ends the connection as what happened on it demands.
+  /// Closes the connection in the way that its state requires.
   consuming func close() async {
     switch life.ending {
     case .byReset: body.stream.setResetOnClose(true)

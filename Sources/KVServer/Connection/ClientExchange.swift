@@ -5,7 +5,7 @@ import KVReplica
 import KVWire
 
 extension Client {
-  /// `send` for exchanges.
+  /// Calls `send`, and converts a failure into an `ExchangeError`.
   nonisolated(nonsending) mutating func answer(_ response: Response, value: [UInt8]? = nil) async throws(ExchangeError)
   {
     do throws(StreamError) {
@@ -15,7 +15,7 @@ extension Client {
     }
   }
 
-  /// Does work that may take long, and tells the client now and then that it goes on.
+  /// Runs work that may take long, and periodically notifies the client that it is still in progress.
   mutating func keepInformed<Outcome: Sendable>(
     during work: @escaping LongWork<Outcome>
   ) async throws(ExchangeError) -> Outcome {
@@ -24,7 +24,8 @@ extension Client {
 }
 
 extension RequestBody {
-  /// Does work that may take long. A client that expects interim answers is told now and then that it goes on.
+  /// Runs work that may take long. A client that expects interim responses is periodically notified that the work is
+  /// still in progress.
   func keepInformed<Outcome: Sendable>(
     if isExpected: Bool, during work: @escaping LongWork<Outcome>
   ) async throws(ExchangeError) -> Outcome {
@@ -34,7 +35,8 @@ extension RequestBody {
 
 typealias LongWork<Outcome> = @Sendable () async throws(ExchangeError) -> Outcome
 
-/// Does the work to its end although the client has left, as any PUT whose bytes have come, and calls `tell` every few seconds.
+/// Runs the work to completion and calls `tell` every few seconds. The work continues even if the client has left, as
+/// does any PUT whose bytes have arrived.
 private func finish<Outcome: Sendable>(
   _ work: @escaping LongWork<Outcome>, telling tell: () async -> Void
 ) async throws(ExchangeError) -> Outcome {

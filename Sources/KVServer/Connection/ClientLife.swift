@@ -1,57 +1,58 @@
 import KVDialect
 import KVHTTP
 
-/// The life of an accepted connection, event by event: what comes next, and how it is to end. It knows no socket; where
-/// an event asks for something to be done to it, the method says so.
+/// The state machine of an accepted connection: tracks what is expected next and how the connection must end. It
+/// performs no I/O. If an event requires a change to the socket, the method returns an `Action`.
 struct ClientLife: ~Copyable {
   /// How a connection ends.
   enum Ending: Equatable, Sendable {
-    /// In order, so that the client gets every byte of the answer.
+    /// A graceful close, so that the client receives every byte of the response.
     case inOrder
-    /// At once: the client is gone, or has nothing under way.
+    /// An immediate close, because the client is gone or has no request in flight.
     case atOnce
-    /// By a reset, so that no client takes what it got for whole.
+    /// A reset, so that the client cannot mistake a partial response for a complete one.
     case byReset
   }
 
-  /// What is to be done with the socket.
+  /// A change that the caller must apply to the socket.
   enum Action: Equatable, Sendable {
-    /// From now on, whatever closes the socket resets the connection; or does not.
+    /// Sets whether closing the socket, for any reason, resets the connection.
     case setResetOnClose(Bool)
   }
 
-  /// What a request's head says of the exchange that it begins.
+  /// The properties of an exchange, as determined by the request's head.
   struct Exchange: Equatable, Sendable {
     let dialect: Dialect
     /// Whether the client wants another exchange to follow.
     var keepsAlive = false
-    /// Whether the client waits to be told that its value is welcome.
+    /// Whether the client waits for `100 Continue` before it sends the body.
     var awaitsContinue = false
-    /// Whether other interim answers reach the client as such.
+    /// Whether the client recognizes other interim responses as interim.
     var takesInterimAnswers = false
-    /// Whether the client wants the answer's head alone.
+    /// Whether the client wants only the head of the response.
     var wantsHeadOnly = false
-    /// Whether the client that asks knows entity tags as bare digits alone.
+    /// Whether the client understands entity tags only as bare digits.
     var wantsBareTags = false
   }
 
+  /// The phase of the current exchange.
   private enum State {
-    /// For the next request's head.
+    /// Waiting for the next request's head.
     case waiting
-    /// A request has come, and nothing of its answer has gone.
+    /// A request has arrived, and no part of its response has been sent.
     case asked(Exchange)
-    /// A value's head has gone, and all of its bytes must follow.
+    /// The head of a value has been sent, and all of the value's bytes must follow.
     case sending(Exchange)
     case ending(Ending)
 
-    /// After an answer either the next request may come or the connection ends.
+    /// Returns the state after a response: waiting for the next request, or ending the connection.
     static func answered(_ exchange: Exchange) -> State { exchange.keepsAlive ? .waiting : .ending(.inOrder) }
   }
 
   private var state = State.waiting
-  /// Those before the next request.
+  /// The number of empty lines received before the next request.
   private var emptyLineCount = 0
-  /// How the client speaks, once its first line has told.
+  /// The client's dialect, once its first line has been recognized.
   private(set) var dialect: Dialect?
 
   /// Whether another request may come.
@@ -60,38 +61,39 @@ struct ClientLife: ~Copyable {
   /// How the connection is to end now.
   var ending: Ending { if case .ending(let ending) = state { ending } else { .inOrder } }
 
-  /// The first line tells the dialect.
+  /// Records the dialect that the first line shows.
   mutating func recognised(_ dialect: Dialect) -> Action? {
     guard self.dialect == nil else { return nil }
     self.dialect = dialect
-    // HTTP says itself where an answer ends.
+    // An HTTP response marks its own end, so no reset is needed to signal that it is incomplete.
     return dialect == .http ? .setResetOnClose(false) : nil
   }
 
-  /// An empty line has come where a request should begin. False if it is one too many.
+  /// Records an empty line where a request should begin. Returns false if the line cannot be tolerated.
   mutating func forgivesEmptyLine() -> Bool {
     guard dialect != .classic, emptyLineCount < HTTPHeadLimits.emptyLinesMax else { return false }
     emptyLineCount += 1
     return true
   }
 
-  /// A request's head has come.
+  /// Records that a request's head has arrived.
   mutating func asked(_ exchange: Exchange) {
     guard case .waiting = state else { preconditionFailure("a request before the last one was answered") }
     emptyLineCount = 0
     state = .asked(exchange)
   }
 
-  /// Bytes have come that are no request: an answer, and then the end.
+  /// Records input that is not a request. One response is sent, and then the connection ends.
   mutating func askedNonsense() { state = .asked(Exchange(dialect: dialect ?? .classic)) }
 
-  /// No request will come. A client that asked for nothing takes nothing for an answer.
+  /// Records that no request will arrive. A clean close is safe for a client that has sent no request, because it
+  /// cannot mistake the close for a response.
   mutating func left(inOrder: Bool) -> Action? {
     state = .ending(.atOnce)
     return inOrder ? .setResetOnClose(false) : nil
   }
 
-  /// The request is the last one, whatever its client wants.
+  /// Makes the current request the last one, even if the client asked for keep-alive.
   mutating func closeAfterAnswer() {
     if case .asked(var exchange) = state {
       exchange.keepsAlive = false
@@ -99,14 +101,15 @@ struct ClientLife: ~Copyable {
     }
   }
 
-  /// Whether the client waits to be told that its value is welcome.
+  /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue: Bool { if case .asked(let exchange) = state { exchange.awaitsContinue } else { false } }
 
-  /// Whether the client can be sent other interim answers.
+  /// Whether the client can be sent other interim responses.
   var takesInterimAnswers: Bool { if case .asked(let exchange) = state { exchange.takesInterimAnswers } else { false } }
 
-  /// An answer goes out: how it is to be written. A request whose body was not read to its end leaves no way to find the
-  /// next one. `isFollowed` says that a value's bytes come behind.
+  /// Records the start of a response, and returns the options for encoding it. If the request's body was not read
+  /// completely, the next request cannot be located and the connection ends. `isFollowed` means that a value's bytes
+  /// follow the head.
   mutating func answers(isBodyRead: Bool, isFollowed: Bool) -> Exchange {
     guard case .asked(var exchange) = state else { preconditionFailure("an answer to no request") }
     exchange.keepsAlive = exchange.keepsAlive && isBodyRead
@@ -114,22 +117,22 @@ struct ClientLife: ~Copyable {
     return exchange
   }
 
-  /// Whether an answer has begun whose rest must follow.
+  /// Whether a response has begun and its remainder must follow.
   var isAnswering: Bool { if case .sending = state { true } else { false } }
 
-  /// The answer, or the head of a value, is with the kernel.
+  /// Returns the action to take once the response, or the head of a value, has been passed to the kernel.
   func sent() -> Action? {
     if case .sending = state { return .setResetOnClose(true) }
     return dialect == .http ? nil : .setResetOnClose(false)
   }
 
-  /// All bytes of the value are with the kernel, which delivers them.
+  /// Records that all bytes of the value have been passed to the kernel, which will deliver them.
   mutating func sentValue() -> Action? {
     guard case .sending(let exchange) = state else { return nil }
     state = .answered(exchange)
     return .setResetOnClose(false)
   }
 
-  /// What was sent is not whole, and will not be.
+  /// Records that the response is incomplete and cannot be finished.
   mutating func abandon() { state = .ending(.byReset) }
 }

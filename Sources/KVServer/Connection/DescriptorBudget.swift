@@ -1,15 +1,15 @@
 import KVReplica
 
-/// How many connections the limit of open files allows.
+/// Computes how many connections the limit on open files allows.
 struct DescriptorBudget: Equatable, Sendable {
-  /// What a client's connection may hold open at once: its socket, one to the owner, a value's file and directory,
-  /// and both ends of a pipe.
+  /// The descriptors that a client's connection may hold at once: its socket, a socket to the owner, a value's file and
+  /// directory, and both ends of a pipe.
   private static let perClient = 6
-  /// What another node's may, for which nothing is relayed.
+  /// The descriptors that a peer's connection may hold at once. Its requests are never relayed.
   private static let perPeer = 3
-  /// What the process holds open besides, connections that are being turned away included, and three for each lane.
+  /// The process's other descriptors, including connections that are being refused and three for each lane.
   private static let reserved = 128 + 3 * (3 * Executors.lanesMax + Executors.arrivalsMax)
-  /// Which part of the descriptors is for other nodes, where there are too few for all.
+  /// If descriptors are scarce, peers get one in this many.
   private static let peersPart = 5
 
   /// How many descriptors connections may take.
@@ -22,7 +22,7 @@ struct DescriptorBudget: Equatable, Sendable {
     descriptorsMax = max(0, openFilesMax - Self.reserved - keptOpenMax)
   }
 
-  /// `MaxConnections=` clients and as many connections of other nodes, or what fits.
+  /// Returns limits of `MaxConnections=` for clients and for peers each, reduced to fit the available descriptors.
   func limits(connectionsMax wanted: Int) -> Admission.Limits {
     let peersMax = min(wanted, max(1, descriptorsMax / Self.peersPart / Self.perPeer))
     let clientsMax = min(wanted, max(1, (descriptorsMax - peersMax * Self.perPeer) / Self.perClient))

@@ -1,21 +1,23 @@
 import KVCore
 
-/// Where wrong tokens have come from, and how long the answer to the next one is held back. A token cannot be guessed;
-/// but a program that tries, or one with an old token, costs less so, and fills no log.
+/// Tracks the addresses from which invalid access keys have come, and computes how long to delay the response to the
+/// next one. An access key cannot be guessed, but the delay makes a program that tries, or that uses an old key,
+/// cheaper to serve and keeps it from flooding the log.
 struct FailedCallers {
-  /// The most addresses that are remembered; the one that has been quiet longest makes room.
+  /// The maximum number of tracked addresses. The address that has been quiet longest is evicted first.
   static let addressesMax = 1024
-  /// So many mistakes cost nothing.
+  /// The number of failures that incur no delay.
   static let freeCount = 3
-  /// The longest an answer is held back.
+  /// The maximum delay of a response.
   static let pauseMax = Duration.seconds(5)
-  /// After so long a quiet time all is forgotten.
+  /// An address's failures are forgotten after this long without another.
   static let memory = Duration.seconds(60)
 
   private static let pauseMin = Duration.milliseconds(100)
-  /// Past this, doubling would pass the longest pause anyway.
+  /// The limit on doublings of the delay. Further doublings would exceed `pauseMax` anyway.
   private static let doublingsMax = 10
 
+  /// The recent failures of one address.
   private struct Record {
     var count = 0
     var lastAt: Instant
@@ -23,7 +25,7 @@ struct FailedCallers {
 
   private var records: [IPAddress?: Record] = [:]
 
-  /// A wrong token has come: how long to hold back the answer.
+  /// Records an invalid access key, and returns how long to delay the response.
   mutating func failed(_ address: IPAddress?, at now: Instant) -> Duration {
     let origin = address.map(Self.origin)
     var record = records[origin] ?? Record(lastAt: now)
@@ -36,7 +38,7 @@ struct FailedCallers {
     return min(Self.pauseMin * (1 << (record.count - Self.freeCount - 1)), Self.pauseMax)
   }
 
-  /// A client with one IPv6 address has all of its network's.
+  /// Maps an IPv6 address to its /64 network, because a client can use any address in that network.
   private static func origin(_ address: IPAddress) -> IPAddress {
     if case .v6(let value) = address { .v6((value >> 64) << 64) } else { address }
   }

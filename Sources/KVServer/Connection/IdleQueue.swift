@@ -5,7 +5,7 @@ struct IdleQueue {
   /// The connection that has waited longest.
   private(set) var first: Int?
   private var last: Int?
-  /// By the numbers of connections, which are reused and so stay small; nil for those that are not in the queue.
+  /// Indexed by connection number, which is reused and so stays small. Nil for connections that are not in the queue.
   private var links: [Links?] = []
 
   /// Adds a connection at the end, unless it is in the queue.

@@ -2,14 +2,15 @@ import KVCore
 import KVReplica
 import Synchronization
 
-/// The limit on the memory that all clients' requests hold together: documents that are arriving or being worked on, and answers
-/// that the client has not read yet. A client decides how long that takes.
+/// The limit on the total memory that clients' requests hold: documents that are being received or processed, and
+/// responses that the client has not read yet. The client controls how long that memory is held.
 ///
-/// A request that does not fit is refused. It must not wait: requests that hold a part each could wait for each other.
+/// A request that does not fit is refused. It must not wait, because requests that each hold part of the budget could
+/// deadlock.
 final class MemoryBudget: Sendable {
   /// Four times the largest document.
   static let bytesMax = 64 << 20
-  /// What each request may hold without being counted, so that small requests are served whatever others hold.
+  /// The amount that each request may hold without being counted, so that small requests are always served.
   /// `MaxConnections=` limits the sum.
   static let uncountedBytes = 32 << 10
 
@@ -27,15 +28,16 @@ final class MemoryBudget: Sendable {
   fileprivate func giveBack(_ byteCount: Int) { held.subtract(byteCount, ordering: .relaxed) }
 }
 
-/// One request's share of the budget, given back when it goes away.
+/// One request's share of the budget, which is released when this value is destroyed.
 struct MemoryShare: ~Copyable, Sendable {
   private let budget: MemoryBudget?
   private var countedBytes = 0
 
-  /// Without a budget nothing is counted: for other nodes, which must not be shut out by clients, and for this node's own requests.
+  /// Creates an empty share. Without a budget nothing is counted, which is used for this node's own requests and for
+  /// peers, which clients must not shut out.
   init(of budget: MemoryBudget? = nil) { self.budget = budget }
 
-  /// Makes the share at least so large.
+  /// Grows the share to at least `byteCount`. Throws if the budget is exhausted.
   mutating func grow(to byteCount: Int) throws(ExchangeError) {
     let moreBytes = byteCount - MemoryBudget.uncountedBytes - countedBytes
     guard moreBytes > 0, let budget else { return }

@@ -6,38 +6,38 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// The body of a request, for the handler that carries the request out: it reads the bytes when it needs them, and has the client told that this
-/// takes a while. It cannot answer.
+/// The body of a request, as given to its handler. The handler can read the bytes when it needs them and report
+/// progress to the client, but cannot send a response.
 struct RequestBody: ~Copyable {
-  /// What the bytes come on.
+  /// The stream on which the body arrives.
   var stream: Stream
-  /// Follows them.
+  /// Tracks the body's framing and how much of it has been read.
   var reader: BodyReader
-  /// Whether the client waits to be told that its value is welcome.
+  /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue = false
-  /// Whether the client knows what to make of being told that its answer takes a while.
+  /// Whether the client understands interim responses that report progress.
   var hearsProgress = false
-  /// Reports the same to a caller in this process.
+  /// Reports progress to a caller in this process.
   var reportProgress: (@Sendable () -> Void)?
-  /// Whether the handler has asked for the bytes. Until then another may take its place.
+  /// Whether the handler has asked for the bytes. Until then, another handler can take over the request.
   var isInvited = false
-  /// The limit of one file, if the length is unknown and the handler can store the value in parts.
+  /// The maximum size of a single file, if the body's length is unknown and the handler can store the value in parts.
   var splitAboveBytes: Int?
-  /// What the answer carries besides, also if it is a failure.
+  /// Additional fields for the response, which are sent even with a failure.
   var answerFields: HTTPFields?
-  /// What the request holds in memory, until it is answered.
+  /// The memory that the request holds until its response has been sent.
   var memory = MemoryShare()
 
-  /// The body that comes on a stream.
+  /// Creates a body that is read from a stream.
   init(_ stream: consuming Stream, _ framing: BodyFraming = .none) {
     self.stream = stream
     reader = BodyReader(framing)
   }
 
-  /// A body that is here.
+  /// Creates a body from bytes in memory.
   init(of bytes: [UInt8]) { self.init(Stream(of: bytes), .length(bytes.count)) }
 
-  /// Tells a client that asked first that its value is welcome (RFC 9110 section 10.1.1).
+  /// Sends `100 Continue` if the client is waiting for it (RFC 9110 section 10.1.1).
   nonisolated(nonsending) mutating func invite() async throws(ExchangeError) {
     isInvited = true
     guard awaitsContinue else { return }
@@ -45,18 +45,18 @@ struct RequestBody: ~Copyable {
     try await sendInterim(HTTPDialect.continueHead)
   }
 
-  /// Sends the head of an interim answer.
+  /// Sends the head of an interim response.
   nonisolated(nonsending) func sendInterim(_ head: [UInt8]) async throws(ExchangeError) {
     do throws(StreamError) { try await stream.send(head) } catch { throw .broken(reason: "\(error)") }
   }
 
-  /// Tells a client that its answer will take a while.
+  /// Notifies the client that its response will take a while.
   nonisolated(nonsending) func sendProgress() async throws(StreamError) {
     reportProgress?()
     if hearsProgress { try await stream.send(HTTPDialect.progressHead) }
   }
 
-  /// `sendProgress` for exchanges.
+  /// Calls `sendProgress`, and converts a failure into an `ExchangeError`.
   nonisolated(nonsending) func tellProgress() async throws(ExchangeError) {
     do throws(StreamError) { try await sendProgress() } catch { throw .broken(reason: "\(error)") }
   }
@@ -78,7 +78,7 @@ struct RequestBody: ~Copyable {
     }
   }
 
-  /// Reads a body that is kept in memory.
+  /// Reads the whole body into memory.
   nonisolated(nonsending) mutating func receiveText(about subject: String, bytesMax: Int) async throws(ExchangeError)
     -> [UInt8]
   {
@@ -86,7 +86,8 @@ struct RequestBody: ~Copyable {
       .refused(Failure(.tooLarge, "\(subject): it has more than \(Counted(bytesMax, "byte"))"))
     }
     guard reader.announcedBytes <= bytesMax else { throw tooLarge }
-    // A body of known length gets all its room or none, so that many at once do not each fail halfway.
+    // The memory for a body of known length is reserved up front, so that many concurrent requests do not each fail
+    // halfway.
     try memory.grow(to: reader.announcedBytes)
     try await invite()
     var text: [UInt8] = []
@@ -112,7 +113,7 @@ struct RequestBody: ~Copyable {
     }
   }
 
-  /// Reads another node's message, which must be what it has signed.
+  /// Reads another node's message, and verifies it against the digest in the signature.
   nonisolated(nonsending) mutating func receiveMessage(
     _ request: Request, _ signature: PeerSignature?
   ) async throws(ExchangeError) -> [UInt8] {
@@ -123,7 +124,7 @@ struct RequestBody: ~Copyable {
     return message
   }
 
-  /// Waits for the next piece of a value, by default within the idle limit; at its end that may be empty.
+  /// Waits for the next piece of a value, by default for at most the idle timeout. The last piece may be empty.
   mutating func receivePiece(
     about request: ValueRequest, bytesMax: Int = .max, within timeout: Duration? = nil,
     by interrupter: Interrupter? = nil
@@ -141,7 +142,7 @@ struct RequestBody: ~Copyable {
     }
   }
 
-  /// Invites a value, and waits for a byte of it. False at its end.
+  /// Asks the client for the value if necessary, and waits for its next byte. Returns false at the end of the value.
   mutating func hasMore(about request: ValueRequest) async throws(ExchangeError) -> Bool {
     if reader.isComplete { return false }
     try await invite()

@@ -8,7 +8,7 @@ import KVWire
 import Logging
 import Synchronization
 
-/// Runs an exchange, sees to it that the client learns how it failed, and counts it: for metrics and the access log.
+/// Runs an exchange, reports any failure to the client, and records the exchange in the metrics and the access log.
 struct RequestLog: Sendable {
   let metrics: Metrics
   let current: CurrentCluster
@@ -41,19 +41,19 @@ struct RequestLog: Sendable {
     }
   }
 
-  /// Turns away, and counts, a client that there is no place for.
+  /// Admits the client. If a connection limit has been reached, counts the refusal and throws.
   func admit(_ client: inout Client, asPeer isPeer: Bool, _ cluster: Cluster) throws(ExchangeError) {
     if client.isAdmitted(asPeer: isPeer) { return }
     metrics.refuseConnection(.tooMany)
     throw .refused(.tooManyConnections(at: cluster.configuration.nodeName))
   }
 
-  /// A connection has begun, and was encrypted or not.
+  /// Counts the TLS handshake of a new connection, if it is encrypted.
   func began(_ stream: borrowing Stream) {
     if let session = stream.session { metrics.countHandshake(isResumed: session.isResumed) }
   }
 
-  /// A client began to encrypt a connection, and it came to nothing.
+  /// Counts and logs a failed TLS handshake.
   func failedHandshake(_ error: TLSError, of client: borrowing Client) {
     metrics.refuseConnection(.failedHandshake)
     logger.info("connection ended: \(error)", metadata: ["client": "\(client.address)"])
@@ -86,25 +86,26 @@ struct RequestLog: Sendable {
   }
 }
 
-/// The refused messages of other nodes. These repeat them many times a second, and the log is to have each reason once an hour.
+/// Limits the logging of refused peer messages to once an hour for each reason, because peers repeat them many times a
+/// second.
 private final class RefusedMessages: Sendable {
   private let errors = Mutex(RepeatedError())
 
   func isNews(_ failure: Failure) -> Bool { errors.withLock { $0.note(failure.message, at: .now) } }
 }
 
-/// What a request is about, for the code that records it. Log lines carry the fields under these names; in the journal each is
-/// `KVNODE_` and the name.
+/// The attributes of a request that are recorded in logs and metrics. Log lines carry the fields under these names,
+/// which the journal prefixes with `KVNODE_`.
 struct RequestLabels: Sendable {
-  /// `GET`, `LIST` and so on; `NONE` for what is no request.
+  /// `GET`, `LIST` and so on, or `NONE` for input that is not a request.
   let operation: String
-  /// The node that the request goes to, where that is another one.
+  /// The node to which the request is routed, if that is another node.
   let peer: String?
   private let request: Request?
-  /// The token that was shown, where one was.
+  /// The name of the access key that the request presented, if any.
   private let token: String?
 
-  /// Something about a value that a gateway's client asks.
+  /// Creates the labels for a gateway client's request about a value.
   init(_ operation: Operation, _ key: Key?, token: String?) {
     (self.operation, peer, self.token) = (operation.rawValue, nil, token)
     request = key.map { .value(ValueRequest(operation, $0)) }
@@ -121,10 +122,10 @@ struct RequestLabels: Sendable {
     self.request = request
   }
 
-  /// Whether it is one of those that nodes send each other all the time.
+  /// Whether the request is one of the routine messages between nodes.
   var isMessage: Bool { if case .message = request { true } else { false } }
 
-  /// Whether a client waits for it, and not another node for itself.
+  /// Whether a client is waiting for the request, as opposed to another node's background work.
   var isForeground: Bool {
     switch request {
     case .value(let request): request.options.blob == nil
@@ -133,7 +134,8 @@ struct RequestLabels: Sendable {
     }
   }
 
-  /// The disk on which it takes the time of moves; nil if it is a move itself, or about no value.
+  /// The disk on which the request competes with moves for time. Nil if the request is itself part of a move, or
+  /// concerns no value.
   var loadedDisk: Int? {
     guard case .value(let request) = request, request.options.blob == nil || request.operation == .put else {
       return nil
@@ -141,7 +143,7 @@ struct RequestLabels: Sendable {
     return request.relayed?.diskNumber ?? 0
   }
 
-  /// What log lines say of it. They are made only where there is a line.
+  /// The request's fields for log lines. They are built only when a line is logged.
   var fields: Logger.Metadata {
     guard let request else { return [:] }
     var fields: Logger.Metadata = ["op": "\(operation)"]

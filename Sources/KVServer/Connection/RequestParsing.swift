@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// The request at the start of the unread bytes, or nil while it is not complete.
+/// Parses the request at the start of the unread bytes. Returns nil while the request's head is incomplete.
 func parseRequestHead(
   _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
   _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner, _ shown: inout Client.Shown?
@@ -32,15 +32,16 @@ func parseRequestHead(
   }
 }
 
-/// A few empty lines before a request are forgiven (RFC 9112 section 2.2), however they arrive. False while nothing else
-/// has come.
+/// Skips the few empty lines that are tolerated before a request (RFC 9112 section 2.2), however they arrive. Returns
+/// false while nothing else has arrived.
 private func skipEmptyLines(_ stream: inout Stream, _ life: inout ClientLife) -> Bool {
   let emptyLine = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
   while stream.unread.starts(with: emptyLine), life.forgivesEmptyLine() { stream.dropUnread(emptyLine.count) }
   return !stream.unread.isEmpty
 }
 
-/// A head that a client could send may be somewhat longer where another node has relayed it.
+/// Parses and consumes an HTTP head. A head that another node has relayed may be somewhat longer than a client may
+/// send.
 private func takeHead(_ stream: inout Stream) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
   let parsed = stream.takeRequestHead()
   guard case .failure(.tooLarge) = parsed, PeerProtocol.isMarked(stream.unread) else { return parsed }
@@ -51,7 +52,8 @@ private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: i
   if case .setResetOnClose(let resets) = life.recognised(dialect) { stream.setResetOnClose(resets) }
 }
 
-/// Nil while the line may still become one; what the other dialect allows is no reason to refuse it.
+/// Refuses an unterminated first line that is too long. Returns nil while the line may still become valid in either
+/// dialect.
 private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ClientLife) -> Client.Arrival? {
   guard stream.unread.count >= ClassicLine.bytesMax else { return nil }
   guard life.dialect == .http || Dialect.beginsAsHTTP(stream.unread) else {
@@ -64,7 +66,8 @@ private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ClientLi
   return .refused(Failure(.headTooLarge, "the head is longer than \(HTTPHeadLimits.headBytesMax) bytes"))
 }
 
-/// The request in the line, or in the one behind a line that says who asks; nil while that has not come.
+/// Parses the classic request in `line`, or in the next line if `line` has a credential. Returns nil until that next
+/// line has arrived.
 private func parseClassic(
   _ line: ArraySlice<UInt8>, _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader,
   _ shown: inout Client.Shown?
@@ -73,7 +76,8 @@ private func parseClassic(
     var line = line
     try checkLength(line)
     if let said = try ClassicDialect.credential(line: line) {
-      // Both lines stay unread until there are both: a client that sends the first alone has asked for something.
+      // Both lines stay unread until both have arrived, so that a client that sends only the first counts as having
+      // begun a request.
       let rest = stream.unread[(line.endIndex + 1)...]
       let lineEnd = rest.firstIndex(of: UInt8(ascii: "\n"))
       try checkLength(rest[..<(lineEnd ?? rest.endIndex)])
@@ -103,7 +107,8 @@ private func arrival(
 ) -> Client.Arrival {
   do throws(HTTPSyntaxError) {
     body = BodyReader(try head.bodyFraming())
-    // An HTTP/1.0 client that wants to go on would have to be promised so; it gets a new connection instead.
+    // Keep-alive for an HTTP/1.0 client would have to be confirmed in the response, so such a client must reconnect
+    // instead.
     life.asked(
       ClientLife.Exchange(
         dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
@@ -112,7 +117,7 @@ private func arrival(
         wantsBareTags: EarlierClient.isAsking(head.fields)))
     do throws(Failure) {
       if let refusal = crossOrigin.refusalOfHost(head) {
-        // Nodes show no key, and use the names of the list.
+        // Nodes present no access key, and use only the names in the peer list.
         guard !head.fields.contains(PeerProtocol.nodeField) else { throw refusal }
         manner.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
       }
@@ -121,20 +126,20 @@ private func arrival(
       {
         throw refusal
       }
-      // What a node passes on is none of S3's, though its host may look like a bucket's.
+      // A request that a node relays is never an S3 request, even if its host name looks like a bucket's.
       if let s3, !head.fields.contains(PeerProtocol.nodeField), let arrival = S3Arrival.read(head, s3) {
         try crossOrigin.checkOrigin(head)
         return .s3(arrival)
       }
       try crossOrigin.checkPlainOrigin(head)
-      // As in S3. Plain HTTP has its own use for OPTIONS, but no signed URLs.
+      // This matches S3. The plain HTTP interface has its own use for OPTIONS, but has no signed URLs.
       if head.method == "OPTIONS", head.target.isSigned, !head.fields.contains("Access-Control-Request-Method") {
         throw Failure(.badRequest, "OPTIONS of a signed URL needs Origin and Access-Control-Request-Method")
       }
       manner.isPreflightOfRule = try crossOrigin.checkPreflight(head)
       return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
     } catch {
-      // Well-formed HTTP that asks for nothing we have; the connection goes on if there is no body to skip.
+      // The request is well-formed HTTP, but is refused. The connection stays open if there is no body to skip.
       return .refused(error)
     }
   } catch {

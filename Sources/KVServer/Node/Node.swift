@@ -30,15 +30,16 @@ package final class Node: Sendable {
   /// Opens the store and starts the threads, but serves nothing yet.
   ///
   /// - Parameters:
-  /// - configuration: The validated configuration.
-  /// - version: The version string of this build.
-  /// - openFilesMax: The process's limit on open descriptors.
-  /// - logger: The destination of all log messages. It must not block.
-  /// - droppedLogLines: Returns the number of lines that the logger has dropped.
-  /// - stateDirectory: Where the node records its store's identity, so that it never serves another store. May be nil.
-  /// - executors: The threads to use. If nil, the node creates its own.
-  /// - diskSystem: Finds the disks of `Disks=`.
-  /// - dial: Opens connections to other nodes.
+  ///     - configuration: The validated configuration.
+  ///     - version: The version string of this build.
+  ///     - openFilesMax: The process's limit on open descriptors.
+  ///     - logger: The destination of all log messages. It must not block.
+  ///     - droppedLogLines: Returns the number of lines that the logger has dropped.
+  ///     - stateDirectory: Where the node records its store's identity, so that it never serves another store in its
+  ///       place. If nil, nothing is recorded.
+  ///     - executors: The threads to use. If nil, the node creates its own.
+  ///     - diskSystem: Finds the disks of `Disks=`.
+  ///     - dial: Opens connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,

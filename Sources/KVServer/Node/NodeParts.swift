@@ -7,7 +7,8 @@ import KVStore
 import KVWire
 import Logging
 
-/// The state that the services of a node share, and how each service is put together from what it uses. No service holds this.
+/// The state that a node's services share, and the factory methods that assemble each service from its dependencies. No
+/// service holds this struct.
 struct NodeParts: Sendable {
   let version: String
   let logger: Logger
@@ -19,7 +20,7 @@ struct NodeParts: Sendable {
   let peers: PeerClient
   let disks: DiskSet
   let replica: Replica
-  /// Where the store was opened; a reload does not change that.
+  /// The path at which the store was opened. A reload does not change it.
   let dataPath: String
   private let stateDirectory: String?
   let metrics: Metrics
@@ -68,7 +69,7 @@ struct NodeParts: Sendable {
     incomplete = IncompleteValues(logger: logger)
   }
 
-  /// The same for one of the disks of `Disks=`, which shares what its host has once.
+  /// Opens the store of one of the disks of `Disks=`. Components that exist once per host are shared with `host`.
   init(_ configuration: Configuration, diskID: String, of host: NodeParts, _ executors: Executors) throws {
     var logger = host.logger
     logger[metadataKey: "disk"] = "\(configuration.nodeName)"
@@ -134,7 +135,8 @@ struct NodeParts: Sendable {
     SettingsRecord(values: values, exchange: replica.settings, founding: replica.layouts.founding)
   }
 
-  /// What this host's disks ask each other is neither counted nor in the access log: the client's request is.
+  /// Creates a connection server. Requests between this host's disks (`isLocal`) are excluded from the metrics and the
+  /// access log, where the client's request already appears.
   func makeServer(_ requests: RequestHandler, isLocal: Bool) -> ConnectionServer {
     var logger = logger
     if isLocal { logger.logLevel = .warning }
@@ -167,7 +169,7 @@ struct NodeParts: Sendable {
       rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
 
-  /// Those about one of the disks of `Disks=` alone.
+  /// Creates the notices that concern only one of the disks of `Disks=`.
   func makeDiskNotices() -> Notices {
     Notices(
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,

@@ -4,13 +4,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// What a node does for itself: once for the host, and once for each store.
+/// A node's background work. Some workers run once per host, and others once per store.
 extension NodeParts {
-  /// How often a store is looked at for what other programs want. Disks of `Disks=` may be dozens.
+  /// The interval at which a store is polled for requests from other programs. It is longer for the disks of `Disks=`,
+  /// of which there may be dozens.
   private var pollingPace: Duration { .seconds(MemberName.disk(of: current.value.configuration.nodeName) > 0 ? 5 : 1) }
 
   private func makeJoiningWorker(_ values: LargeValues) -> JoiningWorker {
-    // What it brings counts as moved only where it arrives.
+    // The imported bytes are counted as moved only by the host that receives them.
     let intake = Intake(
       current: current, values: values, settingsGate: replica.settingsGate, pace: MovePace(current, metrics) { _ in },
       isAwaited: { [joining] in joining.isAwaited($0) })
@@ -29,7 +30,8 @@ extension NodeParts {
       noteHang: { [layouts = replica.layouts] in layouts.state.withLock { $0.isFailing = true } },
       tell: { [health, store, layouts = replica.layouts] verdict in
         let (space, usage) = (health.space, store.usage.total.count)
-        // Half a block of each file is empty. Until values are counted, all that is on the disk must pass for them.
+        // On average, half a block of each file is empty. Until the values have been counted, all used space is
+        // attributed to them.
         let usedBytes = store.usage.isCounted ? usage.bytes + usage.values * 2048 : space.totalBytes - space.freeBytes
         let told = DiskSpace(
           mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.reserve.room(in: space))
@@ -39,7 +41,7 @@ extension NodeParts {
       })
   }
 
-  /// Does the work about the store, and that of the other workers, until the task is cancelled.
+  /// Runs the store's workers and `others` until the task is cancelled.
   func work(_ values: LargeValues, _ selfCheck: SelfCheck, and others: [PlacedWorker]) async {
     let joiningWorker = makeJoiningWorker(values)
     joining.setTaker { await joiningWorker.takeFirst($0) }
@@ -53,15 +55,15 @@ extension NodeParts {
         }
       }
     }
-    // It has the record, and that has it.
+    // Break the reference cycle between the worker and the record.
     joining.setTaker(nil)
   }
 
-  /// Leaves the store in order. Nothing is served after this.
+  /// Closes the store cleanly. Nothing may be served afterwards.
   func close() async {
     await replica.layouts.saveHistories()
     do throws(SystemError) { try store.close() } catch {
-      // The next start goes on from what was written before.
+      // The next start continues from the state that was written earlier.
       logger.warning("the data directory's file 'node' cannot be written: \(error)")
     }
   }
@@ -122,7 +124,7 @@ extension NodeParts {
       (disk, SumsKeeper(sums: PrefixSums(store.indexer), settings: replica.settings.copy)),
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
-      // Listings wait for it.
+      // Listings wait for this worker.
       (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace) { missed.note($0) }),
       (
         network,

@@ -6,7 +6,8 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// Has each kind of request carried out by the part of the node that can. Shared, as `ValueService` is.
+/// Dispatches each kind of request to the component that serves it. Like `ValueService`, one instance is shared by all
+/// connections.
 final class RequestHandler: DiskService {
   let current: CurrentCluster
   let values: LargeValues
@@ -22,13 +23,13 @@ final class RequestHandler: DiskService {
 
   var files: ValueService { values.singleFiles }
 
-  /// Where a request about a value goes; all else is this node's own affair.
+  /// Returns the route of a request about a value. All other requests are served by this node.
   static func route(_ arrival: Client.Arrival, _ topology: Topology) -> Topology.Route {
     guard case .request(.value(let request)) = arrival, request.options.blob == nil else { return .own(.alone) }
     return topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
   }
 
-  /// Carries a request out. `signature` is what another node has shown with it.
+  /// Executes a request. `signature` is the signature that another node sent with it, if any.
   nonisolated(nonsending) func answer(
     _ request: Request, _ route: Topology.Route, _ cluster: Cluster, _ signature: PeerSignature?,
     _ body: inout RequestBody
@@ -38,7 +39,7 @@ final class RequestHandler: DiskService {
     case .value(let request): return try await values.answer(request, route, cluster, &body)
     case .upload(let request): return try await uploads.answer(request, cluster, &body)
     case .node(.parts(let key), let mark):
-      // A node asks only to report that it has seen one of the parts fail.
+      // A node sends this request only to report that it has seen one of the parts fail.
       if mark != nil { try await values.examineForPeer(key) }
       return try await parts(of: key)
     case .node(.leftovers(let request), _):
@@ -57,7 +58,7 @@ final class RequestHandler: DiskService {
       }
       return Answer(await node.answer(request, cluster))
     case .versions(let request):
-      // A copy takes as long as the value is large.
+      // A restore copies the value, so its duration depends on the value's size.
       return try await body.keepInformed(if: request.isRestore) { [values] () async throws(ExchangeError) in
         try await VersionedValues(values: values).answer(request)
       }
@@ -71,14 +72,15 @@ final class RequestHandler: DiskService {
     }
   }
 
-  /// What a client, or the node with that mark, can read of a page. A host may have gone back to an earlier release after an import.
+  /// Returns the page in a form that a client, or the node identified by `mark`, can read. A host may have been
+  /// downgraded to an earlier release after an import.
   private func readable(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
     guard let mark else { return page.forClients }
     let isEarlier = cluster.topology.peer(named: mark.node).map { files.relay.peers.watch.lacks(.following, $0) }
     return isEarlier == true ? page.withoutMilliseconds() : page
   }
 
-  /// The list of a value's parts; nothing if it is one file, or there is none.
+  /// Returns the list of a value's parts. The response is empty if the value is a single file or does not exist.
   private func parts(of key: Key) async throws(ExchangeError) -> Answer {
     Answer(.text(String(decoding: try await values.partList(of: key)?.list.written ?? [], as: UTF8.self)))
   }

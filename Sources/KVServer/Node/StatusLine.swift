@@ -2,12 +2,12 @@ import KVCore
 import KVReplica
 import KVStore
 
-/// What `systemctl status` shows in a line.
+/// Builds the one-line status that `systemctl status` shows.
 struct StatusLine: Sendable {
   let current: CurrentCluster
   let status: OwnStatus
 
-  /// The line now.
+  /// Returns the current status line.
   func text(_ verdict: Health.Verdict) -> String {
     let impairment = verdict.reason.map { "Impaired: \($0). " } ?? ""
     let now = status.now(current.value)

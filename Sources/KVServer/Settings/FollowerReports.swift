@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// The reports of followers as the cluster keeps them. As a worker it reads them for this host's status.
+/// Stores and reads the followers' reports, which are kept in the cluster. As a worker, it polls them for this host's
+/// status.
 struct FollowerReports: Worker {
   private static let subject = "FOLLOWER"
 
@@ -26,12 +27,13 @@ struct FollowerReports: Worker {
     notices.report(outcomes)
   }
 
-  /// Reads the report of a prefix now, so that this host tells the latest.
+  /// Reads the report of a prefix immediately, so that this host shows the latest one.
   func refresh(_ prefix: [UInt8]) async throws(ExchangeError) {
     notices.report([prefix: .success(try await stored(prefix))])
   }
 
-  /// Refuses a report of another rule than the present one, or by another client than its follower.
+  /// Stores a follower's report. Refuses a report that belongs to a rule other than the current one, or that comes from
+  /// a client other than the rule's follower.
   func store(_ report: FollowerReport, of prefix: [UInt8], by tokenName: String?) async throws(ExchangeError) {
     guard let rule = followed.rules.first(where: { $0.prefix == prefix })?.following,
       rule.sinceMilliseconds == report.sinceMilliseconds, rule.tokenName == tokenName
@@ -40,7 +42,7 @@ struct FollowerReports: Worker {
     }
     var report = report
     report.receivedMilliseconds = Instant.wallMilliseconds
-    // A follower's clock that is ahead must not promise what is still to be written.
+    // A follower whose clock is ahead must not claim to be complete up to a future time.
     report.completeMilliseconds = report.completeMilliseconds.map { min($0, report.receivedMilliseconds) }
     if report.completeMilliseconds == nil, let last = try await stored(prefix),
       last.sinceMilliseconds == report.sinceMilliseconds
@@ -54,7 +56,8 @@ struct FollowerReports: Worker {
     notices.report([prefix: .success(report)])
   }
 
-  /// One that is damaged or cannot be understood promises nothing, and the next replaces it.
+  /// Reads the stored report of a prefix. A damaged or unparsable report counts as absent, and the next report replaces
+  /// it.
   private func stored(_ prefix: [UInt8]) async throws(ExchangeError) -> FollowerReport? {
     var request = ValueRequest(.get, Self.key(of: prefix))
     (request.consistency, request.options.isInternal) = (.majority, true)

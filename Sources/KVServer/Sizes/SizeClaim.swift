@@ -4,27 +4,29 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// The room that one write holds in the sizes of its key's prefixes. The write must `end` it.
+/// The bytes that one write has reserved in the quotas of its key's prefixes. The write must call `end` to release
+/// them.
 final class SizeClaim: Sendable {
-  /// The room of what the write replaces.
+  /// The quota that is freed by the value or part that the write replaces.
   struct Credit {
-    /// The same for all writes that replace the same value or part.
+    /// Identifies the replaced value or part. All writes that replace it use the same name.
     var name: [UInt8] = []
-    /// That takes a read, so it is asked only before a refusal.
+    /// Determines the credit. This requires a read, so it is called only when the write would otherwise be refused.
     var read: @Sendable () async throws(ExchangeError) -> Allowance = { .nothing }
   }
 
-  /// What a credit came to when it was read.
+  /// The amount of a credit at the time it was read.
   struct Allowance {
     static let nothing = Allowance(bytes: 0)
 
     var bytes: Int
-    /// The bytes are those of the write's own earlier attempt, which would stay as a version.
+    /// Whether the bytes belong to an earlier attempt of the same write, which would be kept as a version.
     var isOfRetry = false
   }
 
-  /// For a moment, a completed upload counts beside its parts, and a deleted value on its slower owner. Clients do not repeat
-  /// a refused write, so it waits while the use falls.
+  /// The pause between recounts of a full quota. For a moment, a completed upload is counted in addition to its parts,
+  /// and a deleted value is still counted on its slower owner. Clients do not retry a refused write, so the write waits
+  /// as long as the usage is falling.
   private static let settlingPause = Duration.milliseconds(250)
   private static let pausesMax = 20
 
@@ -35,7 +37,7 @@ final class SizeClaim: Sendable {
   private let credit: Credit
   private let state = Mutex<(claimedBytes: Int, endedBytes: Int, allowance: Allowance?)>((0, 0, nil))
 
-  /// Nil if no prefix of the key has a size.
+  /// Creates an empty claim. Returns nil if no prefix of the key has a quota.
   init?(of key: [UInt8], in ledger: SizeLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
     sizes = current.value.sizes.filter { key.starts(with: $0.prefix) }
     guard !sizes.isEmpty else { return nil }
@@ -46,7 +48,7 @@ final class SizeClaim: Sendable {
   /// Nil while the write has not needed its credit, or has none.
   var allowance: Allowance? { state.withLock { $0.allowance } }
 
-  /// Holds room for so many bytes in all, or refuses the write.
+  /// Grows the reservation to `byteCount` bytes in total, or throws if that would exceed a quota.
   func grow(to byteCount: Int) async throws(ExchangeError) {
     let totalBytes = min(byteCount, PrefixSize.byteCounts.upperBound)
     let addedBytes = totalBytes - state.withLock { $0.claimedBytes }
@@ -59,12 +61,13 @@ final class SizeClaim: Sendable {
     state.withLock { $0.claimedBytes = totalBytes }
   }
 
-  /// For the end of a body, which its client can hold back until the replaced value would be kept as a version.
+  /// Checks again that the credit still applies. Call this at the end of a body, which the client can delay until the
+  /// replaced value would be kept as a version.
   func confirmCredit() async throws(ExchangeError) {
     if allowance != nil { try await claimAfterCount(0, of: state.withLock { $0.claimedBytes }) }
   }
 
-  /// Leaves the first so many bytes to the next count.
+  /// Ends the reservation of the first `byteCount` bytes, which the next count will include.
   func end(upTo byteCount: Int) {
     state.withLock { state in
       let endedBytes = min(byteCount, state.claimedBytes)
@@ -77,13 +80,15 @@ final class SizeClaim: Sendable {
     if state.withLock({ $0.allowance.take() }) != nil { ledger.endCredit(of: credit.name) }
   }
 
-  /// With no bytes to add, it checks that those which are claimed still fit.
+  /// Recounts the usage and reserves `addedBytes`, or throws if they do not fit. With no bytes to add, checks that the
+  /// reserved bytes still fit.
   private func claimAfterCount(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) {
     var lastRoomBytes = Int.min
     for pauseCount in 0... {
       await ledger.recount(current.value.sizes.filter { key.starts(with: $0.prefix) })
       if ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: addedBytes) == nil { return }
-      // Another client may delete the value that gives a credit. So that is read after each count, and all bytes are claimed.
+      // Another client may delete the value that provides the credit. The credit is therefore read after each count,
+      // and all bytes are reserved.
       let creditBytes = try await readCredit()
       let neededBytes = totalBytes > creditBytes ? addedBytes - creditBytes : nil
       guard let full = ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: neededBytes) else { return }
@@ -106,7 +111,8 @@ final class SizeClaim: Sendable {
     }
   }
 
-  /// The administrator may have raised or removed a size to let a long upload end.
+  /// The claim's quotas with their current limits. An administrator may have raised or removed a quota to let a long
+  /// upload finish.
   private var presentSizes: [PrefixSize] {
     let all = current.value.sizes
     return sizes.map { size in

@@ -4,25 +4,27 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// This host's accounts of the prefixes with a size. Writes claim room in it, and `SizeCounter` brings the counts.
+/// This host's accounts of the prefixes that have a quota. Writes reserve bytes in the accounts, and `SizeCounter`
+/// supplies the counted usage.
 final class SizeLedger: Sendable {
-  /// How long a request waits for a count. It then uses the last one.
+  /// How long a request waits for a new count before it uses the previous one.
   private static let patience = SizeAccount.gracePeriod + .seconds(2)
-  /// How many writes of one key may count on the room of its value at once: an attempt that hangs, and its retry.
+  /// The number of concurrent writes to one key that may use its value's size as a credit: an attempt that hangs, and
+  /// its retry.
   private static let creditsMax = 2
 
-  /// A request waits for a count.
+  /// Signalled when a request is waiting for a count.
   let demand = Event()
   private let counted = Event()
   private let accounts = Mutex<[[UInt8]: SizeAccount]>([:])
   private let creditCounts = Mutex<[[UInt8]: Int]>([:])
 
-  /// The uses by the last counts, of those sizes that have one.
+  /// Returns the usage from the latest count, for each of the quotas that has been counted.
   func uses(of sizes: [PrefixSize]) -> [SizeUse] {
     accounts.withLock { accounts in sizes.compactMap { accounts[$0.prefix]?.countedUse(of: $0) } }
   }
 
-  /// Waits for counts that have all writes which have ended by now, at any host.
+  /// Waits for counts that include every write that has finished by now, on any host.
   func recount(_ sizes: [PrefixSize]) async {
     guard !sizes.isEmpty else { return }
     let numbers = accounts.withLock { accounts in
@@ -36,7 +38,7 @@ final class SizeLedger: Sendable {
 
   // MARK: Writes
 
-  /// Claims room in all the sizes, if that needs no new count.
+  /// Reserves the bytes in all the quotas if no new count is needed for that. Returns whether they were reserved.
   func claimIfTrusted(bytes: Int, in sizes: [PrefixSize]) -> Bool {
     accounts.withLock { [now = Instant.now] accounts in
       guard sizes.allSatisfy({ accounts[$0.prefix]?.isTrusted(forBytes: bytes, of: $0, at: now) == true }) else {
@@ -47,7 +49,8 @@ final class SizeLedger: Sendable {
     }
   }
 
-  /// Claims room in all the sizes, or returns the one that has less than `neededBytes` left; nil for these if any room will do.
+  /// Reserves the bytes in all the quotas and returns nil, or returns the usage of a quota that has less than
+  /// `neededBytes` left. If `neededBytes` is nil, the reservation always succeeds.
   func claim(bytes: Int, in sizes: [PrefixSize], neededBytes: Int?) -> SizeUse? {
     accounts.withLock { accounts in
       let uses = sizes.map { accounts[$0.prefix, default: SizeAccount()].claimedUse(of: $0) }
@@ -61,7 +64,8 @@ final class SizeLedger: Sendable {
     accounts.withLock { for size in sizes { $0[size.prefix]?.endClaim(bytes: bytes) } }
   }
 
-  /// False if the key has too many such writes. Otherwise `endCredit` must follow.
+  /// Registers a write that uses the key's credit. Returns false if the key has too many such writes. Otherwise the
+  /// caller must call `endCredit` later.
   func beginCredit(of key: [UInt8]) -> Bool {
     creditCounts.withLock { counts in
       guard counts[key, default: 0] < Self.creditsMax else { return false }

@@ -41,8 +41,8 @@ extension DiskKeeper {
     }
   }
 
-  /// The remounted devices to reopen: read-only sources that have become writable, and disks that hold only copies,
-  /// whose values can move only if the disk is opened as a source.
+  /// The remounted devices to reopen: read-only sources that have become writable, and disks that hold the only copy of
+  /// their values, which can move only if the disk is opened as a source.
   var remountedDevices: [String] {
     outages.keys.compactMap { runs[$0] }.filter { run in
       guard run.failedSync == nil, let store = run.node?.parts.store, store.isRemounted.load(ordering: .relaxed) else {
