@@ -35,8 +35,7 @@ package final class Node: Sendable {
   ///     - openFilesMax: The process's limit on open descriptors.
   ///     - logger: The destination of all log messages. It must not block.
   ///     - droppedLogLines: Returns the number of lines that the logger has dropped.
-  ///     - stateDirectory: Where the node records its store's identity, so that it never serves another store in its
-  ///       place. If nil, nothing is recorded.
+  ///     - stateDirectory: If set, the node records its store there, so that it never serves another one instead.
   ///     - executors: The threads to use. If nil, the node creates its own.
   ///     - diskSystem: Finds the disks of `Disks=`.
   ///     - dial: Opens connections to other nodes.
