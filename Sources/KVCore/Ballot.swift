@@ -1,24 +1,23 @@
 import KVHTTP
 
-/// The number that a layout gives to one disk, and never again to another. Votes are counted by it: what a host is called
-/// says nothing about what its disk remembers.
+/// The number that the layout assigns to one disk and never reuses. Votes are counted by member rather than by host
+/// name, because a host can keep its name while its disk has lost the voting state.
 package struct Member: Hashable, Comparable, Sendable {
-  /// The number; 0 is no member's.
+  /// The member's number. 0 is never assigned.
   package let number: UInt16
 
   package init(_ number: UInt16) { self.number = number }
 
-  /// By number.
   package static func < (left: Member, right: Member) -> Bool { left.number < right.number }
 }
 
-/// The rank of a round (Lamport's ballot number). No two rounds ever have the same one, for each counts up from all that
-/// its member has seen and bears that member's number.
+/// The number that orders consensus rounds (Lamport's ballot number). No two rounds have the same ballot, because each
+/// ballot exceeds all that its member has seen and includes that member's number.
 package struct Ballot: Hashable, Comparable, Sendable {
-  /// Microseconds of the wall clock, or one more than the highest seen where that is higher. A wrong clock makes rounds
-  /// slower, never wrong.
+  /// The wall-clock time in microseconds, or one more than the highest counter seen if that is greater. A wrong clock
+  /// can slow rounds down but does not affect correctness.
   package let counter: UInt64
-  /// Whose round it is.
+  /// The member that runs the round.
   package let member: Member
 
   package init(counter: UInt64, member: Member) {
@@ -26,23 +25,23 @@ package struct Ballot: Hashable, Comparable, Sendable {
     self.member = member
   }
 
-  /// Below every ballot: that of what was never written.
+  /// The lowest ballot, which stands for a value that was never written.
   package static let none = Ballot(counter: 0, member: Member(0))
 
-  /// The highest of a counter.
+  /// Returns the highest ballot that has the given counter.
   package static func last(of counter: UInt64) -> Ballot { Ballot(counter: counter, member: Member(.max)) }
 
-  /// By counter, then by member.
+  /// Orders ballots by counter, then by member.
   package static func < (left: Ballot, right: Ballot) -> Bool {
     (left.counter, left.member.number) < (right.counter, right.member.number)
   }
 }
 
-/// Names the bytes of one upload. Equal names mean equal bytes, wherever they lie.
+/// Identifies the bytes of one upload. Copies with equal IDs have equal bytes, wherever they are stored.
 package struct VersionID: Hashable, Sendable {
-  /// The member that took the upload in.
+  /// The member that received the upload.
   package let member: Member
-  /// Unique at that member.
+  /// A number that is unique for that member.
   package let counter: UInt64
 
   package init(member: Member, counter: UInt64) {
@@ -50,7 +49,7 @@ package struct VersionID: Hashable, Sendable {
     self.counter = counter
   }
 
-  /// Reads `text`.
+  /// Parses the format of `text`.
   package init?(_ text: String) {
     let words = text.split(separator: " ")
     guard words.count == 2, let member = Int(decimalDigits: String(words[0])).flatMap(UInt16.init(exactly:)),
@@ -59,6 +58,6 @@ package struct VersionID: Hashable, Sendable {
     self.init(member: Member(member), counter: counter)
   }
 
-  /// As a field names it: the member's number and the counter.
+  /// The ID as it appears in a header field: the member's number and the counter.
   package var text: String { "\(member.number) \(counter)" }
 }

@@ -1,10 +1,11 @@
-/// What one node asks of another about a blob: the bytes of one write, whether they are staged or accepted. No owner votes on it.
+/// A request from one node to another about a blob, which is the bytes of one write, whether staged or accepted. The
+/// owners do not vote on such a request.
 package struct BlobRequest: Equatable, Sendable {
   package enum Action: Equatable, Sendable {
     case read
     /// Reads from an offset to the end, also while the blob is still arriving.
     case follow(from: Int)
-    /// A reader has received wrong bytes, so the copy is to be checked.
+    /// Requests verification of the copy, because a reader has received wrong bytes from it.
     case verify
     case stage(Staging)
     /// Stages a blob that is made of the values that the body lists.
@@ -12,7 +13,7 @@ package struct BlobRequest: Equatable, Sendable {
     case discard
   }
 
-  /// How the bytes of a blob arrive.
+  /// Options that describe how the bytes of a staged blob arrive.
   package struct Staging: Equatable, Sendable {
     /// Whether the sender computes the wanted digests, and sends them after the bytes.
     package var hasDigestTrailer = false
@@ -29,7 +30,7 @@ package struct BlobRequest: Equatable, Sendable {
 }
 
 extension ValueRequest {
-  /// A request about a blob of that key.
+  /// Creates a request about a blob of `key`.
   package init(_ action: BlobRequest.Action, blob id: VersionID, of key: Key) {
     switch action {
     case .read, .follow: self.init(.get, key)
@@ -40,7 +41,7 @@ extension ValueRequest {
     options.peerOperation = .blob(BlobRequest(action, id))
   }
 
-  /// Nil unless another node brings a blob.
+  /// The staging options if this request stages a blob for another node, otherwise nil.
   package var staging: BlobRequest.Staging? {
     if case .stage(let staging)? = options.blob?.action { staging } else { nil }
   }

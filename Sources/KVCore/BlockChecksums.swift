@@ -1,4 +1,5 @@
-/// The checksums of a value's blocks, which all have one size but for the last. They let a range be verified without the rest.
+/// The checksums of a value's blocks, which allow a range to be verified without reading the whole value. All blocks
+/// except the last have the same size.
 package struct BlockChecksums: Equatable, Sendable {
   private static let blockBytesMin = 1 << 20
   private static let countMax = 8192
@@ -6,28 +7,28 @@ package struct BlockChecksums: Equatable, Sendable {
   /// The length of the value.
   package let byteCount: Int
   package let blockBytes: Int
-  /// Those of the first blocks, in order.
+  /// The checksums of the leading blocks, in order. Later blocks may have none yet.
   package var checksums: [ValueChecksum] = []
 
-  /// The blocks of a value of that length, without a checksum yet.
+  /// Chooses the block size for a value of the given length. The list of checksums starts empty.
   package init(byteCount: Int) {
     (self.byteCount, blockBytes) = (byteCount, max(Self.blockBytesMin, (byteCount - 1) / Self.countMax + 1))
   }
 
-  /// A value as one block. Without a checksum nothing is verified.
+  /// Treats the whole value as one block. If `checksum` is nil, nothing is verified.
   package init(whole checksum: ValueChecksum?, byteCount: Int) {
     (self.byteCount, blockBytes, checksums) = (byteCount, max(byteCount, 1), checksum.map { [$0] } ?? [])
   }
 
-  /// The offsets of all blocks that a range touches.
+  /// Returns `offsets` extended to block boundaries.
   package func covering(_ offsets: Range<Int>) -> Range<Int> {
     offsets.lowerBound / blockBytes * blockBytes..<end(ofBlockAt: max(offsets.upperBound - 1, 0))
   }
 
-  /// Where the block ends in which an offset lies.
+  /// Returns the end offset of the block that contains `offset`.
   package func end(ofBlockAt offset: Int) -> Int { min((offset / blockBytes + 1) * blockBytes, byteCount) }
 
-  /// The checksum of the block in which an offset lies, if it is known.
+  /// Returns the checksum of the block that contains `offset`, if it is known.
   package func checksum(ofBlockAt offset: Int) -> ValueChecksum? {
     offset / blockBytes < checksums.count ? checksums[offset / blockBytes] : nil
   }

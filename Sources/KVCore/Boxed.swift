@@ -1,4 +1,5 @@
-/// A value on the heap, for what few instances of a type have: the others are passed from hand to hand with one word in its place.
+/// Stores a value on the heap. Use it for a rarely present property, which then adds only one word to the instances
+/// that lack it and keeps them cheap to copy.
 package indirect enum Boxed<Value: Hashable & Sendable>: Hashable, Sendable {
   case some(Value)
 

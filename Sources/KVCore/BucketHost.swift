@@ -1,8 +1,8 @@
 import KVHTTP
 
 extension HTTPRequestHead {
-  /// The bucket in a host name such as `bucket.domain` or `bucket.domain:port`. S3's requests and the rules about origins must
-  /// agree on it.
+  /// Returns the bucket in a host name such as `bucket.domain` or `bucket.domain:port`. S3 request parsing and the
+  /// cross-origin rules must agree on the bucket.
   package func bucketInHost(below domain: String) -> String? {
     let name = (fields["Host"] ?? "").prefix { $0 != ":" }.lowercased()
     let suffix = ".\(domain.lowercased())"

@@ -1,9 +1,9 @@
-/// Writes numbers, texts and lists one after the other, as nodes send them to each other and keep them in files. Integers
-/// are big-endian; whatever has no fixed length begins with its length.
+/// Serializes numbers, strings and lists in the binary format of peer messages and stored files. Integers are
+/// big-endian, and every item of variable length is preceded by its length.
 package struct ByteWriter: Sendable {
   package private(set) var bytes: [UInt8] = []
 
-  /// Most messages need no more room than is reserved here.
+  /// Reserves enough capacity for most messages.
   package init() { bytes.reserveCapacity(192) }
 
   package mutating func write(_ value: UInt8) { bytes.append(value) }
@@ -24,7 +24,7 @@ package struct ByteWriter: Sendable {
     }
   }
 
-  /// Bytes of any length that the reader is ready for.
+  /// Writes the bytes preceded by their count, which must not exceed the limit that the reader applies.
   package mutating func write(_ value: [UInt8]) {
     write(UInt32(value.count))
     bytes += value
@@ -58,9 +58,9 @@ package struct ByteWriter: Sendable {
   }
 }
 
-/// Reads what a `ByteWriter` wrote, and trusts none of it.
+/// Deserializes the output of a `ByteWriter`, treating it as untrusted input.
 package struct ByteReader: Sendable {
-  /// Bytes that no writer wrote so.
+  /// The error for input that is not a valid encoding.
   package struct Malformed: Error, Equatable, CustomStringConvertible {
     package let description: String
 
@@ -68,7 +68,7 @@ package struct ByteReader: Sendable {
   }
 
   private let all: [UInt8]
-  /// The offsets of what has not been read yet.
+  /// The offsets of the unread bytes.
   private var rest: Range<Int>
 
   package init(_ bytes: [UInt8]) { (all, rest) = (bytes, bytes.indices) }
@@ -96,14 +96,14 @@ package struct ByteReader: Sendable {
 
   package mutating func signed64() throws(Malformed) -> Int64 { Int64(bitPattern: try integer64()) }
 
-  /// At most so many bytes.
+  /// Reads a length-prefixed byte array of at most `max` bytes.
   package mutating func bytes(max: Int) throws(Malformed) -> [UInt8] {
     let count = Int(try integer32())
     guard count <= max else { throw Malformed("\(count) bytes where at most \(max) belong") }
     return Array(all[try take(count)])
   }
 
-  /// UTF-8 of at most so many bytes.
+  /// Reads a UTF-8 string of at most `max` bytes.
   package mutating func text(max: Int) throws(Malformed) -> String {
     guard let text = String(validating: try bytes(max: max), as: UTF8.self) else {
       throw Malformed("a text that is not UTF-8")
@@ -111,7 +111,7 @@ package struct ByteReader: Sendable {
     return text
   }
 
-  /// At most so many elements.
+  /// Reads a list of at most `max` elements.
   package mutating func list<Element>(
     max: Int, _ each: (inout ByteReader) throws(Malformed) -> Element
   ) throws(Malformed) -> [Element] {
@@ -128,24 +128,23 @@ package struct ByteReader: Sendable {
     try bool() ? try some(&self) : nil
   }
 
-  /// A number that a node has counted up to. Those that are so high that counting on from them could overflow are
-  /// refused.
+  /// Reads a counter. Rejects values so high that further increments could overflow.
   package mutating func count() throws(Malformed) -> UInt64 {
     let count = try integer64()
     guard count <= Self.countMax else { throw Malformed("the number \(count)") }
     return count
   }
 
-  /// Microseconds last until the year 148,000 with it.
+  /// Large enough for a time in microseconds until the year 148,000.
   private static let countMax: UInt64 = 1 << 62
 
-  /// A host's name.
+  /// Reads and validates a host name.
   package mutating func hostName() throws(Malformed) -> String {
     let text = try text(max: NodeName.bytesMax)
     do throws(SettingError) { return try NodeName.parse(text) } catch { throw Malformed("a name that is not a host's") }
   }
 
-  /// The name of a host, or of one of its disks.
+  /// Reads and validates the name of a host or of one of its disks.
   package mutating func memberName() throws(Malformed) -> String {
     let text = try text(max: NodeName.bytesMax + 3)
     guard MemberName.isValid(text) else { throw Malformed("a name that is not a host's") }
@@ -180,7 +179,8 @@ package struct ByteReader: Sendable {
   }
 }
 
-/// A flag that also says whether more follows at the end. An earlier release refuses the byte if it does.
+/// Encodes a flag in one byte with a second bit, which announces additional fields at the end. Earlier releases reject
+/// the byte if that bit is set.
 extension ByteWriter {
   package mutating func write(flag: Bool, hasMore: Bool) { write(UInt8((flag ? 1 : 0) | (hasMore ? 2 : 0))) }
 }
@@ -194,11 +194,11 @@ extension ByteReader {
 }
 
 extension Array<UInt8> {
-  /// Bytes that no attacker can guess (getrandom(2)).
+  /// Returns cryptographically secure random bytes (getrandom(2)).
   package static func random(count: Int) -> [UInt8] {
     var word: UInt64 = 0
     return (0..<count).map { index in
-      // Each draw is a system call.
+      // Each random word costs a system call, so all eight of its bytes are used.
       word = index.isMultiple(of: 8) ? .random(in: .min ... .max) : word >> 8
       return UInt8(truncatingIfNeeded: word)
     }

@@ -1,37 +1,37 @@
 import KVHTTP
 
-/// What a value is made of: parts of other values, which lie beside it.
+/// Describes a value as a concatenation of ranges of other values that are stored on the same node.
 ///
-/// Written it is a line a part: the key, percent-encoded, the source's entity tag without its quotes, and its first and
-/// last offset.
+/// The text form has one line per part: the percent-encoded key, the source's entity tag without quotes, and the first
+/// and last offset.
 package struct Composition: Equatable, Sendable {
-  /// The most parts that a value is made of.
+  /// The maximum number of parts in a value.
   package static let partsMax = 10_000
-  /// The most bytes that the lines have together.
+  /// The maximum size of the text form.
   package static let writtenBytesMax = 16 << 20
 
-  /// A part of another value, which must be the one that the checksum tells.
+  /// A range of a source value. The source must have the given checksum.
   package struct Part: Equatable, Sendable {
     package let key: Key
     package let checksum: ValueChecksum
     package let offsets: Range<Int>
 
-    /// So much of that value; not nothing.
+    /// `offsets` must not be empty.
     package init(of key: Key, _ checksum: ValueChecksum, _ offsets: Range<Int>) {
       (self.key, self.checksum, self.offsets) = (key, checksum, offsets)
     }
   }
 
-  /// In the order in which they follow each other.
+  /// The parts in the order of concatenation.
   package let parts: [Part]
 
-  /// A value of these parts; without any it is empty.
+  /// An empty list describes an empty value.
   package init(_ parts: [Part]) { self.parts = parts }
 
-  /// How many bytes the value has.
+  /// The length of the composed value.
   package var byteCount: Int { parts.reduce(0) { $0 + $1.offsets.count } }
 
-  /// The lines.
+  /// The text form, with one line per part.
   package var written: [UInt8] {
     var text: [UInt8] = []
     for part in parts {
@@ -41,7 +41,7 @@ package struct Composition: Equatable, Sendable {
     return text
   }
 
-  /// Reads the lines, or says which is wrong.
+  /// Parses the text form. The error identifies the invalid line.
   package init(parsing text: [UInt8]) throws(HTTPSyntaxError) {
     var parts: [Part] = []
     var byteCount = 0

@@ -1,30 +1,29 @@
-/// How much of a disk was in use over the last month, from which follows when it will be full.
+/// Samples of a disk's used space over the last month, which predict when the disk will be full.
 package struct DiskGrowth: Equatable, Sendable {
   private struct Sample: Equatable {
     let seconds: Int
     let usedBytes: Int
   }
 
-  /// How long between two samples. A month of them is kept.
+  /// The interval between samples. One month of samples is kept.
   private static let intervalSeconds = 6 * 3600
   private static let samplesMax = 120
   private static let daySeconds = 24 * 3600
-  /// What less than two days tell is chance.
+  /// Samples that span less than two days are too noisy for a prediction.
   private static let spanSecondsMin = 2 * daySeconds
   private static let title = "kvnode growth 1"
 
-  /// The most bytes that `text` has.
+  /// The maximum size of `text`.
   package static let bytesMax = 8 << 10
 
-  /// The earliest one is first.
+  /// The samples, oldest first.
   private var samples: [Sample] = []
 
-  /// Nothing is known yet.
   package init() {}
 
-  /// Takes a sample if the last one is old enough. Returns whether it did. Times are seconds since 1970.
+  /// Records a sample if the previous one is old enough, and returns whether it did. Times are seconds since 1970.
   package mutating func take(usedBytes: Int, at seconds: Int) -> Bool {
-    // The clock was put back.
+    // Discards samples from the future, in case the clock was set back.
     samples.removeAll { $0.seconds > seconds }
     if let last = samples.last, seconds - last.seconds < Self.intervalSeconds { return false }
     samples.append(Sample(seconds: seconds, usedBytes: usedBytes))
@@ -32,8 +31,8 @@ package struct DiskGrowth: Equatable, Sendable {
     return true
   }
 
-  /// How many days it takes until so many more bytes are in use (least squares); nil if that is not known or not to be expected
-  /// within ten years.
+  /// Estimates by least squares the number of days until `freeBytes` are used up. Returns nil if there is too little
+  /// data, or if that is not expected within ten years.
   package func days(untilUsed freeBytes: Int) -> Int? {
     guard let first = samples.first, let last = samples.last, last.seconds - first.seconds >= Self.spanSecondsMin else {
       return nil
@@ -49,12 +48,12 @@ package struct DiskGrowth: Equatable, Sendable {
     return Int(Double(max(freeBytes, 0)) / bytesPerDay)
   }
 
-  /// The samples as a file has them: docs/internals/formats.md specifies it.
+  /// The samples in the file format that docs/internals/formats.md specifies.
   package var text: String {
     samples.reduce(into: "\(Self.title)\n") { $0 += "\($1.seconds) \($1.usedBytes)\n" }
   }
 
-  /// Reads such a file; nil for anything else.
+  /// Parses the format of `text`. Returns nil for invalid input.
   package init?(parsing text: String) {
     var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
     guard lines.first == Self.title[...], lines.popLast() == "", lines.count <= Self.samplesMax + 1 else { return nil }

@@ -1,18 +1,19 @@
 import KVHTTP
 
-/// What a host with `Disks=` tells of one of its disks.
+/// The status that a host with `Disks=` reports for one of its disks.
 package struct DiskStatus: Equatable, Sendable {
-  /// Programs rely on the raw values.
+  /// The condition of a disk. Other programs rely on the raw values.
   package enum State: String, CaseIterable, Sendable {
     case ok, filling, draining, slow, full, starting, missing, failed, hanging, removed
     case givenUp = "given_up"
 
-    /// Whether its values can be read.
+    /// Whether the disk's values can be read.
     package var serves: Bool { [.ok, .filling, .draining, .slow, .full].contains(self) }
 
     package var words: String { self == .givenUp ? "given up" : rawValue }
 
-    /// The state of a disk with these problems. A slow disk counts as settled, so that must not hide that values are yet to move.
+    /// Returns the state adjusted for the disk's problems. `slow` replaces only `ok`, because a slow disk counts as
+    /// settled and would otherwise hide that values still have to move.
     package func considering(_ problems: [Problem.Code]) -> State {
       guard serves else { return self }
       if problems.contains(.diskFailed) { return .failed }
@@ -21,10 +22,10 @@ package struct DiskStatus: Equatable, Sendable {
     }
   }
 
-  /// 0 for the data directory.
+  /// The disk's number; 0 for the data directory.
   package let number: Int
   package var state: State
-  /// Where and what it was when it was last seen; empty if that is not known.
+  /// The disk's path, device and serial number when it was last seen. Each is empty if unknown.
   package let path: String
   package let device: String
   package let serialNumber: String
@@ -34,7 +35,7 @@ package struct DiskStatus: Equatable, Sendable {
   package var totalBytes = 0
   /// How long a sync usually takes.
   package var syncMicroseconds = 0
-  /// How often it has gone out of service, or had a damaged value, since the node started.
+  /// How often the disk has gone out of service or had a damaged value since the node started.
   package var errorCount = 0
 
   package init(number: Int, state: State, path: String, device: String, serialNumber: String) {
@@ -48,12 +49,13 @@ package struct DiskStatus: Equatable, Sendable {
     ]
   }
 
-  /// Nil if it is no flat object with a number. A state of a later release is taken for a failure.
+  /// Returns nil unless `text` is a flat JSON object with a disk number. A state that only a later release knows is
+  /// read as `failed`.
   init?(parsing text: String) {
     guard let object = try? FlatJSONObject(parsing: Array(text.utf8)), let number = object.integer("disk") else {
       return nil
     }
-    // The texts go to a terminal.
+    // Sanitized because the strings are printed to a terminal.
     let text = { (name: String) in PrintableText.sanitize((object.string(name) ?? "").utf8) }
     self.init(
       number: number, state: State(rawValue: text("state")) ?? .failed, path: text("path"), device: text("device"),
@@ -72,7 +74,7 @@ package struct DiskStatus: Equatable, Sendable {
     return object
   }
 
-  /// What tells the administrator which drive it is: `/mnt/disk2, /dev/sdc, serial number ZL2A7`.
+  /// Identifies the drive for the administrator: `/mnt/disk2, /dev/sdc, serial number ZL2A7`.
   package var whereabouts: String {
     [path, device, serialNumber.isEmpty ? "" : "serial number \(serialNumber)"].filter { !$0.isEmpty }.joined(
       separator: ", ")
@@ -80,13 +82,13 @@ package struct DiskStatus: Equatable, Sendable {
 }
 
 extension NodeStatus {
-  /// The host's members of the layout that can be read, by `MemberName`.
+  /// The host's readable stores, each named by its `MemberName`.
   package var stores: [(name: String, freeBytes: Int, takesValues: Bool)] {
     guard !disks.isEmpty else { return [(node, freeBytes, takesValues)] }
     return disks.filter(\.state.serves).map { (MemberName.of(node, disk: $0.number), $0.freeBytes, $0.state != .full) }
   }
 
-  /// Counts in the status of one of the host's disks.
+  /// Merges the status of one of the host's disks into this status.
   package mutating func add(_ disk: NodeStatus) {
     let sums: [WritableKeyPath<NodeStatus, Int>] = [
       \.values, \.bytes, \.freeBytes, \.totalBytes, \.uncountedParts, \.savedBytes, \.oldVersions, \.oldVersionBytes,
@@ -104,7 +106,7 @@ extension NodeStatus {
 }
 
 extension NodeStatus {
-  /// Adds all but the name, as kvctl prints it.
+  /// Adds all fields except the node's name, as kvctl prints them.
   package func addDetails(to object: inout JSONObject) {
     addFlatDetails(to: &object)
     if !disks.isEmpty { object.add("disks", disks.map(\.json)) }

@@ -1,12 +1,12 @@
 import KVHTTP
 
-/// What the kvctl of the first release expects, which would take today's answers for failures. It is recognised by `User-Agent`; that of
-/// the next release calls itself the same, and understands both.
+/// Compatibility with the kvctl of the first release, which would treat the current responses as failures. That kvctl
+/// is recognised by its `User-Agent`. The next release sends the same value, but understands both forms.
 package enum EarlierClient {
-  /// Whether a request comes from it.
+  /// Returns whether a request comes from the first release's kvctl.
   package static func isAsking(_ fields: HTTPFields) -> Bool { fields["User-Agent"] == "kvctl/0.1.0" }
 
-  /// The fields of an answer as it reads them: its entity tags are bare digits.
+  /// Returns the response fields in the form that this client expects, in which entity tags are bare digits.
   package static func translated(_ fields: HTTPFields) -> HTTPFields {
     guard let tag = fields["ETag"], let checksum = ValueChecksum(entityTag: tag.dropFirst().dropLast()) else {
       return fields
@@ -18,7 +18,7 @@ package enum EarlierClient {
 }
 
 extension ListPage {
-  /// `{"keys":[…],"next":…}`, which is all that it reads.
+  /// The page as `{"keys":[…],"next":…}`, the only form that the first release's kvctl reads.
   var keysAlone: [UInt8] {
     var keys: [String] = []
     for case .value(let value) in entries {

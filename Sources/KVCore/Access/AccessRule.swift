@@ -1,11 +1,11 @@
-/// What a host demands of clients on other machines, in a word that hosts compare. It gives away no token, no hash, no secret and
-/// no prefix.
+/// A one-word summary of what a host requires of clients on other machines, so that hosts can compare their policies.
+/// The word reveals no access key, hash, secret or prefix.
 package enum AccessRule: String, Sendable {
-  /// No token.
+  /// No access key is required.
   case open
-  /// A token, except for what `Anonymous=` allows.
+  /// An access key is required, except for what `Anonymous=` allows.
   case tokens
-  /// `Anonymous=` limits all clients alike: there are no tokens.
+  /// There are no access keys, and `Anonymous=` limits all clients alike.
   case anonymous
 }
 

@@ -3,21 +3,21 @@ import KVHTTP
 /// The secret by which the nodes of a cluster recognise each other. docs/by-hand.md specifies the
 /// file that has it.
 package struct ClusterSecret: Sendable, Equatable {
-  /// The shortest key; 32 random bytes in hexadecimal or base64 are longer.
+  /// The minimum length of a key. 32 random bytes in hexadecimal or base64 are longer than this.
   static let keyBytesMin = 32
   static let keyBytesMax = 1024
-  /// One to sign with, and those that are on their way in or out.
+  /// Allows for the signing key and for keys that are being introduced or retired.
   static let keysMax = 4
 
   private static let unsigned = "unsigned"
 
-  /// The first signs; each is good for what comes.
+  /// The first key signs outgoing requests. Incoming requests may be signed with any key.
   package let keys: [[UInt8]]
-  /// Whether nodes that sign nothing pass too, until all of them have the secret.
+  /// Whether unsigned requests from peers are accepted too, which is needed until all nodes have the secret.
   package let acceptsUnsigned: Bool
 
-  /// Reads the file's contents: a key a line, and `unsigned` for the time until all nodes have it. `name` is the file's,
-  /// for messages, which say nothing of what is in it.
+  /// Parses the secret file: one key per line, and optionally the line `unsigned` until all nodes have the secret.
+  /// `name` is the file name for error messages, which never quote the file's contents.
   package init(parsing contents: [UInt8], named name: String) throws(ConfigurationError) {
     var keys: [[UInt8]] = []
     var acceptsUnsigned = false
@@ -47,7 +47,7 @@ package struct ClusterSecret: Sendable, Equatable {
   }
 }
 
-/// Bytes that are compared to the last, so that the time tells nothing of where they differ.
+/// Compares all bytes even after a mismatch, so that the running time does not reveal where the arrays differ.
 package func areEqualInConstantTime(_ one: [UInt8], _ other: [UInt8]) -> Bool {
   one.count == other.count && zip(one, other).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
 }

@@ -1,20 +1,22 @@
 import KVHTTP
 
-/// What a request says of who asks. Each connection holds the last one, so it is small.
+/// The proof of identity that a request presents. Each connection keeps its latest credential, so the type is kept
+/// small.
 package indirect enum Credential: Sendable, Equatable {
-  /// Nothing.
+  /// The request presents no credential.
   case none
-  /// A token's text, and the name that came with it, where one did.
+  /// The text of an access key, and the user name if one was sent with it.
   case token(String, name: String? = nil)
-  /// What was given to the holder of a token for one value.
+  /// A signed pass that was issued to the holder of an access key for reading one value.
   case pass(ReadPass)
-  /// Something that cannot be understood, and why.
+  /// A credential that cannot be parsed, with the reason.
   case unusable(reason: String)
 
-  /// How a client that shows nothing is told what could be shown: the values of WWW-Authenticate (RFC 9110 section 11.6.1).
+  /// The values of WWW-Authenticate, which list the accepted schemes for a client without a credential (RFC 9110
+  /// section 11.6.1).
   package static let challenges = ["Bearer realm=\"kvnode\"", "Basic realm=\"kvnode\", charset=\"UTF-8\""]
 
-  /// What a head shows: the Authorization field or, where there is none, a pass in the query.
+  /// Reads the credential from the Authorization field or, if that is absent, from a pass in the query.
   package init(_ head: HTTPRequestHead) {
     self.init(head.fields)
     guard case .none = self, let query = head.target.query, query.starts(with: "\(ReadPass.parameter)=".utf8) else {
@@ -23,7 +25,8 @@ package indirect enum Credential: Sendable, Equatable {
     self = ReadPass(head).map(Credential.pass) ?? .unusable(reason: "the query has no pass, or something besides")
   }
 
-  /// Reads the Authorization field: `Bearer` (RFC 6750 section 2.1), or `Basic` (RFC 7617), whose password is the token.
+  /// Reads the Authorization field: `Bearer` (RFC 6750 section 2.1), or `Basic` (RFC 7617) with the access key as the
+  /// password.
   package init(_ fields: HTTPFields) {
     let values = fields.all("Authorization")
     guard let value = values.first else {

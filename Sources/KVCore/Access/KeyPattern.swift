@@ -1,5 +1,5 @@
-/// A pattern with wildcards for what follows a prefix in a key. It is matched in one pass over the key, with a bit for each of its
-/// places (Baeza-Yates and Gonnet, "A new approach to text searching", 1992).
+/// A wildcard pattern for the part of a key that follows a prefix. Matching takes one pass over the key and uses one
+/// bit per pattern position (Baeza-Yates and Gonnet, "A new approach to text searching", 1992).
 package struct KeyPattern: Hashable, Sendable {
   package enum Element: Hashable, Sendable {
     case byte(UInt8)
@@ -9,19 +9,20 @@ package struct KeyPattern: Hashable, Sendable {
     case anyText
   }
 
-  /// The most elements besides `*`.
+  /// The maximum number of elements, not counting `*`.
   package static let lengthMax = UInt128.bitWidth - 1
   /// Matches only the prefix itself.
   package static let nothingMore = KeyPattern(checked: [])
 
   package let elements: [Element]
-  /// Bit `n` stands for a match of the first `n` elements besides `*`. These are the places that a byte leads on from.
+  /// For each byte, the positions from which that byte advances the match. Bit `n` means that the first `n` elements
+  /// other than `*` have matched.
   private var placesOfByte: [UInt8: UInt128] = [:]
   private var placesOfAnyCharacter: UInt128 = 0
   private var placesOfAnyText: UInt128 = 0
   private var end: UInt128 = 1
 
-  /// Nil if it is too long.
+  /// Returns nil if the pattern exceeds `lengthMax`.
   package init?(_ elements: [Element]) {
     guard elements.count(where: { $0 != .anyText }) <= Self.lengthMax else { return nil }
     self.init(checked: elements)
@@ -50,7 +51,7 @@ package struct KeyPattern: Hashable, Sendable {
     return places & end != 0
   }
 
-  /// As a policy writes it: `${*}` is an asterisk.
+  /// The pattern in the syntax of an S3 policy, where `${*}` is a literal asterisk.
   package var text: String { Self.text(elements) }
 
   package static func text(_ elements: [Element]) -> String {
@@ -65,7 +66,7 @@ package struct KeyPattern: Hashable, Sendable {
   }
 }
 
-/// How a pattern is stored: two bytes an element.
+/// The stored form of a pattern: two bytes per element.
 extension KeyPattern {
   private static let (anyCharacterCode, anyTextCode) = (UInt16(256), UInt16(257))
 

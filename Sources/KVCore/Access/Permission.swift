@@ -1,44 +1,44 @@
 import KVHTTP
 
-/// What a client may be allowed to do.
+/// A kind of operation that a client can be allowed to perform.
 package enum Permission: String, Sendable, CaseIterable {
   /// GET and HEAD.
   case read
-  /// PUT where there is no value yet: what is there cannot be changed.
+  /// PUT to a key that has no value yet. Existing values cannot be changed.
   case create
   /// PUT, whether there is a value already or not.
   case write
   /// DELETE, and DEL.
   case delete
-  /// To learn which keys there are.
+  /// Listing keys.
   case list
-  /// What nodes tell of themselves and of the layout.
+  /// Reading the status of nodes and the layout.
   case status
-  /// To set rules by prefix and, if it is not confined to one, to make and revoke access keys.
+  /// Setting rules by prefix and, if the permission is not confined to a prefix, creating and revoking access keys.
   case manage
-  /// To remove versions for good, to lift legal holds, and to bypass governance.
+  /// Removing versions permanently, lifting legal holds, and bypassing governance retention.
   case purge
 
-  /// Whether it is about keys, and may be confined to some of them.
+  /// Whether the permission applies to keys, and can therefore be confined to a prefix.
   var isAboutKeys: Bool { self != .status }
 
-  /// Itself, and what it includes: a client that may write may create too.
+  /// This permission and the ones that it includes: `write` includes `create`.
   package var implied: Set<Permission> { self == .write ? [.write, .create] : [self] }
 }
 
-/// What a request takes: a permission for a key, or for all keys that begin with a prefix.
+/// The authorization that a request requires: a permission for one key, or for all keys with a prefix.
 package struct Need: Equatable, Sendable {
-  /// What is to be done.
   package let permission: Permission
-  /// The key, or how the keys begin; empty if it is about no key or about all.
+  /// The key or the prefix. Empty if the request concerns no key or all keys.
   package let keys: [UInt8]
 
-  /// By default it is about no key, or about all.
+  /// By default the requirement concerns no key or all keys.
   package init(_ permission: Permission, keys: [UInt8] = []) { (self.permission, self.keys) = (permission, keys) }
 }
 
 extension Request {
-  /// What it takes; nil if any client may ask it, as a balancer that chooses among nodes does, and for what only nodes ask.
+  /// The authorization that this request requires. Nil for requests that any client may send, such as a load balancer's
+  /// health check, and for messages between nodes.
   package var need: Need? {
     switch self {
     case .value(let request): Need(request.operation.permission, keys: request.key.bytes)
@@ -68,24 +68,24 @@ extension Operation {
   }
 }
 
-/// Some permissions for the keys that begin with a prefix.
+/// A set of permissions for the keys that begin with a prefix.
 package struct Grant: Sendable, Equatable {
-  /// What is allowed; not empty.
+  /// The permitted operations; not empty.
   package let permissions: Set<Permission>
-  /// How the keys begin; empty for all keys.
+  /// The prefix of the keys that the grant covers; empty for all keys.
   package let prefix: [UInt8]
-  /// What must follow the prefix; nil for anything. Only public rules have one.
+  /// The pattern that the rest of the key must match, or nil to match anything. Only public rules have a pattern.
   private var pattern: KeyPattern?
-  /// What is taken out of it again.
+  /// Permissions and keys that are excluded from this grant.
   private var exceptions: [Grant] = []
 
-  /// Traps where a permission that is not about keys is confined to some.
+  /// Traps if a permission that does not apply to keys is given a prefix.
   package init(_ permissions: Set<Permission>, prefix: [UInt8] = []) {
     precondition(prefix.isEmpty || permissions.allSatisfy(\.isAboutKeys), "status has no keys")
     (self.permissions, self.prefix) = (Self.complete(permissions), prefix)
   }
 
-  /// What a public rule gives, or a denial takes.
+  /// Creates the grant for the access that a public rule allows or a denial excludes.
   init(_ access: PublicAccess, prefix: [UInt8], except exceptions: [Grant] = []) {
     self.init(access.permissions, prefix: prefix)
     (pattern, self.exceptions) = (access.pattern, exceptions)
@@ -126,9 +126,9 @@ package struct Grant: Sendable, Equatable {
     self.permissions = Self.complete(permissions)
   }
 
-  /// The text that reads back as this grant.
+  /// The grant in the syntax that `init(parsing:)` accepts.
   fileprivate var text: String {
-    // Earlier releases know neither create, manage nor purge, but write and all.
+    // Earlier releases do not know `create`, `manage` or `purge`, so `write` and `all` are used where possible.
     let told = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
     let isAll = permissions == Set(Permission.allCases.filter { prefix.isEmpty || $0.isAboutKeys })
     let names = isAll ? "all" : Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
@@ -136,13 +136,13 @@ package struct Grant: Sendable, Equatable {
   }
 }
 
-/// All that a client may do. docs/access.md has the syntax.
+/// The complete permissions of a client. docs/access.md describes the syntax.
 package struct Grants: Sendable, Equatable, CustomStringConvertible {
-  /// The most that are given at once.
+  /// The maximum number of grants in one parsed text.
   package static let countMax = 64
-  /// Everything.
+  /// All permissions for all keys.
   package static let all = Grants([Grant(Set(Permission.allCases))])
-  /// Nothing.
+  /// No permissions.
   package static let none = Grants([])
 
   fileprivate static let expected = SettingError(
@@ -152,10 +152,10 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
 
   private let grants: [Grant]
 
-  /// The prefixes to which some are confined.
+  /// The prefixes of the grants that are confined to a prefix.
   package var prefixes: [[UInt8]] { grants.map(\.prefix).filter { !$0.isEmpty } }
 
-  /// Each of them is enough for what it allows.
+  /// Combines grants. An operation is allowed if any one grant allows it.
   package init(_ grants: [Grant]) { self.grants = grants }
 
   /// Reads words such as `read,write:backup/`, separated by blanks; `none` stands alone.
@@ -172,22 +172,22 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
     self.grants = grants
   }
 
-  /// What either allows.
+  /// Returns the union of these grants and `other`.
   package func adding(_ other: Grants) -> Grants { Grants(grants + other.grants) }
 
-  /// Whether one of them allows it.
+  /// Returns whether any grant satisfies `need`.
   package func permit(_ need: Need) -> Bool {
     grants.contains { $0.covers(need) }
   }
 
-  /// Whether one of them allows it for at least one key with the prefix.
+  /// Returns whether any grant gives `permission` for at least one key with the prefix.
   package func permitAny(_ permission: Permission, below prefix: [UInt8]) -> Bool {
     grants.contains {
       $0.permissions.contains(permission) && prefix.overlaps(prefix: $0.prefix)
     }
   }
 
-  /// The text that reads back as these.
+  /// The grants in the syntax that `init(parsing:)` accepts.
   package var description: String {
     grants.isEmpty ? "none" : grants.map(\.text).joined(separator: " ")
   }

@@ -1,24 +1,25 @@
 import KVHTTP
 
-/// Lets its holder read one value for some time, in the name of a token that stays secret: what a browser fetches by
-/// an address alone shows none. docs/http.md specifies it.
+/// A signed pass in a URL that allows reading one value for a limited time on behalf of an access key, without
+/// revealing the access key. Browsers need it because they send no access key when they fetch a plain URL. docs/http.md
+/// specifies the format.
 package struct ReadPass: Equatable, Sendable {
-  /// The parameter of a query that shows one, or asks for one.
+  /// The name of the query parameter that presents or requests a pass.
   package static let parameter = "pass"
-  /// Longer than a film takes.
+  /// The default lifetime, which is long enough to stream a film.
   package static let lifetimeSeconds = 4 * 60 * 60
-  /// As for S3's presigned URLs.
+  /// The maximum lifetime, which equals that of S3's presigned URLs.
   package static let lifetimeSecondsMax = 7 * 86_400
 
   /// The key of the value.
   package let key: [UInt8]
-  /// The name of the token in whose name it is.
+  /// The name of the access key on whose behalf the pass was issued.
   package let holder: String
-  /// When it ends.
+  /// The time at which the pass expires.
   package let until: HTTPDate
   private let code: [UInt8]
 
-  /// Signs a new one. `code` makes an HMAC-SHA-256 of a text.
+  /// Creates and signs a pass. `code` must return the HMAC-SHA-256 of its argument.
   package init(
     to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, code: ([UInt8]) -> [UInt8]
   ) {
@@ -27,7 +28,8 @@ package struct ReadPass: Equatable, Sendable {
     self.code = code(Self.signed(key.bytes, holder, until))
   }
 
-  /// The one that a request shows, whichever node has signed it; nil if it shows none, or asks for more than the value alone.
+  /// Parses the pass in a request without verifying its signature. Returns nil if the request has no pass, or asks for
+  /// anything other than a plain read of the value.
   package init?(_ head: HTTPRequestHead) {
     guard head.method == "GET" || head.method == "HEAD", let query = try? HTTPQuery(head.target.query),
       let parameter = query.parameters.first, query.parameters.count == 1, parameter.name == Self.parameter,
@@ -41,13 +43,14 @@ package struct ReadPass: Equatable, Sendable {
     (holder, until) = (String(decoding: words[2], as: UTF8.self), HTTPDate(secondsSince1970: seconds))
   }
 
-  /// The parameter's value.
+  /// The value of the query parameter.
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
-  /// What a pass is told that no token has signed. It does not tell which tokens there are.
+  /// The error message for a pass with an invalid signature. The message does not reveal which access keys exist.
   package static let unsigned = "the pass is for another key, or its access key is revoked or not known here"
 
-  /// Why it is good for nothing; nil if it is good. `recognises` says whether a code was made of a text for its holder.
+  /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether `code` is the
+  /// signature of `text` for the pass's holder.
   package func flaw(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(code, Self.signed(key, holder, until)) else {
       return Self.unsigned
@@ -55,7 +58,8 @@ package struct ReadPass: Equatable, Sendable {
     return now < until ? nil : "the pass was good until \(until.timestamp)"
   }
 
-  /// No request between nodes begins so, and those are signed with the same secret.
+  /// Returns the text to sign. Requests between nodes are signed with the same secret, but their text never begins like
+  /// this one.
   private static func signed(_ key: [UInt8], _ holder: String, _ until: HTTPDate) -> [UInt8] {
     Array("\(parameter)\n\(until.secondsSince1970)\n\(holder)\n".utf8) + key
   }

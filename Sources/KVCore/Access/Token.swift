@@ -1,25 +1,24 @@
 import KVHTTP
 
-/// A client that is known by a secret, and its permissions.
+/// An access key: a named client that is identified by a secret, and its permissions.
 package struct Token: Sendable, Equatable {
-  /// How every token begins, so that people and scanners of secrets recognise one.
+  /// The prefix of every access key's text, by which people and secret scanners recognise it.
   package static let opening = "kvnode_"
-  /// How many random bytes follow, each as two hexadecimal digits: far too many to be guessed.
+  /// The number of random bytes after the prefix, each written as two hexadecimal digits. This is far too many to
+  /// guess.
   package static let randomByteCount = 32
 
-  /// Who it is, for log lines; a name as nodes have.
+  /// The name that identifies the client in log lines. The syntax is that of `NodeName`.
   package let name: String
-  /// The SHA-256 of the token's text. What is random needs no slow hash: there is no dictionary to try.
+  /// The SHA-256 of the access key's text. A random secret needs no slow hash, because no dictionary attack applies.
   package let digest: [UInt8]
-  /// What it allows.
   package let grants: Grants
-  /// The last day on which it is good, in UTC, or nil if it does not end.
+  /// The last day on which the access key is valid, in UTC, or nil if it never expires.
   package let until: Day?
-  /// What signs requests in the dialect of S3, whose access key is the name; nil if it signs none. A signature can only
-  /// be checked by a node that has the secret itself.
+  /// The secret that signs S3 requests, for which `name` is the access key ID. Nil if the access key cannot be used for
+  /// S3. The secret is not hashed, because a node needs the secret itself to verify a signature.
   package let signingSecret: String?
 
-  /// A token of that name.
   package init(
     name: String, digest: [UInt8], grants: Grants, until: Day? = nil, signingSecret: String? = nil
   ) {
@@ -28,10 +27,10 @@ package struct Token: Sendable, Equatable {
     self.signingSecret = signingSecret
   }
 
-  /// The text of a token, from random bytes.
+  /// Returns the text of a new access key made from random bytes.
   package static func text(_ randomBytes: [UInt8]) -> String { opening + Hexadecimal.digits(randomBytes) }
 
-  /// A text for people to read, without the tokens that a user put where none belongs.
+  /// Returns `text` with all access keys masked, for displaying input into which a user may have pasted one by mistake.
   package static func masked(_ text: String) -> String {
     guard text.contains(opening) else { return text }
     var masked = ""
@@ -43,7 +42,7 @@ package struct Token: Sendable, Equatable {
     return masked + rest
   }
 
-  /// The line of the tokens' file that says all this, without its LF.
+  /// The line that represents this access key in the tokens file, without its LF.
   package var line: String {
     var words = ["\(Self.digestOpening)\(Hexadecimal.digits(digest))"]
     if let signingSecret { words.append("\(Self.secretOpening)\(signingSecret)") }
@@ -56,10 +55,10 @@ package struct Token: Sendable, Equatable {
   private static let digestOpening = "sha256:"
   private static let untilOpening = "until="
   private static let secretOpening = "s3:"
-  /// The shortest is that of MinIO, whose keys can be brought along.
+  /// The allowed lengths of an S3 secret. The minimum is that of MinIO, so that its keys can be imported.
   package static let secretBytes = 8...128
 
-  /// Reads what stands behind the name and the equals sign.
+  /// Parses the part of a line that follows the name and the equals sign.
   fileprivate init(name: String, parsing text: String) throws(SettingError) {
     let words = text.split { $0 == " " || $0 == "\t" }
     guard let first = words.first, first.hasPrefix(Self.digestOpening),
@@ -104,31 +103,32 @@ package struct Day: Sendable, Equatable, CustomStringConvertible {
     startSeconds = start.secondsSince1970
   }
 
-  /// Whether it is over.
+  /// Returns whether the day has ended at `now`.
   package func isOver(at now: HTTPDate) -> Bool { now.secondsSince1970 >= startSeconds + 86_400 }
 
-  /// The text that reads back as this day.
+  /// The day in the syntax that `init(parsing:)` accepts.
   package var description: String { String(HTTPDate(secondsSince1970: startSeconds).timestamp.prefix(10)) }
 }
 
-/// The tokens' file: a line for each, `name=sha256:… permissions`. docs/by-hand.md specifies it.
+/// A list of access keys, as in the tokens file, which has one line `name=sha256:… permissions` for each.
+/// docs/by-hand.md specifies the file.
 package struct TokenList: Sendable, Equatable {
-  /// The most tokens: all of them are compared with each that comes.
+  /// The maximum number of access keys. Each presented access key is compared with all of them.
   package static let countMax = 1024
 
   package let tokens: [Token]
 
-  /// Tokens with names of their own.
+  /// The access keys must have distinct names.
   package init(_ tokens: [Token]) { self.tokens = tokens }
 
-  /// Reads the file's contents. `name` is the file's, for messages.
+  /// Parses the tokens file. `name` is the file name for error messages.
   package init(parsing contents: [UInt8], named name: String) throws(ConfigurationError) {
     var tokens: [Token] = []
     var lines: [String: Int] = [:]
     var digests: Set<[UInt8]> = []
     var problems = ConfigurationProblemList()
     for item in SettingsFile(name: name, contents: contents).items {
-      // No message repeats what stands there: it may be a token that was put in the wrong place.
+      // No error message quotes the line, because it may contain a misplaced access key.
       switch item {
       case .malformed(let problem) where problem.line == nil: problems.append(problem)
       case .malformed(let problem): problems.append(Self.problem(name, problem.line, "expected \(Self.form)"))
@@ -163,16 +163,17 @@ package struct TokenList: Sendable, Equatable {
     ConfigurationProblem(file: file, line: line, message: message)
   }
 
-  /// How many there are.
   package var count: Int { tokens.count }
 
-  /// Whether there are secrets in the file, and not hashes alone.
+  /// Whether the list contains S3 secrets in addition to hashes.
   package var hasSecrets: Bool { tokens.contains { $0.signingSecret != nil } }
 
-  /// The token of that name, byte by byte: strings are equal too where Unicode has two characters for one.
+  /// Returns the access key with the given name. Names are compared as bytes, because `String` equality also matches
+  /// different but canonically equivalent Unicode sequences.
   package func token(named name: String) -> Token? { tokens.first { $0.name.utf8.elementsEqual(name.utf8) } }
 
-  /// The token with that hash. All are compared, to the last byte, so that the time tells nothing.
+  /// Returns the access key with the given hash. All hashes are compared in full, so that the running time reveals
+  /// nothing.
   package func token(digest: [UInt8]) -> Token? {
     var found: Token?
     for token in tokens {

@@ -1,10 +1,10 @@
 import KVHTTP
 
-/// The pieces of `host`, `host:port`, `[host]` and `[host]:port`, not yet looked at.
+/// The unvalidated components of `host`, `host:port`, `[host]` or `[host]:port`.
 struct HostAndPort {
   /// The text before the port, without brackets.
   let host: Substring
-  /// Whether the host stood in brackets, as an IPv6 address must.
+  /// Whether the host was enclosed in brackets, as an IPv6 address must be.
   let isBracketed: Bool
   /// The text after the colon; `nil` where there is no colon.
   let port: Substring?
@@ -33,7 +33,7 @@ struct HostAndPort {
     }
   }
 
-  /// The TCP port written by this text, 1 to 65535; `nil` for any other text.
+  /// Parses a TCP port from 1 to 65535. Returns `nil` for any other text.
   static func portNumber(_ text: Substring) -> UInt16? {
     guard !text.hasPrefix("0") else { return nil }
     return UInt16(decimalDigits: text)
@@ -60,14 +60,14 @@ package enum ListenAddress: Sendable, Hashable, CustomStringConvertible {
     }
   }
 
-  /// The TCP port. 0, which only code can ask for, lets the kernel choose one.
+  /// The TCP port. 0 lets the kernel choose a port, and cannot be set in a configuration file.
   package var port: UInt16 {
     switch self {
     case .port(let port), .address(_, let port): port
     }
   }
 
-  /// The text that reads back as this address.
+  /// The address in the syntax that `init(parsing:)` accepts.
   package var description: String {
     switch self {
     case .port(let port): "\(port)"
@@ -76,7 +76,7 @@ package enum ListenAddress: Sendable, Hashable, CustomStringConvertible {
     }
   }
 
-  /// Whether two listening sockets at these addresses would get in each other's way.
+  /// Returns whether listening sockets at the two addresses would conflict.
   func overlaps(_ other: ListenAddress) -> Bool {
     guard port == other.port else { return false }
     switch (self, other) {
@@ -106,18 +106,15 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
   /// The port of a peer whose address states none.
   package static let portDefault: UInt16 = 7776
 
-  /// Where to connect to.
   package let host: Host
-  /// The TCP port.
   package let port: UInt16
 
-  /// The address made of its parts.
   package init(host: Host, port: UInt16 = portDefault) {
     self.host = host
     self.port = port
   }
 
-  /// Reads a host and an optional port; an IPv6 address stands in brackets.
+  /// Parses a host and an optional port. An IPv6 address must be enclosed in brackets.
   package init(parsing text: String) throws(SettingError) {
     let expected = SettingError(
       expected: "an address such as 192.0.2.12:7776, [2001:db8::12]:7776 or node2.example.org:7776")
@@ -136,7 +133,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     }
   }
 
-  /// The text that reads back as this address; it always states the port.
+  /// The address in the syntax that `init(parsing:)` accepts, always including the port.
   package var description: String {
     switch host {
     case .address(.v6): "[\(host)]:\(port)"
@@ -149,7 +146,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     guard relative.utf8.count <= 253 else { return false }
     let labels = relative.split(separator: ".", omittingEmptySubsequences: false)
     guard labels.allSatisfy(isLabel), let last = labels.last else { return false }
-    // getaddrinfo(3) takes 192.0.2 and 0x7f000001 for addresses; here they are mistyped ones.
+    // getaddrinfo(3) accepts 192.0.2 and 0x7f000001 as addresses; here they are rejected as typing errors.
     let isNumber = last.utf8.allSatisfy(\.isASCIIDigit) || last.lowercased().hasPrefix("0x")
     return !isNumber
   }

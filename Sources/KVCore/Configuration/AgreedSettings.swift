@@ -1,12 +1,12 @@
 import KVHTTP
 
-/// The settings that should be the same on all hosts, each as a word that hosts compare. No word gives away a token, a secret, a
-/// prefix or an address.
+/// The settings that should be identical on all hosts, each summarized in one word so that hosts can compare them. No
+/// word reveals an access key, a secret, a prefix or an address.
 package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
-  /// One of them.
+  /// One compared setting and the function that summarizes it.
   package struct Setting: Sendable {
     package let name: String
-    /// Whether a host that differs may let in clients or clear text that the others keep out.
+    /// Whether a host with a different value might admit clients or unencrypted traffic that the other hosts refuse.
     package let isAboutSecurity: Bool
     fileprivate let word: @Sendable (Configuration, _ fingerprint: ([String]) -> String) -> String
 
@@ -18,11 +18,13 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
     }
   }
 
-  /// `[Peers]`, `Replicas=` and `Placement=` are not among them: the hosts agree on those by themselves.
+  /// All compared settings. `[Peers]`, `Replicas=` and `Placement=` are omitted, because the hosts agree on those
+  /// through the layout.
   package static let all: [Setting] = [
     Setting("Tokens", isAboutSecurity: true) { $1($0.access.tokens.tokens.map(summary)) },
     Setting("ClusterTokens", isAboutSecurity: true) { host, _ in word(host.access.usesClusterTokens) },
-    // For clients on other machines. A host with a local proxy rightly has Anonymous=none where the others have no such line.
+    // Compares the grants for clients on other machines, because a host behind a local proxy correctly has
+    // Anonymous=none while the others have no such line.
     Setting("Anonymous", isAboutSecurity: true) { host, fingerprint in
       let grants = host.access.anonymousGrants(isOwnHost: false)
       return grants == .all || grants == .none
@@ -50,7 +52,7 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
 
   private var words: [String: String] = [:]
 
-  /// Those of a configuration. Lists are compared by a fingerprint, in which their order does not count.
+  /// Summarizes a configuration. Lists are reduced to a fingerprint that does not depend on their order.
   package init(_ configuration: Configuration, digest: ([UInt8]) -> [UInt8]) {
     for setting in Self.all {
       words[setting.name] = setting.word(configuration) { items in
@@ -60,20 +62,20 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
     }
   }
 
-  /// Reads `description`. Settings of a later release are left out.
+  /// Parses the format of `description`, ignoring settings that only a later release knows.
   package init(parsing text: String) {
     for word in text.split(separator: " ") {
       let parts = word.split(separator: "=", maxSplits: 1)
       guard parts.count == 2, let setting = Self.all.first(where: { $0.name == parts[0] }) else { continue }
-      // It goes to a terminal.
+      // Escaped because the text is printed to a terminal.
       words[setting.name] = PrintableText.escape(Array(parts[1].utf8))
     }
   }
 
-  /// Nil if the host does not report that setting.
+  /// Returns the summary of a setting, or nil if the host does not report that setting.
   package subscript(setting: Setting) -> String? { words[setting.name] }
 
-  /// The same for the settings about security alone.
+  /// A copy that contains only the security settings.
   package var aboutSecurity: AgreedSettings {
     var settings = self
     for setting in Self.all where !setting.isAboutSecurity { settings.words[setting.name] = nil }
@@ -85,7 +87,8 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
     Self.all.compactMap { setting in self[setting].map { "\(setting.name)=\($0)" } }.joined(separator: " ")
   }
 
-  /// Two bytes of the hash tell a new token from the old one of that name, and are too few to confirm a guess.
+  /// Summarizes an access key. Two bytes of its hash distinguish a replacement from the old access key of the same
+  /// name, but are too few to confirm a guess.
   private static func summary(_ token: Token) -> String {
     let hash = Hexadecimal.digits(Array(token.digest.prefix(2)))
     return "\(token.name) \(hash) \(token.signingSecret != nil) \(token.grants) \(token.until?.description ?? "")"

@@ -1,26 +1,25 @@
 import KVHTTP
 
-/// The `[Cluster]` section: what the operator wishes of all nodes together.
+/// The `[Cluster]` section: the settings that the operator chooses for the cluster as a whole.
 package struct ClusterSettings: Sendable, Equatable {
   /// How many copies there are of each value.
   package var copies = 1
-  /// Which rule says who owns a slot.
+  /// The rule that assigns slots to owners.
   package var placement = PlacementRule.ranges
-  /// What reads are answered from that do not say it themselves. Each node uses its own.
+  /// The consistency of reads that do not specify one. Each node uses its own setting.
   package var reads = ReadConsistency.majority
-  /// Above which size a value is stored in parts.
+  /// Values larger than this are stored in parts.
   package var splitAboveBytes = 64 << 30
-  /// How long the parts of a value that was replaced or deleted stay for its readers.
+  /// How long the parts of a replaced or deleted value are kept for reads in progress.
   package var partRetention = Duration.seconds(24 * 3600)
   /// The file with the cluster's secret, an absolute path or the name of a credential; nil if there is none.
   package var secretFile: String?
-  /// What the file has. Only a node reads it.
+  /// The contents of `secretFile`. Only a node loads them.
   package var secret: ClusterSecret?
 
-  /// The defaults.
   package init() {}
 
-  /// Reads a number of copies.
+  /// Parses `Replicas=`.
   static func parseCopies(_ text: String) throws(SettingError) -> Int {
     guard let count = Int(decimalDigits: text), (1...7).contains(count) else {
       throw SettingError(expected: "a number of copies from 1 to 7")
@@ -28,7 +27,7 @@ package struct ClusterSettings: Sendable, Equatable {
     return count
   }
 
-  /// Reads above which size values are split.
+  /// Parses `SplitAbove=`.
   static func parseSplitAbove(_ text: String) throws(SettingError) -> Int {
     let bytes = try ByteSize(parsing: text).bytes
     guard (PartSize.splitBytesMin...1 << 50).contains(bytes) else {
@@ -37,7 +36,7 @@ package struct ClusterSettings: Sendable, Equatable {
     return bytes
   }
 
-  /// Reads how long unneeded parts stay.
+  /// Parses `PartRetention=`.
   static func parseRetention(_ text: String) throws(SettingError) -> Duration {
     let duration = try TimeSpan(parsing: text).duration
     guard duration >= .seconds(1) else { throw SettingError(expected: "a time span of a second or more, such as 1d") }
@@ -45,11 +44,11 @@ package struct ClusterSettings: Sendable, Equatable {
   }
 }
 
-/// Which rule says who owns a slot. docs/internals/placement.md has both.
+/// The rule that assigns slots to owners. docs/internals/placement.md describes both rules.
 package enum PlacementRule: String, Sendable, WordSetting {
   /// Each node has a range of slots, in the order of the list.
   case ranges
-  /// Each node draws for each slot: few values move when the list changes, and nodes may have weights and zones.
+  /// Rendezvous hashing: few values move when the list changes, and nodes may have weights and zones.
   case rendezvous
 }
 
@@ -57,29 +56,28 @@ package enum PlacementRule: String, Sendable, WordSetting {
 package struct Peer: Sendable, Hashable, CustomStringConvertible {
   /// The node's name, see `NodeName`.
   package let name: String
-  /// Where the other nodes reach it.
+  /// The address at which other nodes reach this peer.
   package let address: PeerAddress
-  /// How much it is to hold in comparison with the others; 0 for a host that only relays.
+  /// The peer's share of the data relative to the other peers; 0 for a host that only relays.
   package let weight: Int
-  /// What it may fail together with, or nil if it fails alone.
+  /// The failure domain that the peer shares with others, or nil if it fails independently.
   package let zone: String?
-  /// Which of the host's disks is meant, as in its `MemberName`.
+  /// The number of the host's disk that this peer stands for, taken from its `MemberName`.
   package let diskNumber: Int
 
-  /// The weights of hosts that store values.
+  /// The valid weights for hosts that store values.
   package static let weights = 1...65_535
 
-  /// A peer of this name at this address.
   package init(name: String, address: PeerAddress, weight: Int = 1, zone: String? = nil) {
     precondition(weight == 0 || Self.weights.contains(weight), "a weight is 0 to \(Self.weights.upperBound)")
     (self.name, self.address, self.weight, self.zone) = (name, address, weight, zone)
     diskNumber = MemberName.disk(of: name)
   }
 
-  /// The name in the peer list.
+  /// The name of the host in `[Peers]`, without a disk number.
   package var host: String { diskNumber == 0 ? name : MemberName.host(of: name) }
 
-  /// The same host's disk with that number.
+  /// Returns the peer that stands for the given disk of the same host.
   package func disk(_ number: Int) -> Peer {
     number == diskNumber
       ? self : Peer(name: MemberName.of(host, disk: number), address: address, weight: weight, zone: zone)
@@ -89,12 +87,12 @@ package struct Peer: Sendable, Hashable, CustomStringConvertible {
   package var description: String { "\(name) (\(address))" }
 }
 
-/// What may name a node: 1 to 64 ASCII letters, digits, `.`, `_` or `-`.
+/// The syntax of node names: 1 to 64 ASCII letters, digits, `.`, `_` or `-`.
 package enum NodeName {
-  /// The longest name, in bytes; the kernel's host names are as long.
+  /// The maximum length in bytes, which equals the kernel's limit for host names.
   package static let bytesMax = 64
 
-  /// The text itself where it may name a node. Upper and lower case differ.
+  /// Returns `text` if it is a valid node name. Names are case-sensitive.
   package static func parse(_ text: String) throws(SettingError) -> String {
     guard (1...bytesMax).contains(text.utf8.count), text.utf8.allSatisfy(isAllowed) else {
       throw SettingError(expected: "a name of 1 to \(bytesMax) letters, digits, '.', '_' or '-'")

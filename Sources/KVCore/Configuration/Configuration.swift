@@ -2,15 +2,15 @@ import KVHTTP
 
 /// The configuration of a node: `/etc/kvnode.conf` and its drop-ins, read and checked.
 package struct Configuration: Sendable, Equatable {
-  /// The port for clients and peers where nothing else is said.
+  /// The default port for clients and peers.
   package static let portDefault: UInt16 = PeerAddress.portDefault
-  /// Where the admin port is where nothing else is said.
+  /// The default address of the admin port.
   package static let adminListenDefault = ListenAddress.address(.v4(0x7f00_0001), port: 7777)
 
-  /// This node's name, see `NodeName`; one of the peers' unless there are none.
+  /// This node's name (see `NodeName`). The name is in `peers` unless that list is empty.
   package var nodeName: String
-  /// Where to listen for clients and peers if systemd passes no socket. Empty only where the files say `Listen=` and
-  /// nothing after it: then there is no such place.
+  /// The addresses to listen on for clients and peers if systemd passes no socket. Empty only if the files end the list
+  /// with an empty `Listen=`.
   package var listen: [ListenAddress] = [.port(portDefault)]
   /// Where to listen for the administrator if systemd passes no socket.
   package var adminListen = adminListenDefault
@@ -18,50 +18,52 @@ package struct Configuration: Sendable, Equatable {
   package var dataDirectory = "/var/lib/kvnode"
   /// The mount points of further disks, as patterns of fnmatch(3).
   package var diskPatterns: [String] = []
-  /// Whether the data directory gives up its values once there are such disks.
+  /// Whether values are moved off the data directory once such disks exist.
   package var storesOnDisksOnly = false
-  /// After how long a failed disk is given up; nil for never.
+  /// How long a failed disk is waited for before it is given up; nil to wait forever.
   package var diskGrace: Duration? = .seconds(30 * 60)
-  /// What an acknowledged write has survived.
+  /// The failures that an acknowledged write survives.
   package var durability = Durability.full
   /// Whether each request is logged.
   package var logsAccess = false
-  /// What stays free of the data directory's filesystem.
+  /// The free space to preserve on the data directory's filesystem.
   package var minimumFree = DiskAmount.share(permyriad: 200)
-  /// Whether the weekly timer packs values.
+  /// Whether and how the weekly timer compresses values.
   package var compression = Compression.no
-  /// How much of that filesystem may hold copies of values that other hosts own.
+  /// How much of the data directory's filesystem may cache values that other hosts own.
   package var cacheSize = DiskAmount.bytes(0)
-  /// All nodes in order, this one included, at most 1024; empty for a single node. Names and addresses differ.
+  /// All nodes in order, including this one, at most 1024; empty for a single node. Names and addresses are unique.
   package var peers: [Peer] = []
-  /// What all nodes are to agree on besides.
+  /// The `[Cluster]` section.
   package var cluster = ClusterSettings()
-  /// Who may connect.
+  /// The `[Access]` section.
   package var access = Access()
-  /// How connections are encrypted.
+  /// The `[TLS]` section.
   package var tls = TLSSettings()
-  /// What browsers may do.
+  /// The `[HTTP]` section.
   package var http = HTTPSettings()
-  /// What clients of S3 find.
+  /// The `[S3]` section.
   package var s3 = S3Settings()
-  /// How much, and how long, the node puts up with.
+  /// The `[Limits]` section.
   package var limits = Limits()
   package var moveRate = MoveRate.automatic
-  /// Where kvctl leaves what it offers to other hosts. It follows from the name of the main file.
+  /// The file in which kvctl stores its offer for other hosts. The path is derived from that of the main configuration
+  /// file.
   package var offerFile: String?
   /// Whether kvctl maintains the list of hosts, as after `kvctl init`.
   package var isManaged = false
   /// The lines of the files that have no effect.
   package var ignoredLines: [IgnoredLine] = []
 
-  /// Whether other hosts are refused, because nothing says which of them may come: a node fresh from its package is on a
-  /// network that its administrator has not thought about yet.
+  /// Whether connections from other hosts are refused because no setting says which are allowed. This protects a newly
+  /// installed node until its administrator has considered network access.
   package var servesThisHostOnly: Bool { (peers.isEmpty || isListImplied) && access.isUnset }
 
-  /// Whether `peers` has this host although the files have no `[Peers]`.
+  /// Whether `peers` lists this host although the files have no `[Peers]`.
   package private(set) var isListImplied = false
 
-  /// The same with a list of this host alone, if there is none: its disks or versions need a layout even if there is no other host.
+  /// This configuration with an empty peer list replaced by a list of this host alone. Disks and versions need a layout
+  /// even if there is no other host.
   package var listingItself: Configuration {
     guard peers.isEmpty else { return self }
     var configuration = self
@@ -71,7 +73,7 @@ package struct Configuration: Sendable, Equatable {
     return configuration
   }
 
-  /// What holds for one of the host's further disks, whose store is that directory.
+  /// Returns the configuration for one of the host's additional disks, whose store is in `directory`.
   package func ofDisk(_ number: Int, in directory: String) -> Configuration {
     var configuration = self
     (configuration.nodeName, configuration.dataDirectory) = (MemberName.of(nodeName, disk: number), directory)
@@ -79,26 +81,27 @@ package struct Configuration: Sendable, Equatable {
     return configuration
   }
 
-  /// Whether the node keeps what it relays again and again.
+  /// Whether the node caches values that it relays repeatedly.
   package var hasCache: Bool { cacheSize != .bytes(0) && cacheSize != .share(permyriad: 0) }
 
-  /// Whether the list has that host store nothing. Such a host is no member of the layout, and has no vote.
+  /// Returns whether the named host has weight 0 and so stores nothing. Such a host is not a member of the layout and
+  /// has no vote.
   package func onlyRelays(_ name: String) -> Bool { peers.contains { $0.weight == 0 && $0.name == name } }
 
-  /// The defaults, for a node of this name.
+  /// Creates the default configuration for a node with the given name.
   package init(nodeName: String) {
     self.nodeName = nodeName
   }
 
-  /// Reads the files of a configuration.
+  /// Parses the files of a configuration.
   ///
   /// - Parameters:
-  ///   - files: Names, for messages, and contents; the main file first, then the drop-ins in the order of their names.
-  ///   - hostName: The node's name where the files give none.
-  ///   - isNode: False for a reader that is no node of the cluster: its name need not be among the peers.
-  ///   - caseSensitive: The sections in which names count only in their documented case, as in earlier releases.
-  ///   - isMember: Whether the node of a data directory uses what others have decided with it: then the list may have
-  ///     been made to let it go.
+  ///     - files: Names (for messages) and contents. The main file comes first, then the drop-ins sorted by name.
+  ///     - hostName: The node's name if the files set none.
+  ///     - isNode: False if the caller is not a node of the cluster, so that its name need not be among the peers.
+  ///     - caseSensitive: The sections in which names must have their documented case, as in earlier releases.
+  ///     - isMember: Returns whether the node with that data directory already uses a layout agreed with other
+  ///       hosts. Such a node may be missing from `[Peers]`, because it may be in the process of being removed.
   /// - Returns: The configuration, and a warning for each line that is ignored or suspect.
   /// - Throws: Every error in the files, each with what was expected.
   package static func parse(
@@ -109,8 +112,9 @@ package struct Configuration: Sendable, Equatable {
     return try reader.finish(isMember: isMember)
   }
 
-  /// What earlier releases, which knew each name in one case only, made of the files; and the sections in which they ignored
-  /// lines for that reason. Nothing is checked.
+  /// Returns the node name and data directory as earlier releases, whose setting names were case-sensitive, read them
+  /// from the files. Also returns the sections in which those releases ignored lines because of their case. Nothing is
+  /// validated.
   package static func caseSensitiveReading(
     of files: [(name: String, contents: [UInt8])], hostName: String
   ) -> (nodeName: String, dataDirectory: String, sections: [String]) {
@@ -121,7 +125,7 @@ package struct Configuration: Sendable, Equatable {
   }
 }
 
-/// What an acknowledged write has survived.
+/// The failures that an acknowledged write survives.
 package enum Durability: String, Sendable, WordSetting {
   /// The value is on stable storage and outlives a power cut.
   case full
@@ -129,7 +133,7 @@ package enum Durability: String, Sendable, WordSetting {
   case relaxed
 }
 
-/// How values are packed once they have come to rest.
+/// The compression that is applied to values once they are at rest.
 package enum Compression: String, Sendable, WordSetting {
   case no
   case zstd

@@ -1,6 +1,6 @@
 /// The checks of settings that depend on each other.
 extension ConfigurationReader {
-  /// Checks what several lines decide together, and hands out the result.
+  /// Validates the settings that depend on each other, and returns the configuration and its warnings.
   mutating func finish(isMember: (String, String) -> Bool) throws(ConfigurationError) -> (
     Configuration, [ConfigurationProblem]
   ) {
@@ -37,7 +37,8 @@ extension ConfigurationReader {
     }
   }
 
-  /// A host that is meant to store nothing must not be given values without a word.
+  /// Rejects `weight=0` where it cannot take effect, so that a host meant to store nothing never silently receives
+  /// values.
   private mutating func checkRelays() {
     guard let assignment = peerList.weighed.first(where: { $0.peer.weight == 0 })?.assignment else { return }
     if configuration.cluster.placement != .rendezvous {
@@ -47,7 +48,8 @@ extension ConfigurationReader {
     }
   }
 
-  /// No disk holds two copies of a value. How many disks there are, only the running hosts know.
+  /// Rejects more copies than there are storing hosts, since no disk holds two copies of a value. With `Disks=` the
+  /// check is skipped, because only the running hosts know the number of disks.
   private mutating func checkCopies() {
     guard let assignment = deciding["Replicas"], !refused.contains("Replicas"), configuration.diskPatterns.isEmpty
     else { return }
@@ -60,7 +62,7 @@ extension ConfigurationReader {
         assignment, "expected at most \(count), for \(nodes)\(which); more copies need Disks= on every host"))
   }
 
-  /// A host that passes for a node needs no token: so it must be said who may.
+  /// Requires peer authentication if clients are restricted, because anyone who can pose as a node needs no access key.
   private mutating func checkGuard() {
     let access = configuration.access
     if access.usesClusterTokens, configuration.peers.count > 1, deciding["Secret"] == nil,
@@ -82,7 +84,7 @@ extension ConfigurationReader {
     errors.append(ConfigurationProblem(assignment, message))
   }
 
-  /// Where tokens are asked for, there must be some.
+  /// Rejects settings that depend on access keys if no access keys are configured.
   private mutating func checkTokens() {
     guard !configuration.access.hasTokens else { return }
     if configuration.access.adminTakesTokens, let assignment = deciding["AdminTokens"] {
@@ -94,7 +96,8 @@ extension ConfigurationReader {
     }
   }
 
-  /// A client that asks a node by its name must not ask for a bucket.
+  /// Rejects an S3 domain that contains a node's name, because a request to that node would be read as a request for a
+  /// bucket.
   private mutating func checkDomain() {
     guard let domain = configuration.s3.domain, let assignment = deciding["Domain"] else { return }
     let hosts = configuration.peers.compactMap { if case .name(let name) = $0.address.host { name } else { nil } }
@@ -103,7 +106,7 @@ extension ConfigurationReader {
     errors.append(ConfigurationProblem(assignment, "expected a domain that no node is in: \(name) would be a bucket"))
   }
 
-  /// A certificate is of no use without its key, and nothing else of the section without a certificate.
+  /// Checks the `[TLS]` section: a certificate requires its key, and the other settings require a certificate.
   private mutating func checkTLS() {
     let halves = [deciding["Certificate"], deciding["PrivateKey"]].compactMap(\.self)
     let tls = configuration.tls
@@ -125,8 +128,9 @@ extension ConfigurationReader {
     }
   }
 
-  /// If hosts encrypt, the others verify this host's address when they connect. A host that only relays does its work by the
-  /// connections that it makes itself, for which its name is enough.
+  /// The names or addresses for which this host's certificate may be issued. With TLS between nodes, peers verify this
+  /// host's address when they connect. A host that only relays opens its connections itself, for which its node name
+  /// suffices.
   private var expectedHosts: [PeerAddress.Host] {
     guard configuration.tls.betweenNodes != .no, configuration.peers.count > 1,
       let own = configuration.peers.first(where: { $0.name == configuration.nodeName })
@@ -134,7 +138,7 @@ extension ConfigurationReader {
     return [own.address.host] + (own.weight == 0 ? [.name(own.name.lowercased())] : [])
   }
 
-  /// Warns of what is said of nodes and has no effect.
+  /// Warns about weights and zones that have no effect.
   private mutating func checkWeights() {
     guard configuration.cluster.placement == .ranges else { return }
     for (peer, assignment) in peerList.weighed {
@@ -144,7 +148,7 @@ extension ConfigurationReader {
     }
   }
 
-  /// Checks that the node has a name, and a place among the peers if there are any, or had one.
+  /// Checks that the node has a valid name and, if there is a peer list, that the node is listed or is being removed.
   private mutating func checkName(_ isMember: (String, String) -> Bool) {
     guard isNode, !refused.contains("Name") else { return }
     let name = configuration.nodeName
@@ -177,7 +181,8 @@ extension ConfigurationReader {
     }
   }
 
-  /// Warns of peers whose connections or requests will be refused. What addresses a host's name has is not known here.
+  /// Warns about peers whose connections or requests will be refused. Peers with DNS names are skipped, because names
+  /// are not resolved here.
   private mutating func checkAccess() {
     guard isNode, let assignment = deciding["AllowedPeers"] ?? deciding["AllowedClients"] else { return }
     let access = configuration.access

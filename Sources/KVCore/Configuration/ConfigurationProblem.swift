@@ -1,4 +1,4 @@
-/// One thing wrong with the configuration, and where.
+/// One error or warning in the configuration, with its location.
 package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertible {
   /// The file's name as the caller gave it; `nil` where no file is to blame.
   package let file: String?
@@ -7,16 +7,15 @@ package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertibl
   /// What is wrong, in one line.
   package let message: String
 
-  /// A problem at a place.
   package init(file: String?, line: Int?, message: String) {
     self.file = file
     self.line = line
     self.message = message
   }
 
-  /// A problem with one assignment, whose text begins the message.
+  /// Creates a problem whose message begins by quoting the assignment.
   init(_ assignment: SettingsFile.Assignment, _ message: String) {
-    // The operator may have put the secret itself, or a token, in place of the file that has it.
+    // The operator may have written the secret or an access key itself instead of a file name.
     let value = ["secret", "tokens"].contains(assignment.key.lowercased()) ? "…" : assignment.value
     let text = Self.shortened("\(assignment.key)=\(value)")
     self.init(file: assignment.file, line: assignment.line, message: "\(text): \(message)")
@@ -29,21 +28,21 @@ package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertibl
     return "\(file):\(line): \(message)"
   }
 
-  /// The beginning of a text, so that a long line does not drown its message.
+  /// Truncates a quoted text, so that a long line does not obscure the message.
   static func shortened(_ text: String) -> String {
     let charactersMax = 100
     return text.count <= charactersMax ? text : text.prefix(charactersMax) + "…"
   }
 }
 
-/// Why there is no configuration: every problem that was found, not just the first.
+/// The error for an invalid configuration. It contains every problem that was found, not just the first.
 package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
   /// The errors in the order of the files and lines, those about several lines last; never empty.
   package let problems: [ConfigurationProblem]
-  /// What would have been warned of beside them; an ignored key often explains an error.
+  /// The warnings found along with the errors. An ignored key often explains an error.
   package let warnings: [ConfigurationProblem]
 
-  /// At least one problem, and what was odd beside it.
+  /// `problems` must not be empty.
   package init(problems: [ConfigurationProblem], warnings: [ConfigurationProblem] = []) {
     precondition(!problems.isEmpty, "an error without a problem")
     self.problems = problems
@@ -54,14 +53,14 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
   package var description: String { problems.map(\.description).joined(separator: "\n") }
 }
 
-/// Problems in the order they were found, up to a limit: a file of rubbish must not flood the log.
+/// Problems in the order in which they were found. The list is bounded, so that a file of garbage cannot flood the log.
 struct ConfigurationProblemList {
   /// The most problems that are listed.
   static let countMax = 100
 
   private(set) var problems: [ConfigurationProblem] = []
 
-  /// Adds a problem; past the limit, adds once that there are more.
+  /// Appends a problem. At the limit, appends a single note that further problems are omitted.
   mutating func append(_ problem: ConfigurationProblem) {
     if problems.count < Self.countMax {
       problems.append(problem)
@@ -80,7 +79,6 @@ package struct SettingError: Error, Equatable, CustomStringConvertible {
   /// What was expected instead, as the end of a sentence: "a size such as 128M".
   package let expected: String
 
-  /// An error that says what was expected.
   package init(expected: String) {
     self.expected = expected
   }

@@ -2,7 +2,7 @@
 struct ConfigurationReader {
   typealias Assignment = SettingsFile.Assignment
 
-  /// The keys of a section with fixed keys, and what reads each.
+  /// The keys of a section with fixed keys, each with the function that applies its value.
   typealias Keys = [(name: String, read: @Sendable (inout ConfigurationReader, Assignment) -> Void)]
 
   private let caseSensitive: Set<String>
@@ -10,14 +10,15 @@ struct ConfigurationReader {
   let isNode: Bool
   let defaults: Configuration
   var configuration: Configuration
-  /// The sections in which `caseSensitive` has made lines be ignored.
+  /// The sections in which lines were ignored because of `caseSensitive`.
   private(set) var sectionsInOtherCase: Set<String> = []
   var peerList = PeerListReader()
   /// What `Listen=` was set to; `nil` while it has its default.
   var listen: [(address: ListenAddress, assignment: Assignment)]?
   /// The assignment that decided each key of the fixed sections; none for a key at its default.
   var deciding: [String: Assignment] = [:]
-  /// The keys of the fixed sections whose value was refused; checks of their fields would blame a stand-in.
+  /// The keys of the fixed sections whose value was rejected. Later checks skip them, because their fields hold a value
+  /// that the user did not write.
   var refused: Set<String> = []
   var errors = ConfigurationProblemList()
   var warnings = ConfigurationProblemList()
@@ -48,7 +49,7 @@ struct ConfigurationReader {
     }
   }
 
-  /// The documented name of the section that a header begins; nil if it is ignored.
+  /// Returns the documented name of the section that a header begins, or nil if the section is ignored.
   private mutating func enter(
     _ written: String, before rest: ArraySlice<SettingsFile.Item>, file: String, line: Int
   ) -> String? {
@@ -86,14 +87,15 @@ struct ConfigurationReader {
     let assignment = Assignment(file: written.file, line: written.line, key: key.name, value: written.value)
     let errorCount = errors.problems.count
     key.read(&self, assignment)
-    // A path may contain anything, and earlier releases have used it so.
+    // Only a warning: a path may contain any character, and earlier releases accepted such paths.
     if errors.problems.count == errorCount, assignment.seemsCommented {
       ignore(IgnoredLine(assignment, "the comment is taken as part of the value; it needs a line of its own"))
     }
     deciding[key.name] = assignment.value.isEmpty ? nil : assignment
   }
 
-  /// Past the limit of the list only a first line about security is kept: it decides whether a reload is refused.
+  /// Records an ignored line and its warning. Once the list is full, only the first security-related line is still
+  /// added, because it decides whether a reload is refused.
   mutating func ignore(_ line: IgnoredLine) {
     warnings.append(line.problem)
     let isFirstAboutSecurity = line.isAboutSecurity && !configuration.ignoredLines.contains(where: \.isAboutSecurity)
@@ -176,7 +178,7 @@ struct ConfigurationReader {
     ("EntityTag", { $0.set(\.s3.entityTag, $1, S3Settings.EntityTag.init(parsing:)) }),
   ]
 
-  /// Adds to a list, which an empty value empties.
+  /// Appends to a list setting. An empty value clears the list.
   private mutating func add<Item>(
     _ field: WritableKeyPath<Configuration, [Item]>, _ assignment: Assignment,
     _ parse: (String) throws(SettingError) -> [Item]
@@ -194,7 +196,7 @@ struct ConfigurationReader {
     _ field: WritableKeyPath<Configuration, Value>, _ assignment: Assignment,
     _ parse: (String) throws(SettingError) -> Value
   ) {
-    // A later file overrides on purpose. Within one file, both values were probably meant to count.
+    // A later file overrides deliberately. Within one file, both values were probably meant to apply.
     if let earlier = deciding[assignment.key], earlier.file == assignment.file, !assignment.value.isEmpty,
       earlier.value != assignment.value
     {
@@ -209,7 +211,7 @@ struct ConfigurationReader {
     }
   }
 
-  /// Adds to the list, which an empty value empties.
+  /// Appends to the listen addresses. An empty value clears the list.
   private mutating func addListen(_ assignment: Assignment) {
     guard !assignment.value.isEmpty else {
       listen = []

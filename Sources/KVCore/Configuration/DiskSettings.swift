@@ -1,6 +1,7 @@
 /// Reads `Disks=` and `DiskGrace=`.
 package enum DiskSettings {
-  /// The patterns also go into a unit's drop-in, where other characters have meanings.
+  /// The punctuation allowed in patterns. They are also written to a systemd drop-in, where other characters are
+  /// special.
   private static let punctuation = Set("/._-+@*?[]!".utf8)
 
   package static func isPlain(_ path: String) -> Bool {

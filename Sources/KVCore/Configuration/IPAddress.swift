@@ -21,7 +21,7 @@ package enum IPAddress: Sendable, Hashable, CustomStringConvertible {
     }
   }
 
-  /// Whether this is `0.0.0.0` or `::`: every address to listen on, and none to connect to.
+  /// Whether this is `0.0.0.0` or `::`, which means all addresses when listening and is invalid for connecting.
   package var isUnspecified: Bool {
     switch self {
     case .v4(let value): value == 0
@@ -29,7 +29,7 @@ package enum IPAddress: Sendable, Hashable, CustomStringConvertible {
     }
   }
 
-  /// Whether it stands for the host itself, 127.0.0.0/8 or ::1: no packet from elsewhere bears it.
+  /// Whether this is a loopback address (127.0.0.0/8 or ::1), which no packet from another host can have.
   package var isLoopback: Bool {
     switch self {
     case .v4(let value): value >> 24 == 127
@@ -113,7 +113,7 @@ package struct AddressBlock: Sendable, Hashable, CustomStringConvertible {
   private let address: IPAddress
   private let prefixBits: Int
 
-  /// Reads `ADDRESS` or `ADDRESS/BITS`. Bits set beyond the prefix are an error: they are a slip more often than not.
+  /// Parses `ADDRESS` or `ADDRESS/BITS`. Bits set beyond the prefix are an error, because they are usually a mistake.
   package init(parsing text: some StringProtocol) throws(SettingError) {
     let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
     guard let address = IPAddress(parts[0]) else { throw SettingError(expected: Self.expectation) }
@@ -146,7 +146,7 @@ package struct AddressBlock: Sendable, Hashable, CustomStringConvertible {
     other.bitWidth == address.bitWidth && other.clearing(bitsBeyond: prefixBits) == address
   }
 
-  /// The block as it is read.
+  /// The block in the form `ADDRESS/BITS`.
   package var description: String { "\(address)/\(prefixBits)" }
 }
 

@@ -2,16 +2,16 @@
 package struct IgnoredLine: Sendable, Equatable {
   /// The line, and why it is ignored.
   package let problem: ConfigurationProblem
-  /// Whether it seems meant to restrict access or to encrypt, so that the host may be more open than intended.
+  /// Whether the line appears intended to restrict access or enable encryption, so that the host may be more open than
+  /// intended.
   package let isAboutSecurity: Bool
 
-  /// A line with that problem.
   package init(_ problem: ConfigurationProblem, isAboutSecurity: Bool = false) {
     (self.problem, self.isAboutSecurity) = (problem, isAboutSecurity)
   }
 }
 
-/// The names of all sections and settings, and the guesses at what an unknown name was meant to be.
+/// The names of all sections and settings, with suggestions for misspelled names.
 enum SettingNames {
   /// A setting and its section.
   struct Setting {
@@ -28,7 +28,7 @@ enum SettingNames {
 
   static func isAboutSecurity(section: String) -> Bool { section == "Access" || section == "TLS" }
 
-  /// Whether both are the same name, in any case of the ASCII letters.
+  /// Returns whether the names are equal, ignoring ASCII case.
   static func match(_ word: String, _ name: String) -> Bool {
     word.utf8.count == name.utf8.count && word.lowercased() == name.lowercased()
   }
@@ -37,7 +37,7 @@ enum SettingNames {
     sectionSynonyms[word.lowercased()] ?? nearest(to: word, among: sections)
   }
 
-  /// The setting of that name in any section, or else the most similar one, first of the section that the word is in.
+  /// Returns the setting named `word` in any section, or else the most similar setting, preferring those of `section`.
   static func nearestSetting(to word: String, in section: String?) -> Setting? {
     let all = sections.flatMap { name in
       (ConfigurationReader.keys[name] ?? []).map { Setting(section: name, key: $0.name) }
@@ -62,7 +62,7 @@ enum SettingNames {
 }
 
 extension IgnoredLine {
-  /// The header of a section that does not exist, with the keys of the lines below it.
+  /// Describes the header of an unknown section. `keys` are the keys of the lines in that section.
   init(unknownSection name: String, keys: [String], file: String, line: Int) {
     let nearest = SettingNames.nearestSection(to: name)
     let settings = keys.lazy.compactMap { SettingNames.nearestSetting(to: $0, in: nearest) }
@@ -70,7 +70,7 @@ extension IgnoredLine {
       (nearest ?? settings.first?.section).map { "did you mean [\($0)]?" }
       ?? "known are \(SettingNames.sections.map { "[\($0)]" }.joined(separator: ", "))"
     let message = "[\(ConfigurationProblem.shortened(name))]: unknown section, ignored; \(advice)"
-    // A section of another program must not block reloads because it has a common word.
+    // A section meant for another program must not block reloads merely because one of its keys is a common word.
     let hasSecurityKey = keys.contains { key in
       guard let setting = SettingNames.nearestSetting(to: key, in: nearest), setting.isAboutSecurity else {
         return false
@@ -83,7 +83,7 @@ extension IgnoredLine {
       isAboutSecurity: nearest.map(SettingNames.isAboutSecurity) == true || hasSecurityKey)
   }
 
-  /// An assignment whose key the section does not have.
+  /// Describes an assignment whose key is unknown in its section.
   init(unknownKey assignment: SettingsFile.Assignment, in section: String) {
     let nearest = SettingNames.nearestSetting(to: assignment.key, in: section)
     let advice =
@@ -94,12 +94,12 @@ extension IgnoredLine {
       isAboutSecurity: SettingNames.isAboutSecurity(section: section) || nearest?.isAboutSecurity == true)
   }
 
-  /// More than any setting's name has, and less than 16 bytes in base64.
+  /// Longer than any setting's name, but shorter than a 16-byte secret in base64.
   private static let shownKeyBytesMax = 21
 
-  /// An assignment without its value, which may be a secret: clients can read the status.
+  /// Describes an ignored assignment. The value is omitted because it may be a secret, and clients can read the status.
   init(_ assignment: SettingsFile.Assignment, _ reason: String, isAboutSecurity: Bool = false) {
-    // A secret in base64 ends in `=`, and so passes for a key if the `=` before it is missing.
+    // A base64 secret ends in `=`, so it is parsed as a key if the `=` before it is missing.
     let key = assignment.key.utf8.count <= Self.shownKeyBytesMax ? Token.masked(assignment.key) : "…"
     self.init(
       ConfigurationProblem(file: assignment.file, line: assignment.line, message: "\(key)=…: \(reason)"),

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// The `[Limits]` section: how much, and how long, one node puts up with.
+/// The `[Limits]` section: the size limits and timeouts of one node.
 package struct Limits: Sendable, Equatable {
   /// Client and peer connections served at once, 1 to 1,000,000.
   package var connectionsMax = 1024
@@ -8,17 +8,16 @@ package struct Limits: Sendable, Equatable {
   package var valueBytesMax: Int?
   /// How long a client may take to send the first line, or the head, of a request.
   package var headerTimeout = Duration.seconds(10)
-  /// How long a connection may move no byte.
+  /// How long a connection may transfer no data.
   package var idleTimeout = Duration.seconds(60)
   /// How long connecting to a peer may take.
   package var connectTimeout = Duration.seconds(3)
-  /// How long requests under way may go on once the node was told to stop.
+  /// How long requests in flight may continue after the node is asked to stop.
   package var drainTimeout = Duration.seconds(90)
 
-  /// The defaults.
   package init() {}
 
-  /// Reads a number of connections.
+  /// Parses `MaxConnections=`.
   static func parseConnections(_ text: String) throws(SettingError) -> Int {
     guard let count = Int(decimalDigits: text), (1...1_000_000).contains(count) else {
       throw SettingError(expected: "a number of connections from 1 to 1000000")
@@ -26,7 +25,7 @@ package struct Limits: Sendable, Equatable {
     return count
   }
 
-  /// Reads the longest size of a value; 0 stands for no limit.
+  /// Parses `MaxValueSize=`. 0 means no limit.
   static func parseValueBytes(_ text: String) throws(SettingError) -> Int? {
     let bytes = try ByteSize(parsing: text).bytes
     return bytes == 0 ? nil : bytes
@@ -42,10 +41,10 @@ package struct Limits: Sendable, Equatable {
     return bytes == 0 ? .unlimited : .limited(bytesPerSecond: bytes)
   }
 
-  /// Slower than this the node that sends would take the silence for a broken connection.
+  /// Below this rate, the sending node would mistake the pauses for a broken connection.
   private static let moveBytesPerSecondMin = 1 << 20
 
-  /// Reads a timeout. Neither none nor one that outlasts a day is what anyone wants of a connection.
+  /// Parses a timeout. Zero and more than a day are rejected, because neither is useful for a connection.
   static func parseTimeout(_ text: String) throws(SettingError) -> Duration {
     let duration = try TimeSpan(parsing: text).duration
     guard (Duration.milliseconds(1)...Duration.seconds(86_400)).contains(duration) else {

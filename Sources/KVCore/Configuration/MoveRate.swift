@@ -1,6 +1,6 @@
 /// `MoveRate=`: how fast each disk fetches values that move or are missing.
 package enum MoveRate: Equatable, Sendable {
-  /// Missing copies come as fast as the hardware allows, and other values at a rate that suits a rotating disk.
+  /// Missing copies are fetched as fast as the hardware allows, and other values at a rate that suits a rotating disk.
   case automatic
   case unlimited
   case limited(bytesPerSecond: Int)

@@ -1,17 +1,17 @@
-/// Gathers the `[Peers]` of all files into one list.
+/// Merges the `[Peers]` sections of all files into one list.
 ///
-/// A later file may replace the address of an earlier file's peer, in its place in the list, or take the peer out with
-/// an empty address. Within one file a name stands once: there, a second line is a slip of the pen.
+/// A later file may replace the address of an earlier file's peer, which keeps its position in the list, or remove the
+/// peer with an empty address. A name that appears twice in one file is an error.
 struct PeerListReader {
-  /// The most peers. Slots are dealt out in ranges of 65536 / peers, so each of 1024 peers still owns 64 of them.
+  /// The maximum number of peers. Each peer gets a range of 65536 / peers slots, so each of 1024 peers still owns 64.
   static let countMax = 1024
 
   private struct Entry {
-    /// The assignment that decided, for messages.
+    /// The last assignment for this peer, for error messages.
     var assignment: SettingsFile.Assignment
-    /// `nil` where the line was refused, or the peer taken out.
+    /// `nil` if the line was rejected or the peer was removed.
     var peer: Peer?
-    /// Whether the peer was taken out again; its entry stays, to notice that it is named twice.
+    /// Whether a later file removed the peer. The entry is kept to detect a duplicate name.
     var isRemoved: Bool
   }
 
@@ -44,7 +44,7 @@ struct PeerListReader {
       isFull = true
       throw SettingError(expected: "at most \(Self.countMax) peers")
     }
-    // Entered before its address is read: a node whose own address is mistyped is not also missing from the list.
+    // Added before the address is parsed, so that a node with a mistyped address is not also reported as unlisted.
     entries.append(Entry(assignment: assignment, isRemoved: false))
     entries[entries.count - 1].peer = try PeerLine.parse(assignment)
   }
@@ -52,7 +52,7 @@ struct PeerListReader {
   /// The peers in order, without those whose line was refused.
   var peers: [Peer] { entries.compactMap(\.peer) }
 
-  /// The peers of which a weight or a zone is said.
+  /// The peers that have a zone or a weight other than 1.
   var weighed: [(peer: Peer, assignment: SettingsFile.Assignment)] {
     entries.compactMap { entry in
       entry.peer.flatMap { $0.weight == 1 && $0.zone == nil ? nil : ($0, entry.assignment) }
@@ -65,7 +65,7 @@ struct PeerListReader {
   /// The line of the first peer.
   var firstAssignment: SettingsFile.Assignment? { entries.first { !$0.isRemoved }?.assignment }
 
-  /// An error for each peer whose address is another peer's too.
+  /// An error for each peer that has the same address as an earlier peer.
   var sharedAddresses: [ConfigurationProblem] {
     var holders: [PeerAddress: (peer: Peer, assignment: SettingsFile.Assignment)] = [:]
     var problems: [ConfigurationProblem] = []
@@ -82,7 +82,7 @@ struct PeerListReader {
   }
 }
 
-/// What a line of `[Peers]` says of a node: its address, and after it what the placement may use.
+/// Parses the value of a `[Peers]` line: an address, optionally followed by a weight and a zone.
 private enum PeerLine {
   static func parse(_ assignment: SettingsFile.Assignment) throws(SettingError) -> Peer {
     let words = assignment.value.split { $0 == " " || $0 == "\t" }.map(String.init)

@@ -1,32 +1,30 @@
 import KVHTTP
 
-/// The `[S3]` section: how the node answers in the dialect of S3. docs/s3.md specifies that.
+/// The `[S3]` section: the settings of the S3 gateway, which docs/s3.md specifies.
 package struct S3Settings: Sendable, Equatable {
-  /// Behind which domain hosts have the names of buckets, in lower case; nil if only paths name them.
+  /// The lower-case domain whose subdomains are bucket names; nil if buckets are named only in paths.
   package var domain: String?
-  /// The name of the region; nil if it is not set: then a bucket may be created in any.
+  /// The name of the region. If nil, a bucket may be created in any region.
   package var region: String?
-  /// After which time an upload in parts is given up that no client has ended.
+  /// The time after which an unfinished multipart upload is aborted.
   package var uploadExpiry = Duration.seconds(7 * 24 * 3600)
 
-  /// What an object's entity tag is.
   package var entityTag = EntityTag.md5
 
-  /// What an object's entity tag is.
+  /// The hash that serves as an object's entity tag.
   package enum EntityTag: String, Sendable, WordSetting {
-    /// The MD5 of its bytes, as S3 has it, which a processor computes more slowly than a fast network brings them.
+    /// The MD5 of the object, as in S3. Computing it is slower than a fast network.
     case md5
-    /// The checksum that every value has. The MD5 is computed for clients alone that state it.
+    /// The checksum that every value has. The MD5 is then computed only for clients that send one.
     case xxh3
   }
 
-  /// The region that buckets are reported to be in. Clients that are told no other sign for `us-east-1`.
+  /// The region that is reported for buckets. The default is `us-east-1`, for which unconfigured clients sign.
   package var reportedRegion: String { region ?? "us-east-1" }
 
-  /// Paths name buckets.
   package init() {}
 
-  /// Reads a domain, without a dot before it.
+  /// Parses `Domain=`, which must not begin or end with a dot.
   static func parseDomain(_ text: String) throws(SettingError) -> String? {
     let isName = text.utf8.allSatisfy {
       $0.isASCIILetter || $0.isASCIIDigit || $0 == HTTPByte.dot || $0 == UInt8(ascii: "-")
@@ -37,14 +35,14 @@ package struct S3Settings: Sendable, Equatable {
     return text.lowercased()
   }
 
-  /// Reads after which time uploads are given up.
+  /// Parses `UploadExpiry=`.
   static func parseExpiry(_ text: String) throws(SettingError) -> Duration {
     let duration = try TimeSpan(parsing: text).duration
     guard duration >= .seconds(60) else { throw SettingError(expected: "a time span of a minute or more, such as 7d") }
     return duration
   }
 
-  /// Reads the name of a region.
+  /// Parses `Region=`.
   static func parseRegion(_ text: String) throws(SettingError) -> String? {
     guard text.utf8.count <= 64,
       text.utf8.allSatisfy({ $0.isASCIILetter || $0.isASCIIDigit || $0 == UInt8(ascii: "-") })

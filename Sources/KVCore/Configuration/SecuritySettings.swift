@@ -1,47 +1,47 @@
-/// The `[TLS]` section: how connections are encrypted. docs/network.md says what that is worth.
+/// The `[TLS]` section: how connections are encrypted. docs/network.md describes the protection that this gives.
 package struct TLSSettings: Sendable, Equatable {
-  /// Who must connect so.
+  /// The connections that must use TLS.
   package enum Requirement: String, Sendable, WordSetting {
-    /// None.
+    /// TLS is optional.
     case no
-    /// All but other nodes.
+    /// All connections except those from other nodes.
     case clients
-    /// Those too, and other hosts at the admin port.
+    /// Also connections from other nodes, and from other hosts to the admin port.
     case all
   }
 
-  /// Whether nodes encrypt what they tell each other.
+  /// Whether traffic between nodes is encrypted.
   package enum BetweenNodes: String, Sendable, WordSetting {
-    /// This one does not.
+    /// This node connects to its peers without TLS.
     case no
-    /// This one does, and takes what others send in either way.
+    /// This node connects with TLS, and accepts peers with or without it.
     case accepted
-    /// All must.
+    /// All connections between nodes must use TLS.
     case required
   }
 
   /// The file with the certificate and its chain, an absolute path; nil if nothing is encrypted.
   package var certificateFile: String?
-  /// The file with its key, an absolute path, or the name of a credential until the file has been looked for.
+  /// The absolute path of the certificate's private key, or the name of a credential until that has been resolved to a
+  /// path.
   package var privateKeyFile: String?
-  /// The file with certificates and keys for clients that ask for one of their names, an absolute path.
+  /// The absolute path of a file with additional certificates and keys, which clients select by server name.
   package var sitesFile: String?
-  /// The oldest version that is spoken.
+  /// The oldest TLS version that is accepted.
   package var minimumVersion = TLSVersion.tls12
-  /// Who must connect so.
   package var required = Requirement.no
-  /// Whether nodes encrypt what they tell each other.
   package var betweenNodes = BetweenNodes.no
-  /// The file with the authorities whose certificates stand for tokens of the names in them, an absolute path.
+  /// The absolute path of the certificate authorities for clients. A certificate that they issued acts as the access
+  /// key of the same name.
   package var clientAuthoritiesFile: String?
-  /// The file with the authorities whose certificates nodes show each other, an absolute path.
+  /// The absolute path of the certificate authorities that issue the certificates of nodes.
   package var peerAuthoritiesFile: String?
   /// Whether the kernel encrypts what is sent, if it can.
   package var encryptsInKernel = false
-  /// The certificate must be for one of these, or the other hosts refuse it; empty if they need not look at it.
+  /// Peers reject this host's certificate unless it is valid for one of these hosts. Empty if peers do not verify it.
   package var expectedHosts: [PeerAddress.Host] = []
 
-  /// Nothing is encrypted.
+  /// Creates settings without encryption.
   package init() {}
 }
 
@@ -55,14 +55,13 @@ package enum TLSVersion: String, Sendable, WordSetting {
 
 /// The `[HTTP]` section: what browsers may do. docs/security.md says why.
 package struct HTTPSettings: Sendable, Equatable {
-  /// Whether browsers get a page to look at the cluster, and to store and fetch with.
+  /// Whether the node serves the web page for viewing the cluster and for uploading and downloading values.
   package var servesPage = false
   /// The origins whose scripts may read and write, in lower case, or `*`; empty for none but the node's own.
   package var allowedOrigins: [String] = []
   /// The names that requests may be sent to, in lower case; empty for any.
   package var allowedHosts: [String] = []
 
-  /// None of either is named.
   package init() {}
 
   /// Reads origins (RFC 6454 section 6.2), separated by blanks.
@@ -93,37 +92,38 @@ package struct HTTPSettings: Sendable, Equatable {
   }
 }
 
-/// Who may connect, by address. Addresses can be forged on an open network; docs/network.md says what this is worth.
+/// The `[Access]` section: who may connect and what they may do. Addresses can be forged on an open network;
+/// docs/network.md describes the protection that address lists give.
 package struct Access: Sendable, Equatable {
   /// Where clients may connect from; empty for anywhere.
   package var allowedClients: [AddressBlock] = []
   /// Where relayed requests may come from; empty for anywhere.
   package var allowedPeers: [AddressBlock] = []
 
-  /// Whether a node without peers serves other hosts although no list says which.
+  /// Whether a node without peers serves other hosts even though no address list is configured.
   package var isOpenToAll = false
-  /// The file with the tokens, an absolute path; nil if there are none.
+  /// The absolute path of the tokens file, which lists access keys; nil if there is none.
   package var tokensFile: String?
-  /// Whether the access keys that are kept in the cluster count too.
+  /// Whether the access keys stored in the cluster are accepted too.
   package var usesClusterTokens = false
-  /// What the file has. Only a node reads it: until then no token is known.
+  /// The known access keys. Empty until the tokens file is loaded, which only a node does.
   package var tokens = TokenList([])
-  /// Whether all users of the host may read the hashes in the file.
+  /// Whether all users of the host can read the hashes in the tokens file.
   package var isTokensFilePublic = false
-  /// What a client that shows no token may do; nil if nothing is said of it.
+  /// The permissions of a client without an access key; nil if `Anonymous=` is not set.
   package var anonymous: Grants?
 
-  /// Whether the admin port asks for tokens too.
+  /// Whether the admin port requires access keys too.
   package var adminTakesTokens = false
 
-  /// The defaults.
   package init() {}
 
-  /// What rules by prefix allow every client.
+  /// The permissions that public rules grant to every client.
   package private(set) var publicGrants = Grants.none
   package private(set) var publicGrantsOfVersions = Grants.none
 
-  /// The same with what is kept in the cluster. If a name is used twice, the file's token has it.
+  /// Returns a copy that includes the cluster's access keys and public rules. If a name is used twice, the access key
+  /// from the file takes precedence.
   package func adding(_ settings: SharedSettings) -> Access {
     var access = self
     let names = Set(tokens.tokens.map(\.name))
@@ -136,38 +136,39 @@ package struct Access: Sendable, Equatable {
     return access
   }
 
-  /// Whether clients are told apart by tokens.
+  /// Whether clients are identified by access keys.
   package var hasTokens: Bool { tokensFile != nil || usesClusterTokens }
 
-  /// Whether it depends on who asks what may be asked.
+  /// Whether requests are subject to permission checks.
   package var isGuarded: Bool { hasTokens || anonymous != nil }
 
-  /// What every client may do, with or without a token, if the host is guarded.
+  /// The permissions of every client, with or without an access key, when `isGuarded` is true.
   package var commonGrants: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
 
-  /// What may be asked without a token. Where only tokens are spoken of, other hosts need one, and the own one does not.
+  /// Returns the permissions of a client without an access key. If access keys are configured but `Anonymous=` is not,
+  /// clients on this host have all permissions, and clients on other hosts have only the public ones.
   package func anonymousGrants(isOwnHost: Bool) -> Grants {
     anonymous == nil && (!hasTokens || isOwnHost) ? .all : commonGrants
   }
 
-  /// Whether there is no list.
+  /// Whether neither `AllowedClients=` nor `AllowedPeers=` is set.
   package var isUnrestricted: Bool { allowedClients.isEmpty && allowedPeers.isEmpty }
 
-  /// Whether nothing is said of who may connect.
+  /// Whether no setting says who may connect.
   var isUnset: Bool { isUnrestricted && !isOpenToAll && !isGuarded }
 
-  /// Whether a connection from the address is taken at all: before its request is read, a node cannot be told from
-  /// a client.
+  /// Returns whether a connection from the address is accepted. Both lists apply, because a node cannot be
+  /// distinguished from a client until its request has been read.
   package func permitsConnection(from address: IPAddress) -> Bool {
     allowedClients.isEmpty || contains(allowedClients, address) || contains(allowedPeers, address)
   }
 
-  /// Whether requests from the address may be a client's.
+  /// Returns whether client requests are accepted from the address.
   package func permitsClient(at address: IPAddress) -> Bool {
     allowedClients.isEmpty || contains(allowedClients, address)
   }
 
-  /// Whether requests from the address may be relayed ones.
+  /// Returns whether peer requests are accepted from the address.
   package func permitsPeer(at address: IPAddress) -> Bool {
     allowedPeers.isEmpty || contains(allowedPeers, address)
   }

@@ -25,7 +25,7 @@ package struct ByteSize: Sendable, Equatable {
     let number = Substring(text.utf8.prefix { $0.isASCIIDigit || $0 == HTTPByte.dot })
     let suffix = Substring(text.utf8[number.endIndex...].drop { $0 == UInt8(ascii: " ") }).lowercased()
     let parts = number.split(separator: ".", omittingEmptySubsequences: false)
-    // 1.000 is a thousand in many countries, so there are at most two decimals.
+    // At most two decimals are allowed, because 1.000 means a thousand in many countries.
     let hasDecimals = parts.count == 2 && (1...2).contains(parts[1].count)
     guard !parts[0].isEmpty, parts.count == 1 || hasDecimals else { throw Self.malformed }
     if ["kb", "mb", "gb", "tb"].contains(suffix) {
@@ -37,7 +37,7 @@ package struct ByteSize: Sendable, Equatable {
     let (whole, overflowed) = count.multipliedReportingOverflow(by: unit)
     guard !overflowed else { throw Self.overflow }
     let hundredths = hasDecimals ? Int(decimalDigits: (parts[1] + "0").prefix(2)) ?? 0 : 0
-    // Less than one unit more cannot overflow: 2^63 is a multiple of each unit.
+    // Adding less than one unit cannot overflow, because 2^63 is a multiple of each unit.
     bytes = whole + unit * hundredths / 100
   }
 
@@ -146,7 +146,7 @@ package enum WordList {
   package static func words(of text: String) -> [Substring] { text.split { $0 == "," || $0.isWhitespace } }
 }
 
-/// A setting that is on or off, as systemd writes it (systemd.syntax(7)).
+/// Parses a Boolean setting in the syntax of systemd.syntax(7).
 enum Switch {
   /// Reads `yes`, `true`, `on`, `1`, or `no`, `false`, `off`, `0`.
   static func parse(_ text: String) throws(SettingError) -> Bool {
@@ -166,9 +166,9 @@ enum DirectoryPath {
   /// The absolute path without doubled and trailing slashes. The root, `.` and `..` are refused.
   static func parse(_ text: String) throws(SettingError) -> String { try parse(text, example: "/var/lib/kvnode") }
 
-  /// The same of a path of another kind.
+  /// Parses any absolute path in the same way. `example` appears in the error message.
   fileprivate static func parse(_ text: String, example: String) throws(SettingError) -> String {
-    // By bytes, as the kernel does: a combining mark after a slash makes one character of both.
+    // Split by bytes, as the kernel does: a slash and a following combining mark would form one `Character`.
     let components = text.utf8.split(separator: UInt8(ascii: "/")).map { String(Substring($0)) }
     guard text.utf8.first == UInt8(ascii: "/"), !components.isEmpty, !components.contains("."),
       !components.contains("..")
@@ -182,9 +182,10 @@ enum DirectoryPath {
   }
 }
 
-/// A file with a secret, which other users may not read.
+/// The path of a file that holds a secret, which other users must not be able to read.
 enum CredentialPath {
-  /// An absolute path, or a name without a slash: that of a credential which the service manager passes (systemd.exec(5)).
+  /// Accepts an absolute path, or the name (without a slash) of a credential that the service manager passes
+  /// (systemd.exec(5)).
   static func parse(_ text: String) throws(SettingError) -> String {
     guard text.hasPrefix("/") else {
       do throws(SettingError) { return try NodeName.parse(text) } catch {
@@ -195,9 +196,9 @@ enum CredentialPath {
   }
 }
 
-/// A file with something that does not belong into the configuration itself.
+/// The path of a file that the configuration refers to, such as a certificate.
 enum FilePath {
-  /// The absolute path, as of a directory.
+  /// Returns the normalized absolute path, by the rules of `DirectoryPath`.
   static func parse(_ text: String) throws(SettingError) -> String {
     try DirectoryPath.parse(text, example: "/etc/kvnode/tokens")
   }

@@ -1,11 +1,12 @@
-/// Changes of a configuration's file that keep every other line as it is.
+/// Edits a configuration file while preserving all other lines.
 package enum SettingsEdit {
-  /// The values that a file gives a key.
+  /// Returns the values that the file assigns to `key`.
   package static func values(of key: String, in section: String, _ contents: [UInt8]) -> [String] {
     assignments(of: key, in: section, contents).map(\.value)
   }
 
-  /// The file with the assignments of a key turned into comments that begin with `mark`; without a key, all of the section's.
+  /// Returns the file with the assignments of `key` turned into comments that begin with `mark`. If `key` is nil, all
+  /// assignments of the section are commented out.
   package static func commentingOut(_ key: String?, in section: String, _ contents: [UInt8], mark: String) -> [UInt8] {
     let starts = Set(assignments(of: key, in: section, contents).map(\.line))
     guard !starts.isEmpty else { return contents }
@@ -18,12 +19,12 @@ package enum SettingsEdit {
     return Array(lines.joined(separator: "\n".utf8))
   }
 
-  /// The file with further assignments at its end.
+  /// Returns the file with the assignments appended, after a section header if one is needed.
   package static func appending(_ assignments: [String], in section: String, to contents: [UInt8]) -> [UInt8] {
     let sections = SettingsFile(name: "", contents: contents).items.compactMap {
       if case .section(let name, _) = $0 { name } else { nil }
     }
-    // The empty line also ends a line that goes on.
+    // The empty line also terminates a line that ends in a continuation.
     let head = sections.last == section && !contents.contains(UInt8(ascii: "\\")) ? [] : ["", "[\(section)]"]
     let ending = contents.isEmpty || contents.last == UInt8(ascii: "\n") ? "" : "\n"
     return contents + (ending + (head + assignments).map { "\($0)\n" }.joined()).utf8

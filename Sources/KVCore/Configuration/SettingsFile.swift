@@ -7,25 +7,26 @@ struct SettingsFile {
   /// `Key=value` with the white space around both removed.
   struct Assignment: Sendable, Equatable {
     let file: String
-    /// The line that the key stands on, counted from 1.
+    /// The number of the line that contains the key, counted from 1.
     let line: Int
     let key: String
     /// Empty if nothing follows the equals sign.
     let value: String
   }
 
+  /// A section header, an assignment, or a line that could not be parsed.
   enum Item: Sendable, Equatable {
     case section(String, line: Int)
     case assignment(Assignment)
     case malformed(ConfigurationProblem)
   }
 
-  /// The longest file, and so the longest line: systemd's limit for a line.
+  /// The maximum size of a file, and therefore of a line. This is systemd's limit for a line.
   static let bytesMax = 1 << 20
 
   /// The file's name as the caller gave it.
   let name: String
-  /// What the file holds, in its order.
+  /// The items in file order.
   private(set) var items: [Item] = []
 
   init(name: String, contents: [UInt8]) {
@@ -47,7 +48,7 @@ struct SettingsFile {
       let line = index + 1
       guard isReadable(bytes, line: line), !Self.isComment(bytes) else { continue }
       var (joined, firstLine) = continued ?? ([], line)
-      // Given up first, so that appending does not copy what was joined so far.
+      // Drops the second reference first, so that appending does not copy the array.
       continued = nil
       joined += bytes
       if Self.endsInContinuation(joined) {
@@ -60,7 +61,7 @@ struct SettingsFile {
     if let continued { readWhole(continued.bytes[...], line: continued.firstLine) }
   }
 
-  /// Whether the line is text; where it is not, says so.
+  /// Returns whether the line is valid text, and records a problem if it is not.
   private mutating func isReadable(_ bytes: ArraySlice<UInt8>, line: Int) -> Bool {
     guard let text = Self.isComment(bytes) ? Self.text(bytes) : String(validating: bytes, as: UTF8.self) else {
       appendMalformed(line: line, "bytes that are not text: expected UTF-8")
@@ -81,7 +82,7 @@ struct SettingsFile {
     return first == UInt8(ascii: "#") || first == UInt8(ascii: ";")
   }
 
-  /// Whether the last backslash is not itself escaped by one before it.
+  /// Returns whether the line ends in an unescaped backslash.
   static func endsInContinuation(_ bytes: [UInt8]) -> Bool {
     let backslashes = bytes.reversed().prefix { $0 == UInt8(ascii: "\\") }
     return !backslashes.count.isMultiple(of: 2)

@@ -1,4 +1,4 @@
-/// The contents of a small text file, in any of the forms in which editors save it.
+/// Reads small text files with any of the line endings and byte order marks that editors produce.
 package enum TextFile {
   private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
   private static let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
