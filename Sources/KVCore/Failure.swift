@@ -39,6 +39,8 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   package let kind: Kind
   /// One line: what failed, about which key.
   package var message: String
+  /// Identifies the failure for programs. Nil if the kind is all that they need.
+  package let code: Code?
 
   /// What is known of a write that was not confirmed.
   package private(set) var outcome: WriteOutcome?
@@ -60,11 +62,12 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// A failure to be told in one line.
   package init(
-    _ kind: Kind, _ message: String, outcome: WriteOutcome? = nil, wrongDigest: StatedDigest.Algorithm? = nil,
-    s3Code: String? = nil, s3Details: [String: String] = [:]
+    _ kind: Kind, _ message: String, code: Code? = nil, outcome: WriteOutcome? = nil,
+    wrongDigest: StatedDigest.Algorithm? = nil, s3Code: String? = nil, s3Details: [String: String] = [:]
   ) {
     self.kind = kind
     self.message = message
+    self.code = wrongDigest == nil ? code : .wrongDigest
     self.outcome = outcome
     self.wrongDigest = wrongDigest
     self.s3Code = s3Code
@@ -83,7 +86,10 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
 
   /// The message without the subject of the failed request. Other nodes send both as one line, so only the caller knows
   /// where the subject ends.
-  package func reason(about subject: String) -> String { String(message.trimmingPrefix("\(subject): ")) }
+  package func reason(about subject: String) -> String { line(about: subject).reason }
+
+  /// Separates the message into subject and reason, given the subject of the failed request.
+  package func line(about subject: String) -> ErrorLine { ErrorLine(parsing: message, about: subject) }
 
   /// What a client is told past `MaxConnections=` of a node.
   package static func tooManyConnections(at nodeName: String) -> Failure {

@@ -95,6 +95,7 @@ extension HTTPDialect {
   private static func head(of failure: Failure) -> HTTPResponseHead {
     var fields: HTTPFields = ["Cache-Control": "no-store"]
     if failure.kind == .unavailable || failure.mayPass { fields.append("Retry-After", "1") }
+    if let code = failure.codeHeaderValue { fields.append(PeerProtocol.errorCodeField, code) }
     if let outcome = failure.outcome { fields.append(PeerProtocol.outcomeField, outcome.rawValue) }
     if let algorithm = failure.wrongDigest { fields.append(PeerProtocol.wrongDigestField, algorithm.rawValue) }
     if failure.kind == .unauthorized {

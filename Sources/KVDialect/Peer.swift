@@ -23,6 +23,8 @@ package enum PeerProtocol {
   package static let roomField = "Kvnode-Room"
   /// What is known of a write that failed: `none` or `unknown`.
   package static let outcomeField = "Kvnode-Outcome"
+  /// The `Failure.Code` of an error response.
+  package static let errorCodeField = "Kvnode-Error"
   /// By which algorithm a value did not have the digest that was stated.
   package static let wrongDigestField = "Kvnode-Wrong-Digest"
   /// The most text that is taken over from another node's error.

@@ -80,17 +80,16 @@ extension PeerProtocol {
   package static func failure(
     status: Int, _ fields: HTTPFields = [:], text: ArraySlice<UInt8>, from owner: Peer
   ) -> Failure {
-    let line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    let message = line.isEmpty ? "\(owner) answered with status \(status)" : line
+    let response = ErrorResponse(status: status, fields, text: text)
+    let message = response.line.isEmpty ? "\(owner) answered with status \(status)" : response.line
     // The client was admitted by this node: it is not at fault if the other node refuses this one.
-    let kind = [401, 403].contains(status) ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
-    var failure = Failure(kind, message, telling: fields)
-    if status == 403, accessSettings.contains(where: message.contains) { failure.peerCause = .accessDenied }
+    let isRefused = [401, 403].contains(status)
+    let kind = isRefused ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
+    var failure = Failure(kind, message, code: isRefused ? nil : response.code, telling: fields)
+    // These two mean that the settings of the nodes do not match. Other refusals are normal while a host is being added.
+    if response.code == .peerDenied || response.code == .encryptionRequired { failure.peerCause = .accessDenied }
     return failure
   }
-
-  /// How all releases name the settings that must fit on two nodes. Other refusals are usual while a host is being added.
-  private static let accessSettings = ["(Secret=", "(AllowedPeers=", "in [TLS])"]
 
   private static let quote = UInt8(ascii: "\"")
 
@@ -103,9 +102,9 @@ extension PeerProtocol {
 
 extension Failure {
   /// A failure of which an answer's fields say more.
-  package init(_ kind: Kind, _ message: String, telling fields: HTTPFields) {
+  package init(_ kind: Kind, _ message: String, code: Code? = nil, telling fields: HTTPFields) {
     self.init(
-      kind, message, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),
+      kind, message, code: code, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),
       wrongDigest: fields[PeerProtocol.wrongDigestField].flatMap(StatedDigest.Algorithm.init))
     mayPass = kind == .storeFailed && fields["Retry-After"] != nil
   }

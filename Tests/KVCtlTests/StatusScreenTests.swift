@@ -122,8 +122,14 @@ import Testing
 
   @Test func doesNotWaitForAHostThatWantsAnotherToken() throws {
     let needed = "a token is needed (--token-file FILE, or KVNODE_TOKEN_FILE)"
-    for reason in [needed, "the token is not known here", "nobody has status permission (Anonymous=)"] {
-      let report = try report([.up(try status("node1")), .down(reason: reason, code: .statusDenied)])
+    let refusals: [(String, Failure.Code)] = [
+      (needed, .accessKeyRequired), ("the token is not known here", .accessKeyRejected),
+      ("nobody has status permission (Anonymous=)", .permissionDenied),
+    ]
+    for (reason, code) in refusals {
+      let report = try report([
+        .up(try status("node1")), .down(reason: reason, code: .statusDenied, cause: .node(code)),
+      ])
       #expect(report.lackOfPermission == "node2 does not say how it is: \(reason)")
     }
     // Its administrator may be about to set it up.

@@ -25,7 +25,4 @@ extension Failure {
   package func showsLack(of feature: ProtocolLevel.Feature) -> Bool {
     kind == .methodNotAllowed || kind == .badRequest && feature != .layouts
   }
-
-  /// Whether it refuses a digest by XXHASH.
-  package var showsLackOfXXHash: Bool { wrongDigest == nil && message.contains("no digest of a supported algorithm") }
 }

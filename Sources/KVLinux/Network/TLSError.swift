@@ -13,6 +13,8 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
   package var isOfUnknownAuthority = false
   /// Whether the other side's certificate, or its issuer's, has expired or is not yet valid.
   package var isOutOfDate = false
+  /// Whether the other side sent bytes that are not TLS records, as a server for plain HTTP does.
+  package private(set) var isPeerUnencrypted = false
   /// The underlying system error, if a system call failed and not TLS itself.
   package private(set) var systemError: SystemError?
 
@@ -32,7 +34,10 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
     ERR_clear_error()
     let systemCode = ccrypto_system_error(code)
     if systemCode != 0 { return TLSError(SystemError(call: subject, code: systemCode)) }
-    return TLSError(subject: subject, reason: ERR_reason_error_string(code).map { String(cString: $0) } ?? "no reason")
+    let reason = ERR_reason_error_string(code).map { String(cString: $0) } ?? "no reason"
+    var error = TLSError(subject: subject, reason: reason)
+    error.isPeerUnencrypted = ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == SSL_R_WRONG_VERSION_NUMBER
+    return error
   }
 
   /// Returns the error after a PEM file failed to load. OpenSSL only reports that it found nothing, so the file is

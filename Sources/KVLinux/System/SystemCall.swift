@@ -57,6 +57,8 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   package var isDiskFull: Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
   /// Whether the disk failed to return its data, or its file system is damaged.
   package var isDiskFault: Bool { code == EIO || code == EBADMSG || code == EUCLEAN || code == ENODATA }
+  /// The file permissions do not allow the call.
+  package var isPermissionDenied: Bool { code == EACCES }
   package var isReadOnly: Bool { code == EROFS }
   package var isConnectionRefused: Bool { code == ECONNREFUSED }
 

@@ -184,7 +184,11 @@ struct AdminPage: Equatable {
     self.init(status: status, text: text, fields: ["Content-Type": contentType])
   }
 
-  init(_ failure: Failure) { self.init(status: failure.kind.rawValue, text: "\(Token.masked(failure.message))\n") }
+  init(_ failure: Failure) {
+    var fields: HTTPFields = ["Content-Type": "text/plain; charset=utf-8"]
+    if let code = failure.codeHeaderValue { fields.append(PeerProtocol.errorCodeField, code) }
+    self.init(status: failure.kind.rawValue, text: "\(Token.masked(failure.message))\n", fields: fields)
+  }
 
   /// The bytes to send.
   func encoded(keepAlive: Bool, includesBody: Bool) -> [UInt8] {

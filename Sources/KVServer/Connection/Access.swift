@@ -161,7 +161,7 @@ final class AccessControl: Sendable {
     if case .unknown(let reason) = caller {
       await holdBack(client.ipAddress)
       if reason == Self.unknownToken, let failure = cluster.lackOfKeys(subject()) { throw .refused(failure) }
-      throw .refused(Failure(.unauthorized, "\(subject()): \(reason)"))
+      throw .refused(Failure(.unauthorized, "\(subject()): \(reason)", code: .accessKeyRejected))
     }
     let access = cluster.access
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
@@ -169,7 +169,7 @@ final class AccessControl: Sendable {
       if let failure = Self.refusal(of: need, subject(), caller, anonymous, access) { throw .refused(failure) }
     }
     if needs.isEmpty, access.isGuarded, caller.name == nil, anonymous == .none {
-      throw .refused(Failure(.unauthorized, "\(subject()): a token is needed"))
+      throw .refused(Failure(.unauthorized, "\(subject()): a token is needed", code: .accessKeyRequired))
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     guard let settings, cluster.usesSettings, !settings.isConfirmed,
@@ -246,7 +246,7 @@ final class AccessControl: Sendable {
     let caller = Self.caller(credential, over: stream, access)
     if case .unknown(let reason) = caller {
       await holdBack(stream.peer?.address)
-      return Failure(.unauthorized, "\(subject): \(reason)")
+      return Failure(.unauthorized, "\(subject): \(reason)", code: .accessKeyRejected)
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
@@ -261,16 +261,15 @@ final class AccessControl: Sendable {
     if case .holder(let token) = caller {
       // Whatever every client may do needs no permission of its own.
       if token.grants.permit(need) || access.commonGrants.permit(need) { return nil }
-      return Failure(.forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission")
+      return Failure(
+        .forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission", code: .permissionDenied)
     }
     if anonymous.permit(need) { return nil }
     guard access.hasTokens else {
       return Failure(
-        .forbidden, "\(subject()): nobody has \(permission) permission (Anonymous=)")
+        .forbidden, "\(subject()): nobody has \(permission) permission (Anonymous=)", code: .permissionDenied)
     }
-    return Failure(
-      .unauthorized,
-      "\(subject()): a token is needed (Authorization: Bearer, or a line AUTH and the token before the request)")
+    return Failure(.unauthorized, "\(subject()): a token is needed\(Failure.accessKeyHint)", code: .accessKeyRequired)
   }
 
   /// Has a client that shows wrong tokens or signatures again and again wait for each answer.

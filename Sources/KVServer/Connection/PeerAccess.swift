@@ -15,10 +15,12 @@ extension AccessControl {
     let configuration = cluster.configuration
     if let failure = refusalOfAddress(request.subject, isPeer: true, client, cluster) { return failure }
     if configuration.tls.required == .all, !client.body.stream.isEncrypted { return .notEncrypted(request.subject) }
-    let reason =
+    let signature = client.shown?.signature
+    let denial =
       Self.lackOfCertificate(mark, request, client.body.stream, cluster)
-      ?? Self.lackOfSecret(mark, request, client.shown?.signature, configuration)
-      ?? Self.lackOfProof(cluster)
+      ?? Self.lackOfSecret(mark, signature, configuration)
+    if let denial { return Failure(.forbidden, "\(request.subject): \(denial)", code: .peerDenied) }
+    let reason = Self.lackOfBodyDigest(mark, request, signature, configuration) ?? Self.lackOfProof(cluster)
     return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
   }
 
@@ -49,7 +51,7 @@ extension AccessControl {
 
   /// Why a request does not count as a node's; nil if it does.
   private static func lackOfSecret(
-    _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
+    _ mark: RelayMark, _ signature: PeerSignature?, _ configuration: Configuration
   ) -> String? {
     let access = configuration.access
     let isKnownOtherwise =
@@ -63,10 +65,16 @@ extension AccessControl {
     guard isShown else {
       return "\(mark.node) does not show that it knows the secret of \(configuration.nodeName) (Secret=)"
     }
-    // A node that may come unsigned has nothing to sign.
-    guard let signature else { return nil }
-    if case .message = request, signature.bodyDigest == nil { return "\(mark.node) does not sign what it says" }
     return nil
+  }
+
+  /// Returns why a signed message is refused whose signature does not cover its body, or nil if it does.
+  private static func lackOfBodyDigest(
+    _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
+  ) -> String? {
+    // A node that may send unsigned requests has nothing to sign.
+    guard configuration.cluster.secret != nil, let signature, case .message = request else { return nil }
+    return signature.bodyDigest == nil ? "\(mark.node) does not sign what it says" : nil
   }
 }
 
@@ -82,7 +90,7 @@ func refusalOfAddress(
   let access = cluster.access
   guard isPeer ? !access.permitsPeer(at: address) : !access.permitsClient(at: address) else { return nil }
   let setting = isPeer ? "AllowedPeers" : "AllowedClients"
-  return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)")
+  return Failure(.forbidden, "\(subject()): \(address) is not allowed (\(setting)=)", code: isPeer ? .peerDenied : nil)
 }
 
 extension Client {
@@ -92,7 +100,7 @@ extension Client {
 
 extension Failure {
   static func notEncrypted(_ subject: String) -> Failure {
-    Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])")
+    Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])", code: .encryptionRequired)
   }
 
   /// What another host is told by a node that no operator has set up yet. It names the node, for the answer may come through

@@ -127,14 +127,8 @@ struct ReplicatedListing: Sendable {
     }
     if let other = failures.first(where: { $0.kind == .misdirected }) { return .refused(other) }
     if names.count == 1, let only = failures.first { return .refused(only) }
-    let reason = failures.first.map { "; \($0.message.drop(prefix: "LIST: "))" } ?? ""
+    let reason = failures.first.map { "; \($0.reason(about: "LIST"))" } ?? ""
     return .refused(
       Failure(.unavailable, "LIST: too few nodes answer: \(names.joined(separator: ", ")) do not\(reason)"))
   }
-
-}
-
-extension String {
-  /// The text without what it begins with, where it does.
-  fileprivate func drop(prefix: String) -> Substring { hasPrefix(prefix) ? dropFirst(prefix.count) : self[...] }
 }

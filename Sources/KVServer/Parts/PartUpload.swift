@@ -118,11 +118,11 @@ struct PartUpload: Sendable {
 
   /// A failure about the record or a part, as the client is told it. Nothing has been done to its value.
   func told(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
-    guard case .refused(let failure) = error, !failure.message.hasPrefix("\(subject):") else { return error }
+    guard case .refused(let failure) = error, failure.line(about: subject).subject == nil else { return error }
     if failure.kind == .preconditionFailed { return .refused(overtaken) }
     let reason = failure.reason(about: request.subject)
-    return .refused(
-      Failure(failure.kind, "\(subject): \(reason)", outcome: failure.kind == .unavailable ? WriteOutcome.none : nil))
+    let outcome = failure.kind == .unavailable ? WriteOutcome.none : nil
+    return .refused(Failure(failure.kind, "\(subject): \(reason)", code: failure.code, outcome: outcome))
   }
 }
 

@@ -29,8 +29,11 @@ struct VersionedValues: Sendable {
   var singleFiles: ValueService { values.singleFiles }
 
   /// A version, or without a name the current one; nil if there is none. It may be a marker.
-  func find(_ name: VersionName?, of key: Key) async throws(ExchangeError) -> FoundVersion? {
-    let subject = "GET \(key)"
+  /// Errors have `subject` as their subject, by default a GET of the key.
+  func find(_ name: VersionName?, of key: Key, about subject: String? = nil) async throws(ExchangeError)
+    -> FoundVersion?
+  {
+    let subject = subject ?? "GET \(key)"
     if values.current.value.topology.layout == nil { try await singleFiles.awaitJoining(about: subject) }
     guard values.current.value.topology.layout != nil else {
       guard name ?? .null == .null, try await values.head(key) != nil else { return nil }
@@ -164,7 +167,7 @@ struct VersionedValues: Sendable {
     var isTried = false
     do throws(ExchangeError) {
       for _ in 0..<Self.attemptsMax {
-        guard let version = try await find(name, of: key) else { return nil }
+        guard let version = try await find(name, of: key, about: subject) else { return nil }
         guard let change = try await change(version) else { return version }
         if try await decide(change, of: key, about: subject, if: conditions) == nil { return version }
         isTried = true

@@ -11,8 +11,9 @@ import KVLinux
 /// stored before any second step and are kept for `PartRetention=`.
 package struct Snapshot: ~Copyable, Sendable {
   /// Why a snapshot cannot be made, in one line.
-  package struct Failure: Error, CustomStringConvertible {
+  package struct Failure: DataDirectoryError, CustomStringConvertible {
     package let description: String
+    package var isPermissionDenied = false
   }
 
   /// The name of a finished snapshot's directory in the data directory.
@@ -162,13 +163,14 @@ package struct Snapshot: ~Copyable, Sendable {
 
   private borrowing func layout(in directory: borrowing Directory) throws(Failure) -> Layout? {
     do throws(LayoutFile.Unusable) { return try LayoutFile.read(in: directory, path).record.known } catch {
-      throw Failure(description: "\(error)")
+      throw Failure(description: "\(error)", isPermissionDenied: error.isPermissionDenied)
     }
   }
 
   private borrowing func naming<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure) -> Result
   {
-    try translatingError({ Failure(description: "data directory \(path): \($0)") }, calls)
+    try translatingError(
+      { Failure(description: "data directory \(path): \($0)", isPermissionDenied: $0.isPermissionDenied) }, calls)
   }
 
   // MARK: Files

@@ -21,8 +21,9 @@ package enum LayoutFile {
   }
 
   /// Why it cannot be used.
-  package struct Unusable: Error, CustomStringConvertible {
+  package struct Unusable: DataDirectoryError, CustomStringConvertible {
     package let description: String
+    package var isPermissionDenied = false
   }
 
   private static let heading = Array("kvnode layout 1\n".utf8)
@@ -41,7 +42,9 @@ package enum LayoutFile {
     do throws(SystemError) {
       found = try root.contents(of: StoreName.layout, bytesMax: bytesMax + 1)
     } catch {
-      throw Unusable(description: "data directory \(path): its file 'layout': \(error)")
+      throw Unusable(
+        description: "data directory \(path): its file 'layout': \(error)",
+        isPermissionDenied: error.isPermissionDenied)
     }
     guard let found else { return Contents() }
     guard let contents = decode(found) else {

@@ -51,7 +51,7 @@ final class BackupHosts: Sendable {
       do throws(CommandError) {
         if try !shell.logIn(at: peer) { state.withLock { $0.concurrentMax = 1 } }
       } catch {
-        throw CommandError(error.status, "\(peer.name): \(error.message)")
+        throw CommandError(error.status, "\(peer.name): \(error.message)", cause: error.cause)
       }
     }
   }
@@ -91,7 +91,7 @@ final class BackupHosts: Sendable {
         }
       }
     } catch {
-      throw CommandError(error.status, "\(host): \(error.message)")
+      throw CommandError(error.status, "\(host): \(error.message)", cause: error.cause)
     }
   }
 

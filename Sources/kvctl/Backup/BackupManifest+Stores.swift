@@ -12,7 +12,7 @@ extension BackupManifest {
       guard let (contents, disk) = try LayoutFile.found(inDataDirectory: path) else { return [] }
       return Set(["\(disk)", contents.record.known.map { "\($0.cluster)" }].compactMap(\.self))
     } catch {
-      throw CommandError(.failure, "\(error)")
+      throw CommandError(inStore: error)
     }
   }
 }

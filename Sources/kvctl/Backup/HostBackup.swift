@@ -108,7 +108,7 @@ struct HostBackup {
     }
     let guessed: Set<String>
     do throws(CommandError) { guessed = try copy(linkingBelow: "../../") } catch {
-      guard error.message.contains(Rsync.refusalOfParent), let path = archive.place.remote?.path else { throw error }
+      guard error.cause == .parentPathRefused, let path = archive.place.remote?.path else { throw error }
       // rrsync takes an absolute path as one below its directory.
       guessed = try copy(linkingBelow: path.hasPrefix("/") ? path : "/\(path)")
     }
@@ -209,7 +209,7 @@ struct HostBackup {
     throws(CommandError) -> Outcome
   {
     do { return try work(try Snapshot(dataDirectory: path, backup: name)) } catch {
-      throw CommandError(.failure, "\(error)")
+      throw CommandError(inStore: error)
     }
   }
 }

@@ -42,7 +42,7 @@ struct OldAddresses {
 
   /// With TLS, a node of another cluster fails the handshake. Without, it names its cluster, unless it refuses to answer.
   private static func mayBeOfCluster(_ endpoint: Endpoint, _ origins: Set<String>, _ limits: Limits) async -> Bool {
-    if case .down(_, let code) = await ClusterQuestion.answer(of: endpoint, limits) {
+    if case .down(_, let code, _) = await ClusterQuestion.answer(of: endpoint, limits) {
       return ![.hostDown, .hostSilent].contains(code)
     }
     guard let connection = try? await NodeConnection.open([endpoint], limits.forState, subject: "LAYOUT"),

@@ -20,7 +20,7 @@ enum Rsync {
   static let withAttributes = ["--xattrs", "--filter=-x! user.*"]
 
   /// rrsync(1) prints these before it has done anything.
-  static let refusalOfParent = "do not use .. in"
+  private static let refusalOfParent = "do not use .. in"
   private static let refusalOfSecondRun = "Another instance of rrsync"
 
   /// The last two arguments are the source and the destination.
@@ -37,7 +37,11 @@ enum Rsync {
       child = try Program.start(command, input: input, onLine: onLine)
     }
     if let refusal = login?.refusal(in: child) { throw refusal }
-    try Program.check(child, named: "rsync")
+    do throws(CommandError) { try Program.check(child, named: "rsync") } catch {
+      var error = error
+      if child.errors.contains(refusalOfParent.utf8) { error.cause = .parentPathRefused }
+      throw error
+    }
   }
 
   static func list(_ place: BackupPlace, _ options: [String], onEntry: (Entry) -> Void) throws(CommandError) {

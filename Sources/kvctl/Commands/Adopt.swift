@@ -79,7 +79,7 @@ struct Adopt: ParsableCommand {
       let work = try work(configuration)
       let isJSON = json.isOn
       try Runtime.run { () async throws(CommandError) in
-        let adoption = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+        let adoption = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
           () throws(StoreOpenError) in try Adoption(dataDirectory: path)
         }
         Slips.warn([

@@ -74,7 +74,8 @@ struct BackupCommand: ParsableCommand {
         try hosts.logIn()
         try copy(on: hosts, releasing: step.released)
       } catch {
-        throw CommandError(error.status, "\(error.message)\nthe backup failed; earlier backups are unchanged")
+        throw CommandError(
+          error.status, "\(error.message)\nthe backup failed; earlier backups are unchanged", cause: error.cause)
       }
       try StandardOutput().write(lines: [outcome(of: name, hosts, step)] + holds(hosts.findings, except: step.released))
       try hosts.run(.prune)

@@ -79,7 +79,7 @@ struct Check: ParsableCommand {
   private static func check(
     _ path: String, _ configuration: Configuration?, isNamed: Bool, repairs: Bool, bytesPerSecondMax: Int?, isJSON: Bool
   ) async throws(CommandError) -> Found {
-    let scrub = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+    let scrub = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
       () throws(StoreOpenError) in
       try Scrub(dataDirectory: path, repairs: repairs, bytesPerSecondMax: bytesPerSecondMax)
     }

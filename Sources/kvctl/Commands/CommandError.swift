@@ -1,23 +1,50 @@
 import KVCore
 import KVHTTP
+import KVStore
 
 /// Why a command did not do what it was asked: one line for people and a number for scripts.
 struct CommandError: Error, Equatable, Sendable {
+  /// Identifies an error that a caller handles specially, so that no caller has to read the message.
+  enum Cause: Equatable, Sendable {
+    /// A node responded with this code.
+    case node(Failure.Code)
+    /// A node was reached, but its certificate has expired or is not valid yet.
+    case certificateOutOfDate
+    /// The server does not speak TLS on that port.
+    case serverUnencrypted
+    /// The file permissions deny this user access to a data directory.
+    case dataDirectoryDenied
+    /// rrsync(1) refused a path that contains `..`.
+    case parentPathRefused
+  }
+
   let status: ExitStatus
-  let message: String
+  /// What failed, and why.
+  let line: ErrorLine
+  /// Further lines with details and advice, which a caller may replace with its own.
+  var advice: String?
+  var cause: Cause?
   /// Whether no node can have acted on it, because none was reached.
   let isUnsent: Bool
-  /// Whether a node was reached, and has a certificate that has expired or is not valid yet.
-  var isOfCertificate = false
   /// False once it has had its retries, so that the work around it does not begin them again.
   var mayBeRetried = true
   /// Whether a node has answered that the request does not fit what is there.
   private(set) var isConflict = false
 
-  init(_ status: ExitStatus, _ message: String, isUnsent: Bool = false) {
+  /// The whole text, as it is printed.
+  var message: String { advice.map { "\(line)\n\($0)" } ?? line.description }
+
+  init(_ status: ExitStatus, subject: String? = nil, _ reason: String, cause: Cause? = nil, isUnsent: Bool = false) {
     self.status = status
-    self.message = message
+    line = ErrorLine(subject: subject, reason: reason)
+    self.cause = cause
     self.isUnsent = isUnsent
+  }
+
+  /// Wraps an error from working on this host's data directory.
+  init(subject: String? = nil, inStore error: any Error) {
+    let isDenied = (error as? any DataDirectoryError)?.isPermissionDenied == true
+    self.init(.failure, subject: subject, "\(error)", cause: isDenied ? .dataDirectoryDenied : nil)
   }
 
   /// Parses an argument. `what` names it in the usage error.
@@ -28,7 +55,7 @@ struct CommandError: Error, Equatable, Sendable {
   }
 
   /// What a node answered with a status of HTTP.
-  init(httpStatus: Int, _ message: String) {
+  init(httpStatus: Int, subject: String? = nil, _ reason: String, code: Failure.Code? = nil) {
     let status: ExitStatus =
       switch httpStatus {
       case 404: .noSuchKey
@@ -36,7 +63,7 @@ struct CommandError: Error, Equatable, Sendable {
       case 503: .unreachable
       default: .failure
       }
-    self.init(status, message)
+    self.init(status, subject: subject, reason, cause: code.map(Cause.node))
     isConflict = httpStatus == 409
   }
 }

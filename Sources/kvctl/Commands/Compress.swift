@@ -110,7 +110,7 @@ private struct CompressWork: Sendable {
     }
     let report: CompressReport
     do throws(StoreOpenError) { report = try await self.report(progress, bar) } catch {
-      throw CommandError(.failure, "\(error)")
+      throw CommandError(inStore: error)
     }
     bar.end()
     try StandardOutput().write(isJSON ? report.json(progress, findings, store: path) : report.text)

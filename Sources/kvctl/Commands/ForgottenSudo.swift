@@ -7,10 +7,8 @@ enum ForgottenSudo {
   static var command: String { (["sudo", "kvctl"] + CommandLine.arguments.dropFirst()).commandLine }
 
   /// Adds the advice to the message of an error about a store that this user may not open.
-  static func explaining(_ message: String) -> String {
-    guard !Process.isRoot, message.contains("data directory"), message.contains("Permission denied") else {
-      return message
-    }
-    return "\(message); run this as root: \(command)"
+  static func explaining(_ error: CommandError) -> String {
+    guard !Process.isRoot, error.cause == .dataDirectoryDenied else { return error.message }
+    return "\(error.message); run this as root: \(command)"
   }
 }

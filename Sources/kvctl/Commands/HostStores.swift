@@ -16,7 +16,8 @@ struct HostStores: Sendable {
     }
     let table: DiskTable
     do throws(SystemError) { table = try DiskFiles.table(in: root) } catch {
-      throw CommandError(.failure, "data directory \(first): \(error)")
+      throw CommandError(
+        .failure, "data directory \(first): \(error)", cause: error.isPermissionDenied ? .dataDirectoryDenied : nil)
     }
     let disks = table.entries.filter { $0 > 0 && $1.role != .removed && !$1.path.isEmpty }.sorted { $0.key < $1.key }
     var seen: Set<String> = []
@@ -35,7 +36,8 @@ struct HostStores: Sendable {
   /// Throws all of them as one, unless there is none. Damage decides the exit status.
   static func fail(with errors: [CommandError]) throws(CommandError) {
     guard let worst = errors.first(where: { $0.status == .checksumMismatch }) ?? errors.first else { return }
-    throw CommandError(worst.status, errors.map(\.message).joined(separator: "\n"))
+    let cause = errors.map(\.cause).first { $0 == .dataDirectoryDenied } ?? worst.cause
+    throw CommandError(worst.status, errors.map(\.message).joined(separator: "\n"), cause: cause)
   }
 
   /// Locks a store whose contents are to be replaced or erased.

@@ -60,7 +60,7 @@ struct RestoreCommand: ParsableCommand {
         try hosts.logIn()
         try hosts.run(.plan)
       } catch {
-        throw CommandError(error.status, "\(error.message)\nnothing was changed")
+        throw CommandError(error.status, "\(error.message)\nnothing was changed", cause: error.cause)
       }
       try StandardOutput().write(lines: lackOfAddress(of: own, among: peers) + cautions(hosts, isWhole: isWhole, later))
       guard !ownHost.isDryRun else { return }
@@ -143,8 +143,7 @@ struct RestoreCommand: ParsableCommand {
     try StandardOutput().write("The hosts run, and compare their copies. They go on if you stop waiting with Ctrl-C.\n")
     do throws(CommandError) { try member.awaitSettling(patience: Self.patience) } catch {
       // Its advice to run the command again would destroy what clients have stored meanwhile.
-      throw CommandError(
-        error.status, "\(error.message.prefix { $0 != "\n" })\nall files are restored; see kvctl status")
+      throw CommandError(error.status, "\(error.line)\nall files are restored; see kvctl status")
     }
   }
 }

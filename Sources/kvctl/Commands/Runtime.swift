@@ -11,7 +11,7 @@ extension ParsableCommand {
       try work()
     } catch {
       // A configuration may have several errors, a line each.
-      for line in ForgottenSudo.explaining(error.message).split(separator: "\n") {
+      for line in ForgottenSudo.explaining(error).split(separator: "\n") {
         Process.writeError("kvctl: \(line)\n")
       }
       throw ExitCode(error.status.rawValue)

@@ -56,7 +56,7 @@ struct SnapshotCommand: ParsableCommand {
 
   /// Returns what came of it.
   private func takeStep(in path: String, _ configuration: Configuration) throws(CommandError) -> String {
-    let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(.failure, "\(error)") }) {
+    let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
       () throws(StoreOpenError) in try Snapshot(dataDirectory: path)
     }
     do throws(Snapshot.Failure) {
@@ -72,7 +72,7 @@ struct SnapshotCommand: ParsableCommand {
         return "no snapshot is left"
       }
     } catch {
-      throw CommandError(.failure, "SNAPSHOT: \(error)")
+      throw CommandError(subject: "SNAPSHOT", inStore: error)
     }
   }
 }

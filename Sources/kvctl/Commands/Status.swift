@@ -98,8 +98,9 @@ struct SettlingWait: Sendable {
       if reason != last.reason { last = (reason, .now) }
       if let patience, let reason, Instant.now.since(last.since) > patience {
         let details = report.problems.prefix(Self.problemsMax).map { "\($0)\n" }.joined()
-        throw CommandError(
-          .unreachable, "still waiting: \(reason)\n\(details)correct that, and run the same command again")
+        var error = CommandError(.unreachable, "still waiting: \(reason)")
+        error.advice = "\(details)correct that, and run the same command again"
+        throw error
       }
       // Figures change all the time; a log gets a line only for what is new.
       let kind = (reason ?? told).filter { !$0.isNumber }

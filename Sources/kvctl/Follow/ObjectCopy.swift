@@ -52,7 +52,7 @@ struct ObjectCopy {
     }
     do throws(CommandError) { guard try await sites.isMade(answer, "PUT", over: connection) else { return nil } } catch
     {
-      throw error.status == .failure && error.message.contains("Content-Digest") ? mismatch : error
+      throw error.cause == .node(.wrongDigest) ? mismatch : error
     }
     _ = try Upload.verified(answer, sent: checksum.value, key, at: connection.endpoint)
     sites.report.moved(whole.count)

@@ -121,7 +121,7 @@ struct SourceStore: Sendable {
     async throws(CommandError)
   {
     do throws(CommandError) { _ = try await begin("GET", target, [:], connections, subject: subject) } catch {
-      let lacksTLS = error.message.hasSuffix("wrong version number")
+      let lacksTLS = error.cause == .serverUnencrypted
       throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
     }
     let reply = try await ask("GET", target, connections, subject: subject)

@@ -8,7 +8,7 @@ struct ClusterReport: Equatable, Sendable {
     enum Answer: Equatable, Sendable {
       case up(NodeStatus)
       /// Why there is no answer, in a sentence that names the node; or why it says nothing, although it runs.
-      case down(reason: String, code: Problem.Code = .hostDown)
+      case down(reason: String, code: Problem.Code = .hostDown, cause: CommandError.Cause? = nil)
     }
 
     let endpoint: Endpoint
@@ -20,13 +20,13 @@ struct ClusterReport: Equatable, Sendable {
     var name: String { endpoint.name ?? status?.node ?? "\(endpoint.address)" }
 
     /// Why it does not tell this client; nil if it does, or does not answer.
-    var refusal: String? { if case .down(let reason, .statusDenied) = answer { reason } else { nil } }
+    var refusal: String? { if case .down(let reason, .statusDenied, _) = answer { reason } else { nil } }
 
     var problems: [Problem] {
-      if case .down(let reason, .certificate) = answer {
+      if case .down(let reason, .certificate, _) = answer {
         return [Problem(.certificate, reason, severity: .critical, host: name)]
       }
-      if case .down(_, let code) = answer { return [Problem(code, refusal ?? "", host: name)] }
+      if case .down(_, let code, _) = answer { return [Problem(code, refusal ?? "", host: name)] }
       var problems = status?.problems ?? []
       for index in problems.indices { problems[index].host = name }
       return problems
@@ -152,7 +152,7 @@ struct ClusterReport: Equatable, Sendable {
 
   var downNodes: [String] {
     entries.compactMap { entry in
-      guard case .down(let reason, let code) = entry.answer else { return nil }
+      guard case .down(let reason, let code, _) = entry.answer else { return nil }
       return code == .statusDenied && !reason.contains(entry.name) ? "\(entry.name): \(reason)" : reason
     }
   }

@@ -2,13 +2,14 @@ import KVCluster
 import KVCore
 
 extension ClusterReport {
-  /// What a host's reason has in it if another token would help, or if no client may ask.
-  private static let lacksOfPermission = ["a token is needed", "the token ", " permission"]
+  /// The codes with which a host refuses this client's access key, or refuses every client.
+  private static let permissionCodes: [Failure.Code] = [.accessKeyRequired, .accessKeyRejected, .permissionDenied]
 
   /// Which host does not tell this client how it is, and why, if waiting does not change that.
   var lackOfPermission: String? {
     for entry in entries {
-      guard let reason = entry.refusal, Self.lacksOfPermission.contains(where: reason.contains) else { continue }
+      guard case .down(let reason, .statusDenied, .node(let code)?) = entry.answer, Self.permissionCodes.contains(code)
+      else { continue }
       return "\(entry.name) does not say how it is: \(reason)"
     }
     return nil
@@ -18,7 +19,7 @@ extension ClusterReport {
   /// must not go on before.
   var unsettled: String? {
     if let entry = entries.first(where: { $0.status?.isHealthy != true }) {
-      if case .down(let reason, .certificate) = entry.answer { return reason }
+      if case .down(let reason, .certificate, _) = entry.answer { return reason }
       let reason = entry.status?.health ?? entry.refusal
       return reason.map { "\(entry.name): \($0)" }
         ?? "\(entry.name) \(entry.problems.first?.code == .hostSilent ? "does not answer" : "is down")"

@@ -97,7 +97,7 @@ enum StatusText {
     object.add("address", "\(entry.endpoint.address)")
     object.add("up", entry.status != nil)
     switch entry.answer {
-    case .down(let reason, _): object.add("error", reason)
+    case .down(let reason, _, _): object.add("error", reason)
     case .up(let status): status.addDetails(to: &object)
     }
     return object

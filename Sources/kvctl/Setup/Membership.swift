@@ -36,7 +36,7 @@ struct Membership: Sendable {
   }
 
   func isRunning(_ peer: Peer) throws(CommandError) -> Bool {
-    if case .down(_, let code) = try answer(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
+    if case .down(_, let code, _) = try answer(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
   }
 
   /// A bundle for that host with some of the cluster's files.

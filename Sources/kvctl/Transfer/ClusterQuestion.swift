@@ -51,17 +51,12 @@ struct ClusterQuestion: Sendable {
         return .down(reason: "\(endpoint) answered with something that is not a status: \(error.reason)")
       }
     } catch {
-      let message = reason(error.message)
-      let hasReason = message != error.message
-      let absence: Problem.Code = error.isOfCertificate ? .certificate : isSilent ? .hostSilent : .hostDown
+      let reason = error.line.subject == nil ? "\(endpoint): \(error.message)" : error.line.reason
+      let absence: Problem.Code =
+        error.cause == .certificateOutOfDate ? .certificate : isSilent ? .hostSilent : .hostDown
       let code = error.status == .unreachable ? absence : .statusDenied
-      return .down(reason: hasReason ? message : "\(endpoint): \(message)", code: code)
+      return .down(reason: reason, code: code, cause: error.cause)
     }
-  }
-
-  private static func reason(_ message: String) -> String {
-    let prefix = "STATUS: "
-    return message.hasPrefix(prefix) ? String(message.dropFirst(prefix.count)) : message
   }
 
   /// All hosts as one of them sees them; none if it does not tell.
@@ -105,7 +100,8 @@ struct ClusterQuestion: Sendable {
         let answer: ClusterReport.Entry.Answer =
           switch host.state {
           case .success(let status): .up(status)
-          case .failure(let silence): .down(reason: reason(silence.reason), code: silence.code)
+          case .failure(let silence):
+            .down(reason: ErrorLine(parsing: silence.reason, about: "STATUS").reason, code: silence.code)
           }
         return ClusterReport.Entry(endpoint: Endpoint(peer), answer: answer)
       }

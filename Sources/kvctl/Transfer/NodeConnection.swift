@@ -30,7 +30,7 @@ final class NodeConnection {
   static func open(
     _ candidates: [Endpoint], _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
-    var failure = CommandError(.failure, "\(subject): no node to ask")
+    var failure = CommandError(.failure, subject: subject, "no node to ask")
     var slow: Endpoint?
     for endpoint in SilentNodes.last(of: candidates) {
       do throws(CommandError) {
@@ -53,7 +53,7 @@ final class NodeConnection {
     _ endpoint: Endpoint, _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
     let reason: String
-    var (advice, isOfCertificate) = (endpoint.advice, false)
+    var (advice, cause) = (endpoint.advice, CommandError.Cause?.none)
     do {
       var stream = try await Stream.connect(
         to: try addresses(of: endpoint), within: limits.connectTimeout, idleTimeout: limits.idleTimeout)
@@ -66,13 +66,13 @@ final class NodeConnection {
       reason = "no answer within \(limits.connectTimeout)"
     } catch {
       (reason, advice) = ("\(error)", endpoint.advice(after: error))
-      if case .tls(let error)? = error as? StreamError { isOfCertificate = error.isOutOfDate }
+      if case .tls(let error)? = error as? StreamError {
+        cause = error.isOutOfDate ? .certificateOutOfDate : error.isPeerUnencrypted ? .serverUnencrypted : nil
+      }
     }
     let ending = advice.map { "; \($0)" } ?? ""
-    var failure = CommandError(
-      .unreachable, "\(subject): \(endpoint) cannot be reached: \(reason)\(ending)", isUnsent: true)
-    failure.isOfCertificate = isOfCertificate
-    throw failure
+    throw CommandError(
+      .unreachable, subject: subject, "\(endpoint) cannot be reached: \(reason)\(ending)", cause: cause, isUnsent: true)
   }
 
   private static func addresses(of endpoint: Endpoint) throws(ResolveError) -> [SocketAddress] {
@@ -208,7 +208,7 @@ final class NodeConnection {
   func receiveText(
     _ head: HTTPResponseHead, method: String = "GET", bytesMax: Int
   ) async throws(CommandError) -> [UInt8] {
-    let tooLong = CommandError(.failure, "\(subject): \(endpoint) answered with more than \(bytesMax) bytes")
+    let tooLong = CommandError(.failure, subject: subject, "\(endpoint) answered with more than \(bytesMax) bytes")
     var text: [UInt8] = []
     try await receiveBody(head, method: method) { bytes throws(CommandError) in
       guard text.count + bytes.byteCount <= bytesMax else { throw tooLong }
@@ -219,19 +219,33 @@ final class NodeConnection {
 
   /// Reads the text of an error and returns what kvctl says of it.
   func failure(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> CommandError {
-    let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
-    let line = PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    guard line.isEmpty else { return CommandError(httpStatus: head.status, tellingOptions(line)) }
-    let reason = HTTPStatus.reasonPhrase(head.status)
-    return CommandError(httpStatus: head.status, "\(subject): \(endpoint) answered \(head.status) \(reason)")
+    failure(try await receiveError(head, method: method))
   }
 
-  /// A node says how programs show a token; people who type commands have an option for that.
-  private func tellingOptions(_ line: String) -> String {
-    if line.hasSuffix("(Required= in [TLS])") { return "\(line); use https:// and, for your own authority, --ca FILE" }
-    let advice = " (Authorization: Bearer, or a line AUTH and the token before the request)"
-    guard line.hasSuffix(advice) else { return line }
-    return "\(line.dropLast(advice.count)) (\(endpoint.tokenAdvice))"
+  /// Reads the body of an error response.
+  func receiveError(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> ErrorResponse {
+    let text = try await receiveText(head, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
+    return ErrorResponse(status: head.status, head.fields, text: text[...])
+  }
+
+  /// Returns the error that kvctl reports for a node's error response.
+  func failure(_ response: ErrorResponse) -> CommandError {
+    let (status, code) = (response.status, response.code)
+    guard !response.line.isEmpty else {
+      let reason = "\(endpoint) answered \(status) \(HTTPStatus.reasonPhrase(status))"
+      return CommandError(httpStatus: status, subject: subject, reason, code: code)
+    }
+    let line = ErrorLine(parsing: response.line, about: subject)
+    return CommandError(httpStatus: status, subject: line.subject, addingOptions(to: line.reason, code), code: code)
+  }
+
+  /// Adds the options of kvctl that solve the problem. They replace the node's hint, which is meant for programs.
+  private func addingOptions(to reason: String, _ code: Failure.Code?) -> String {
+    switch code {
+    case .encryptionRequired: "\(reason); use https:// and, for your own authority, --ca FILE"
+    case .accessKeyRequired: reason.replacing(Failure.accessKeyHint, with: " (\(endpoint.tokenAdvice))")
+    default: reason
+    }
   }
 
   private func failure(_ error: BodyError) -> CommandError {
@@ -243,17 +257,17 @@ final class NodeConnection {
   }
 
   private func failure(_ error: HTTPSyntaxError) -> CommandError {
-    CommandError(.failure, "\(subject): \(endpoint) answered with something that is not the protocol: \(error)")
+    CommandError(.failure, subject: subject, "\(endpoint) answered with something that is not the protocol: \(error)")
   }
 
   private func failure(_ error: StreamError) -> CommandError {
     hasTimedOut = error == .timedOut
     let silence = hasAnswered ? "has stopped answering" : "accepts connections, but does not answer"
-    return CommandError(.unreachable, "\(subject): \(endpoint) \(hasTimedOut ? silence : "failed: \(error)")")
+    return CommandError(.unreachable, subject: subject, "\(endpoint) \(hasTimedOut ? silence : "failed: \(error)")")
   }
 
   private var brokenOff: CommandError {
-    CommandError(.unreachable, "\(subject): \(endpoint) closed the connection too early")
+    CommandError(.unreachable, subject: subject, "\(endpoint) closed the connection too early")
   }
 }
 

@@ -55,9 +55,7 @@ final class PermissionCheck: Sendable {
       let connection = try await NodeConnection.open([endpoint], limits, subject: "\(verb) \(key)")
       let answer = try await connection.ask(head)
       guard answer.status == 401 || answer.status == 403 else { return nil }
-      let message = try await connection.failure(answer, method: change.rawValue).message
-      let subject = "\(verb) \(key): "
-      let reason = message.hasPrefix(subject) ? String(message.dropFirst(subject.count)) : message
+      let reason = try await connection.failure(answer, method: change.rawValue).line.reason
       return CommandError(
         .failure, "\(verb): nothing was \(participle), since \(endpoint.name ?? "\(endpoint)") refuses it: \(reason)")
     } catch {

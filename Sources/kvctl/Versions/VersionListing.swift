@@ -53,8 +53,8 @@ final class VersionListing {
     let earlier = CommandError(.failure, "VERSIONS: \(connection.endpoint) runs an earlier release; upgrade it")
     guard answer.status != 404, !answer.fields.contains("Last-Modified") else { throw earlier }
     guard answer.status == 200 else {
-      let error = try await connection.failure(answer, method: "GET")
-      throw answer.status == 400 && !error.message.hasPrefix("VERSIONS") ? earlier : error
+      let response = try await connection.receiveError(answer, method: "GET")
+      throw response.showsLack(ofRequest: "VERSIONS") ? earlier : connection.failure(response)
     }
     let text = try await connection.receiveText(answer, bytesMax: pageBytesMax)
     do throws(JSONError) { return try KeyVersionPage(parsing: text) } catch {
