@@ -6,7 +6,8 @@ import KVReplica
 import KVWire
 import Logging
 
-/// Serves the admin port, for monitoring and people on this host: HTTP, GET and HEAD, and POST for orders.
+/// Serves the admin port, for monitoring and for administrators on this host. It speaks HTTP: GET and HEAD, and POST
+/// for commands.
 struct AdminConnection: Sendable {
   private static let headerTimeout = Duration.seconds(10)
 
@@ -14,14 +15,14 @@ struct AdminConnection: Sendable {
   let notices: Notices
   let metrics: MetricsPage
   let answers: NodeInfo
-  /// Carries an order out, and says what came of it.
+  /// Executes a command, and returns the text of its result.
   let take: @Sendable (Order) async throws(Failure) -> String
   let current: CurrentCluster
   let access: AccessControl
   let certificate: ServerCertificate
   let logger: Logger
 
-  /// Answers the requests of one connection until the client leaves or is idle too long.
+  /// Serves the requests of one connection until the client leaves or is idle for too long.
   func serve(_ stream: consuming Stream, _ place: consuming Place) async {
     if let context = certificate.context {
       let deadline = Instant.after(Self.headerTimeout)
@@ -34,7 +35,7 @@ struct AdminConnection: Sendable {
         parsed = try await Messages(interrupter: place.interrupter)
           .request(from: &stream, within: .fromFirstByte(Self.headerTimeout))
       } catch {
-        // A monitor that stands still or goes away asks again; nothing depends on this connection.
+        // A monitor that stalls or disconnects will ask again, and nothing depends on this connection.
         return
       }
       guard let parsed else { return }
@@ -75,10 +76,11 @@ struct AdminConnection: Sendable {
     }
   }
 
-  /// Whether it lives is told to every client. An order can cost values, and so takes what their removal takes.
+  /// Returns the permission that a request requires. Any client may check the health. A command can lose values, so it
+  /// requires the permission to delete them.
   private static func need(of head: HTTPRequestHead) -> Need? {
     if head.method == "POST" { return Need(.delete) }
-    // The page has nothing in it that a token protects, and asks for one itself.
+    // The web page contains nothing that needs protection, and prompts for an access key itself.
     let isPage = head.target.path == [HTTPByte.slash] && head.target.query == nil
     return isPage || head.target.path == Array("/healthz".utf8) ? nil : Need(.status)
   }
@@ -98,7 +100,7 @@ struct AdminConnection: Sendable {
     case "/status": return await answer(.cluster, to: head)
     case "/layout": return await answer(.layout(isBinary: false), to: head)
     case "/":
-      // The page asks the same here as on the port for clients.
+      // The web page sends the same queries here as to the client port.
       guard let query = try? HTTPQuery(head.target.query), let request = NodeRequest(head, query) else { break }
       return await answer(request, to: head)
     default: break
@@ -110,13 +112,15 @@ struct AdminConnection: Sendable {
     notices.problems + answers.own.now(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
   }
 
-  /// Whether what the node can live with is to be told too. Monitors compare the answer with `ok`.
+  /// Returns whether the request also asks for problems that do not make the node unhealthy. They are omitted by
+  /// default, because monitors compare the response with `ok`.
   private static func isVerbose(_ target: HTTPTarget) -> Bool {
     (try? HTTPQuery(target.query))?.parameters.contains { $0.name == "verbose" } ?? false
   }
 
-  /// What people look at with a browser. A site that has given its own name this host's address is told nothing. Scripts can
-  /// change what a browser says of itself, but not keep it from naming languages.
+  /// Serves a request that may come from a browser. A site that has pointed its own name at this host's address (DNS
+  /// rebinding) is refused. A browser is recognized by `Accept-Language`, which scripts cannot suppress, unlike its
+  /// other identifying fields.
   private func answer(_ request: NodeRequest, to head: HTTPRequestHead) async -> AdminPage {
     let cluster = current.value
     if let host = head.fields["Host"], head.fields.contains("Accept-Language") || head.fields.contains("Origin") {
@@ -136,10 +140,11 @@ struct AdminConnection: Sendable {
   }
 }
 
-/// Orders, such as `POST /layout/force?lost=NAME`.
+/// Administrative commands, such as `POST /layout/force?lost=NAME`.
 extension AdminConnection {
-  /// A script in a browser cannot send it along, unless it asks first, and then it is refused; or unless its site has given
-  /// its own name this host's address, which is why orders are not taken under any name.
+  /// The field that every command must carry. A script in a browser can send it only after a preflight, which is
+  /// refused, or if its site has pointed its own name at this host's address, which is why commands are not accepted
+  /// under arbitrary host names.
   private static let orderField = "Kvnode-Order"
 
   private func order(_ head: HTTPRequestHead, by author: AdministrativeChange.Author, isOwnHost: Bool)
@@ -172,7 +177,7 @@ extension AdminConnection {
   }
 }
 
-/// An answer of the admin port, whole.
+/// A complete response of the admin port.
 struct AdminPage: Equatable {
   let status: Int
   let text: String
@@ -190,7 +195,7 @@ struct AdminPage: Equatable {
     self.init(status: failure.kind.rawValue, text: "\(Token.masked(failure.message))\n", fields: fields)
   }
 
-  /// The bytes to send.
+  /// Returns the response's bytes as they are sent.
   func encoded(keepAlive: Bool, includesBody: Bool) -> [UInt8] {
     var fields = fields
     fields.append("Content-Length", "\(text.utf8.count)")
