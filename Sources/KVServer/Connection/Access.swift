@@ -7,15 +7,16 @@ import KVReplica
 import KVWire
 import Synchronization
 
-/// Who asks, as far as the request says it. It waits with each request, so it is small.
+/// The identity of a request's sender, as far as the request shows it. The enum is boxed to keep it small, because
+/// every waiting request holds one.
 indirect enum Caller: Sendable {
   /// An anonymous client.
   case nobody
   case holder(of: Token)
-  /// A client whose credential is unknown, and the reason.
+  /// A client whose credential is not accepted, with the reason.
   case unknown(reason: String)
 
-  /// The name for log lines, where there is one.
+  /// The name of the caller's access key, for log lines. Nil if the caller has none.
   var name: String? { if case .holder(let token) = self { token.name } else { nil } }
 
   func author(at address: IPAddress?, _ cluster: Cluster) -> AdministrativeChange.Author {
@@ -23,19 +24,20 @@ indirect enum Caller: Sendable {
   }
 }
 
-/// Decides who may ask what: by address, and where it depends on who asks, by token.
+/// Authorizes requests: by address and, where the caller's identity matters, by access key.
 final class AccessControl: Sendable {
   private static let unknownToken = "the token is not known here"
 
   private let failedCallers = Mutex(FailedCallers())
-  /// Signs passes if the hosts share no secret: then no other node knows them, nor this one after a restart.
+  /// The key that signs passes if the hosts share no secret. Such passes are not valid on other nodes, nor on this node
+  /// after a restart.
   private let ownKey = [UInt8].random(count: 32)
   /// Nil if only the configuration counts.
   private let settings: SettingsExchange?
 
   init(settings: SettingsExchange? = nil) { self.settings = settings }
 
-  /// Who asks. Where tokens are not spoken of, nothing looks at them.
+  /// Identifies the caller. If no access keys are configured, credentials are ignored.
   func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
     guard cluster.access.hasTokens else { return .nobody }
     let credential = client.shown?.credential ?? .none
@@ -43,7 +45,8 @@ final class AccessControl: Sendable {
     return Self.caller(credential, certifiedAs: client.body.stream.clientName, cluster.access)
   }
 
-  /// The holder of the token in whose name a pass is, as long as the token may read the value; a pass allows nothing else.
+  /// Identifies the holder of a pass. The caller may only read the pass's value, and only while the issuing access key
+  /// may.
   private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
     guard let token = cluster.access.tokens.token(named: pass.holder) else {
       return .unknown(reason: ReadPass.unsigned)
@@ -56,7 +59,7 @@ final class AccessControl: Sendable {
     return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
   }
 
-  /// A pass to the value for a client that may read it. An anonymous client needs none, and gets none.
+  /// Issues a pass to the value for a client that may read it. An anonymous client needs no pass and receives none.
   func pass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster) -> Response {
     var object = JSONObject()
     if case .holder(let token) = caller {
@@ -69,7 +72,8 @@ final class AccessControl: Sendable {
     return .json(object.bytes)
   }
 
-  /// The keys of a token's passes, of which the first signs. They depend on its hash, which all hosts have and which ends with it.
+  /// Returns the HMAC keys for an access key's passes; the first one signs. They are derived from the access key's
+  /// hash, which all hosts have and which is removed together with the access key.
   private func passKeys(of token: Token, _ cluster: Cluster) -> [[UInt8]] {
     let configured = cluster.configuration.access
     let isHashPublic = configured.isTokensFilePublic && configured.tokens.token(named: token.name) != nil
@@ -77,12 +81,12 @@ final class AccessControl: Sendable {
     return secrets.map { token.digest + $0 }
   }
 
-  /// Who asks at the admin port.
+  /// Identifies the caller on the admin port.
   static func caller(_ credential: Credential, over stream: borrowing Stream, _ access: Access) -> Caller {
     access.adminTakesTokens ? caller(credential, certifiedAs: stream.clientName, access) : .nobody
   }
 
-  /// Who shows that. What a request says itself counts for more than the connection's certificate.
+  /// Identifies the caller. A credential in the request takes precedence over the connection's certificate.
   private static func caller(_ credential: Credential, certifiedAs name: String?, _ access: Access) -> Caller {
     switch credential {
     case .none:
@@ -106,7 +110,7 @@ final class AccessControl: Sendable {
     return .unknown(reason: "the token \(token.name) was good until \(day)")
   }
 
-  /// Refuses what a client may not ask. A client that shows wrong tokens again and again waits for each answer.
+  /// Throws if the client may not make the request. Repeated invalid access keys delay the response.
   nonisolated(nonsending) func check(
     _ request: Request, from caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) async throws(ExchangeError) {
@@ -118,9 +122,9 @@ final class AccessControl: Sendable {
       return
     }
     var needs = if case .versions(let request) = request { request.needs } else { [need] }
-    // On a host without access keys, every client has the follower's.
+    // On a host without access keys, every client counts as having the follower's access key.
     if request.isOfFollower { needs.append(Need(.manage, keys: need.keys)) }
-    // A public rule opens values, not their old versions or the uploads of other clients.
+    // A public rule exposes values, but not their old versions or the uploads of other clients.
     switch request {
     case .node(.leftovers, _), .versions: try checkWithoutRules(needs, request.subject, caller, client, cluster)
     default: break
@@ -128,14 +132,14 @@ final class AccessControl: Sendable {
     do throws(ExchangeError) {
       try await check(needs, request.subject, from: caller, at: client, cluster)
     } catch {
-      // The page has nothing in it that a token protects, and asks for one itself.
+      // The web page contains nothing that needs protection, and prompts for an access key itself.
       guard case .node(.page, _) = request, case .refused(let failure) = error, failure.kind == .unauthorized else {
         throw error
       }
     }
   }
 
-  /// Refuses what only a public rule would allow.
+  /// Throws if only a public rule would allow one of the needs.
   private func checkWithoutRules(
     _ needs: [Need], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
   ) throws(ExchangeError) {
@@ -147,8 +151,8 @@ final class AccessControl: Sendable {
     }
   }
 
-  /// Refuses a client what takes all that, unless it may do all of it. Where nothing is named it must at least be able to do
-  /// something.
+  /// Throws unless the client has all the permissions in `needs`. If `needs` is empty, the client must have an access
+  /// key or at least some anonymous permission.
   nonisolated(nonsending) func check(
     _ needs: [Need], _ subject: @autoclosure () -> String, from caller: Caller, at client: borrowing Client,
     _ cluster: Cluster
@@ -179,33 +183,36 @@ final class AccessControl: Sendable {
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
   }
 
-  /// A site that has given its own name this node's address has no key, but it has the rights of its visitor's machine. So
-  /// under an unknown name a client without a key can only read what is public.
+  /// Returns the refusal for a request under an unknown host name, if any. A site that has pointed its own name at this
+  /// node's address (DNS rebinding) has no access key, but has the rights of its visitor's machine. Under an unknown
+  /// name, a client without an access key can therefore read only what is public.
   func refusalOfName(_ needs: [Need], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
     -> Failure?
   {
     guard let name = client.unknownName, caller.name == nil else { return nil }
-    // It is refused for its credential.
+    // The request is refused later, for its credential.
     if case .unknown = caller { return nil }
     guard name.isRead else { return name.refusal }
     let isClosed = cluster.configuration.access.anonymousGrants(isOwnHost: client.isOnOwnHost) == .none
     return isClosed || !needs.isEmpty && needs.allSatisfy(cluster.access.publicGrants.permit) ? nil : name.refusal
   }
 
-  /// What a client may do by its token and by the configuration. Public prefixes are left out: their names may be meant as secrets.
+  /// Returns the client's permissions from its access key and from the configuration. Public prefixes are omitted,
+  /// because their names may be meant as secrets.
   func grants(of caller: Caller, at client: borrowing Client, _ cluster: Cluster) -> Grants {
     let access = cluster.configuration.access
     guard case .holder(let token) = caller else { return access.anonymousGrants(isOwnHost: client.isOnOwnHost) }
     return token.grants.adding(access.commonGrants)
   }
 
-  /// Whether a client may do that. Without access settings every client may.
+  /// Returns whether the client has the permission in `need`. Without access settings, every client has it.
   func permits(_ need: Need, to caller: Caller, at client: borrowing Client, _ access: Access) -> Bool {
     !access.isGuarded
       || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
   }
 
-  /// Whether an allowed request is allowed only by a public rule. Under an unknown name nothing else allows a client without a key.
+  /// Returns whether an allowed request is allowed only by a public rule. Under an unknown host name, nothing else
+  /// allows a client without an access key.
   func dependsOnRules(
     _ needs: @autoclosure () -> [Need], _ caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
@@ -214,7 +221,7 @@ final class AccessControl: Sendable {
     return !needs().allSatisfy { permits($0, to: caller, at: client, cluster.configuration.access) }
   }
 
-  /// Refuses a client that may do that with none of the keys that begin so.
+  /// Throws unless the client has the permission for at least some keys below the prefix in `need`.
   func checkAny(
     _ need: Need, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access
   ) throws(ExchangeError) {
@@ -225,7 +232,7 @@ final class AccessControl: Sendable {
     if let failure = Self.refusal(of: need, subject, caller, anonymous, access) { throw .refused(failure) }
   }
 
-  /// Whether a client that may do that must not change what is there.
+  /// Returns whether a client that satisfies `need` may only create values, and not change existing ones.
   func allowsOnlyCreating(
     _ need: Need, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
@@ -233,14 +240,14 @@ final class AccessControl: Sendable {
       && !permits(Need(.write, keys: need.keys), to: caller, at: client, cluster.access)
   }
 
-  /// Why the admin port does not answer what takes that; nil if it does.
+  /// Returns the reason why the admin port refuses a request that requires `need`, or nil if the request is allowed.
   func refusal(
     ofAdmin need: Need?, _ subject: String, _ credential: Credential, over stream: borrowing Stream,
     isOwnHost: Bool, _ cluster: Cluster
   ) async -> Failure? {
     let (configuration, access) = (cluster.configuration, cluster.access)
     guard let need else { return nil }
-    // What does not leave the host need not be encrypted.
+    // Traffic that stays on the host need not be encrypted.
     if configuration.tls.required == .all, !stream.isEncrypted, !isOwnHost { return .notEncrypted(subject) }
     guard access.adminTakesTokens else { return nil }
     let caller = Self.caller(credential, over: stream, access)
@@ -252,14 +259,14 @@ final class AccessControl: Sendable {
     return Self.refusal(of: need, subject, caller, access.anonymous ?? .none, access)
   }
 
-  /// Why the caller is not allowed what it asks, or nil if it is. It says nothing of what there is under a key.
+  /// Returns the refusal if the caller lacks the permission in `need`. It reveals nothing about the stored values.
   static func refusal(
     of need: Need, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
   ) -> Failure? {
-    // No client misses the lesser of the two.
+    // The message names `write`, because no client needs to be told about the lesser `create` permission.
     let permission = need.permission == .create ? .write : need.permission
     if case .holder(let token) = caller {
-      // Whatever every client may do needs no permission of its own.
+      // An access key needs no permission of its own for anything that every client may do.
       if token.grants.permit(need) || access.commonGrants.permit(need) { return nil }
       return Failure(
         .forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission", code: .permissionDenied)
@@ -272,7 +279,7 @@ final class AccessControl: Sendable {
     return Failure(.unauthorized, "\(subject()): a token is needed\(Failure.accessKeyHint)", code: .accessKeyRequired)
   }
 
-  /// Has a client that shows wrong tokens or signatures again and again wait for each answer.
+  /// Delays the response to a client that repeatedly presents invalid access keys or signatures.
   nonisolated(nonsending) func holdBack(_ address: IPAddress?) async {
     let pause = failedCallers.withLock { $0.failed(address, at: .now) }
     if pause > .zero { _ = await IOExecutor.current.wait(until: .after(pause), interruptible: true) }
@@ -280,7 +287,8 @@ final class AccessControl: Sendable {
 }
 
 extension Cluster {
-  /// The answer to an unknown access key on a host that has yet to join its cluster, and so cannot know whether the key is valid.
+  /// Returns the failure for an unknown access key on a host that has not joined its cluster yet, and so cannot know
+  /// whether the key is valid.
   func lackOfKeys(_ subject: String) -> Failure? {
     guard access.usesClusterTokens, configuration.peers.count > 1, topology.layout == nil, settings.tokens.count == 0
     else { return nil }
