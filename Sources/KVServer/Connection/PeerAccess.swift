@@ -5,10 +5,10 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// Which connections count as those of other nodes, and which addresses are served.
+/// Decides which connections count as coming from other nodes, and which addresses are served.
 extension AccessControl {
-  /// Why a request that says it is a node's is refused; nil if it is believed. Nodes need no token, so it must be known who
-  /// is one, by a certificate, by the cluster's secret or at least by address.
+  /// Returns the refusal for a request that claims to come from a node, or nil if the claim is accepted. Nodes need no
+  /// access key, so they must be authenticated by a certificate, by the cluster's secret, or at least by address.
   func doubt(
     about mark: RelayMark, _ request: Request, at client: borrowing Client, _ cluster: Cluster
   ) -> Failure? {
@@ -24,7 +24,8 @@ extension AccessControl {
     return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
   }
 
-  /// Why no host is believed. The stored access keys have secrets, and an address does not tell a node from another local program.
+  /// Returns the reason why no peer can be trusted, or nil. The stored access keys contain secrets, and an address
+  /// cannot distinguish a node from another program on its host.
   private static func lackOfProof(_ cluster: Cluster) -> String? {
     let configuration = cluster.configuration
     guard cluster.settings.tokens.count > 0, configuration.tls.betweenNodes != .required,
@@ -34,7 +35,8 @@ extension AccessControl {
       "\(configuration.nodeName) has the cluster's access keys, and needs Peers=required in [TLS] or Secret= to know its hosts"
   }
 
-  /// Why the connection does not count as a node's; nil if it does, or need not.
+  /// Returns the reason why the connection's certificate does not identify a node. Returns nil if it does, or if none
+  /// is required.
   private static func lackOfCertificate(
     _ mark: RelayMark, _ request: Request, _ stream: borrowing Stream, _ cluster: Cluster
   ) -> String? {
@@ -44,12 +46,12 @@ extension AccessControl {
     if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
     guard stream.isFrom(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
     if cluster.mayBeNode(mark.node) { return nil }
-    // One that was let go asks what has become of it, and `PeerRequestHandler` tells it nothing else.
+    // A removed node may still ask about its own status, and `PeerRequestHandler` reveals nothing else to it.
     if case .message = request { return nil }
     return "\(mark.node) is not a node of this cluster (Peers= in [TLS])"
   }
 
-  /// Why a request does not count as a node's; nil if it does.
+  /// Returns the reason why the request fails authentication by the cluster's secret, or nil if it passes.
   private static func lackOfSecret(
     _ mark: RelayMark, _ signature: PeerSignature?, _ configuration: Configuration
   ) -> String? {
@@ -72,13 +74,14 @@ extension AccessControl {
   private static func lackOfBodyDigest(
     _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
   ) -> String? {
-    // A node that may send unsigned requests has nothing to sign.
+    // A node that is accepted without a signature need not sign its messages either.
     guard configuration.cluster.secret != nil, let signature, case .message = request else { return nil }
     return signature.bodyDigest == nil ? "\(mark.node) does not sign what it says" : nil
   }
 }
 
-/// Clients and nodes may be confined to addresses of their own, and a connection tells which it is by its request.
+/// Returns the refusal for a request from an address that is not allowed, or nil. Clients and nodes can be restricted
+/// to different addresses, and only the request shows which of the two a connection is.
 func refusalOfAddress(
   _ subject: @autoclosure () -> String, isPeer: Bool, _ client: borrowing Client, _ cluster: Cluster
 ) -> Failure? {
@@ -94,7 +97,7 @@ func refusalOfAddress(
 }
 
 extension Client {
-  /// Whether the other end is on this node's own host.
+  /// Whether the client is on the same host as this node.
   var isOnOwnHost: Bool { ipAddress.map { $0.isLoopback || $0 == localAddress } ?? false }
 }
 
@@ -103,8 +106,8 @@ extension Failure {
     Failure(.forbidden, "\(subject): the connection must be encrypted (Required= in [TLS])", code: .encryptionRequired)
   }
 
-  /// What another host is told by a node that no operator has set up yet. It names the node, for the answer may come through
-  /// another one, whose reader would take "this host" for that.
+  /// The refusal that a node sends to other hosts before an operator has set it up. The message names the node, because
+  /// it may be relayed by another node, which the reader would take for "this host".
   fileprivate static func otherHost(_ address: IPAddress?, _ subject: String, node: String) -> Failure {
     let who = address.map { "\($0) is not \(node)'s own host" } ?? "it is not known that \(node)'s own host asks"
     let remedy = "on \(node) list [Peers], or set AllowedClients=, Tokens= or Open=yes in [Access]"
