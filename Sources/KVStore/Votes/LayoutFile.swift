@@ -3,16 +3,16 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The file `layout` in the data directory: how this disk has voted about the layout, the layout that is in force, and where
-/// its hosts were last to be found. docs/internals/formats.md specifies it.
+/// The file `layout` in the data directory, which holds this disk's vote on the layout, the layout in force, and the
+/// last known addresses of its hosts. docs/internals/formats.md specifies it.
 package enum LayoutFile {
-  /// What is in it.
+  /// The decoded contents of the file.
   package struct Contents: Equatable, Sendable {
     package var record = LayoutAcceptor.Record()
-    /// Hosts that the layout names, also those that the peer list does not name any more. Before there is one, those that a
-    /// first layout must not leave out.
+    /// The addresses of the hosts that the layout names, including hosts that are no longer in the peer list. Before
+    /// there is a layout, the hosts that the first layout must include.
     package var addresses: [Peer] = []
-    /// How far the disks of the layout had come.
+    /// The last known progress of each disk in the layout, by which a restored disk is detected.
     package var remembered: [RememberedDisk] = []
 
     package init(record: LayoutAcceptor.Record = .init(), addresses: [Peer] = [], remembered: [RememberedDisk] = []) {
@@ -20,7 +20,7 @@ package enum LayoutFile {
     }
   }
 
-  /// Why it cannot be used.
+  /// The reason why the file cannot be used.
   package struct Unusable: DataDirectoryError, CustomStringConvertible {
     package let description: String
     package var isPermissionDenied = false
@@ -29,14 +29,15 @@ package enum LayoutFile {
   private static let heading = Array("kvnode layout 1\n".utf8)
   private static let bytesMax = 4 * Layout.writtenBytesMax
   private static let checksumBytes = 16
-  /// While a layout is changed there are two in the file, which has room for those of 50 hosts and more.
+  /// The space that is held for the next write. It fits the two layouts that the file contains during a change, for 50
+  /// hosts and more.
   private static let spareBytes = 64 << 10
   private static let spareBytesPerMember = 1024
-  /// Of no more hosts does it say where they are, or how far their disks had come.
+  /// The maximum number of entries in `addresses` and in `remembered`.
   package static let hostsMax = 2 * Layout.membersMax
 
-  /// Reads it; nothing where there is none. What cannot be understood is refused: a node that forgets its votes may undo
-  /// what others have decided.
+  /// Reads the file, and returns empty contents if it does not exist. Throws if it cannot be decoded, because a node
+  /// that forgets its votes may undo what others have decided.
   package static func read(in root: borrowing Directory, _ path: String) throws(Unusable) -> Contents {
     let found: [UInt8]?
     do throws(SystemError) {
@@ -53,8 +54,9 @@ package enum LayoutFile {
     return contents
   }
 
-  /// Whether a node of that name with that data directory need not be in its peer list: the others may let it go. A disk
-  /// that they know under another name is rather one whose node's name is mistyped.
+  /// Returns whether a node may start although it is missing from its own peer list, because the cluster may be
+  /// removing it. Returns false without a layout, or if the layout knows the disk under another name, which suggests a
+  /// mistyped node name.
   package static func allowsAbsence(of name: String, inDataDirectory path: String) -> Bool {
     guard let found = (try? found(inDataDirectory: path)) ?? nil, let layout = found.contents.record.known else {
       return false
@@ -62,7 +64,8 @@ package enum LayoutFile {
     return layout.members.allSatisfy { $0.disk != found.disk || $0.name == name }
   }
 
-  /// What is in the file of a data directory, whichever process serves that, and the disk's id; nil if there is neither.
+  /// Reads the file and the disk's id from a data directory that another process may be serving. Returns nil if the
+  /// directory has no store id.
   package static func found(inDataDirectory path: String) throws(Unusable) -> (contents: Contents, disk: DiskID)? {
     guard let root = try? Directory(path: path), let identifier = (try? StoreIdentifier.read(in: root, path)) ?? nil
     else { return nil }
@@ -70,7 +73,7 @@ package enum LayoutFile {
     return (try read(in: root, path), record?.disk ?? DiskID(identifier))
   }
 
-  /// Writes it, durably.
+  /// Writes the file durably.
   package static func write(_ contents: Contents, in root: borrowing Directory) throws(SystemError) {
     let memberCount = contents.record.known?.members.count ?? 0
     try root.replaceFile(
@@ -110,10 +113,10 @@ package enum LayoutFile {
     }
   }
 
-  /// A heading, the checksum of the body, and the body.
+  /// Returns the contents of a checksummed file: the heading, the checksum of the body, and the body.
   static func framed(_ body: [UInt8], after heading: [UInt8]) -> [UInt8] { heading + checksum(body[...]).bytes + body }
 
-  /// Nil if the heading or the checksum is wrong.
+  /// Returns a reader for the body of a checksummed file, or nil if the heading or the checksum is wrong.
   static func body(of bytes: [UInt8], after heading: [UInt8]) -> ByteReader? {
     let body = bytes.dropFirst(heading.count + checksumBytes)
     return bytes.starts(with: heading + checksum(body).bytes) ? ByteReader(Array(body)) : nil
@@ -127,7 +130,7 @@ package enum LayoutFile {
 }
 
 extension DiskID {
-  /// The id that a data directory has had from its beginning.
+  /// Creates a disk's original id, which equals its store's identifier.
   package init(_ identifier: StoreIdentifier) {
     let digits = identifier.description
     self.init(high: UInt64(digits.prefix(16), radix: 16) ?? 0, low: UInt64(digits.suffix(16), radix: 16) ?? 0)
