@@ -1,15 +1,15 @@
 import KVHTTP
 
-/// What a client calls a write by, so that it is recognised when it comes once more (`Idempotency-Key`,
+/// A client-chosen name for a write, by which a retry of that write is recognised (`Idempotency-Key`,
 /// draft-ietf-httpapi-idempotency-key-header-07).
 package struct IdempotencyKey: Equatable, Sendable {
   package static let fieldName = "Idempotency-Key"
   package static let bytesMax = 255
 
-  /// The key without the quotes that it may have come in.
+  /// The key without any enclosing quotes.
   package let text: String
 
-  /// A key as a field says it: a string of structured fields (RFC 8941), or bare, as most clients send it.
+  /// Parses the field's value: either a structured-field string (RFC 8941), or unquoted text, which most clients send.
   package init(parsing field: String) throws(HTTPSyntaxError) {
     let bytes = Array(field.utf8)
     let quote = UInt8(ascii: "\"")
@@ -23,18 +23,18 @@ package struct IdempotencyKey: Equatable, Sendable {
     text = String(decoding: inner, as: UTF8.self)
   }
 
-  /// A unique one: 128 random bits.
+  /// Returns a unique key made of 128 random bits.
   package static func random() -> IdempotencyKey {
     let numbers = [UInt64.random(in: .min ... .max), UInt64.random(in: .min ... .max)]
     return IdempotencyKey(text: Hexadecimal.digits(numbers.flatMap { BigEndian.bytes(Int64(bitPattern: $0)) }))
   }
 
-  /// That of the value which an upload becomes.
+  /// Creates the key for the write that completes an upload.
   package init(_ upload: UploadHandle) { text = upload.description }
 
   private init(text: String) { self.text = text }
 
-  /// The key in a request's fields, or nil if none is there.
+  /// Reads the key from a request's fields. Returns nil if the field is absent.
   package init?(_ fields: HTTPFields) throws(HTTPSyntaxError) {
     let values = fields.all(Self.fieldName)
     guard let field = values.first else { return nil }
@@ -42,11 +42,11 @@ package struct IdempotencyKey: Equatable, Sendable {
     try self.init(parsing: field)
   }
 
-  /// The key as a field, in the form of the draft.
+  /// The field's value in the quoted form that the draft specifies.
   package var field: String { "\"\(text)\"" }
 }
 
-/// By what a value is known to have come with a certain idempotency key.
+/// A number that is kept with a value and identifies the idempotency key with which the value was written.
 package struct RequestToken: Hashable, Sendable {
   package let number: UInt64
 

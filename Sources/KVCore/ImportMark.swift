@@ -1,12 +1,13 @@
 import KVHTTP
 
-/// The sign that a value was imported. It names the source, the key and the time, so a client's copy of the value has no valid one.
+/// Marks a value as imported. The mark depends on the source, the key and the time, so it is not valid on a copy that a
+/// client makes.
 package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
-  /// Its name in `Kvnode-S3`.
+  /// The name of the mark's property in the `Kvnode-S3` field.
   package static let name = "origin"
 
   private let place: VersionWriter
-  /// Since 1970.
+  /// The time of the value at the source, in milliseconds since 1970.
   package let storedAtMilliseconds: Int64
 
   /// `source` is the host and port of the other store.
@@ -15,7 +16,7 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
     self.storedAtMilliseconds = storedAtMilliseconds
   }
 
-  /// Reads `description`.
+  /// Parses the format of `description`.
   package init?(_ text: some StringProtocol) {
     let words = text.split(separator: ",")
     guard words.count == 2, let place = VersionWriter(digits: ArraySlice(words[0].utf8)),
@@ -26,12 +27,13 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
 
   package var description: String { "\(place),\(storedAtMilliseconds)" }
 
-  /// Whether both are of one source, key and second. A listing may lack the millisecond after a downgrade.
+  /// Returns whether both marks have the same source, key and second. Milliseconds are ignored, because a listing may
+  /// lack them after a downgrade.
   package func isLike(_ other: ImportMark) -> Bool {
     place == other.place && fits(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))
   }
 
-  /// Whether the value still has the time that it was imported with.
+  /// Returns whether the value still has the time with which it was imported.
   fileprivate func fits(_ modifiedAt: HTTPDate) -> Bool {
     HTTPDate(millisecondsSince1970: storedAtMilliseconds) == modifiedAt
   }
@@ -40,7 +42,8 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
 extension ValueFields {
   package var importMark: ImportMark? { s3Property(ImportMark.name).flatMap(ImportMark.init) }
 
-  /// What listings add to the second in which a value was stored. Sync tools would take the source of an import for newer without it.
+  /// Returns the milliseconds that listings add to an imported value's time. Without them, sync tools would consider
+  /// the source newer than the import.
   package func millisecond(storedAt: HTTPDate) -> UInt16 {
     importMark.map { $0.fits(storedAt) ? UInt16($0.storedAtMilliseconds % 1000) : 0 } ?? 0
   }

@@ -1,8 +1,7 @@
-/// A JSON object as it is written (RFC 8259): members under names, in order.
+/// Builds the text of a JSON object (RFC 8259). Members appear in the order in which they are added.
 package struct JSONObject: Sendable, CustomStringConvertible {
   private var text = "{"
 
-  /// An object without members.
   package init() {}
 
   /// Adds a string.
@@ -11,7 +10,7 @@ package struct JSONObject: Sendable, CustomStringConvertible {
   /// Adds an integer.
   package mutating func add(_ name: String, _ value: Int) { member(name, "\(value)") }
 
-  /// Adds a truth value.
+  /// Adds a Boolean.
   package mutating func add(_ name: String, _ value: Bool) { member(name, "\(value)") }
 
   /// Adds an object, which need not be flat.
@@ -44,9 +43,9 @@ package struct JSONObject: Sendable, CustomStringConvertible {
   }
 }
 
-/// How text is written in JSON (RFC 8259 section 7).
+/// The encoding of JSON strings (RFC 8259 section 7).
 package enum JSONText {
-  /// The text as a JSON string, its quotes included; only what must be escaped is.
+  /// Returns `text` as a quoted JSON string. Only quotes, backslashes and control characters are escaped.
   package static func quoted(_ text: String) -> String {
     var quoted = "\""
     for scalar in text.unicodeScalars {
@@ -54,7 +53,7 @@ package enum JSONText {
       case "\"": quoted += "\\\""
       case "\\": quoted += "\\\\"
       case "\n": quoted += "\\n"
-      // JSON allows the second range as it is, but terminals obey it.
+      // JSON allows the second range unescaped, but terminals interpret those control characters.
       case "\0"..<" ", "\u{7F}"..."\u{9F}":
         let digits = String(scalar.value, radix: 16)
         quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
@@ -67,21 +66,21 @@ package enum JSONText {
 
 /// A JSON object (RFC 8259) whose members are strings and whole numbers and nothing else, such as a node's status.
 package struct FlatJSONObject: Equatable, Sendable {
-  /// What a member may be.
+  /// The value of a member.
   package enum Value: Equatable, Sendable {
     case string(String)
     case integer(Int)
   }
 
-  /// The most members, so that no sender makes us hold more.
+  /// The maximum number of members, which bounds the memory that a sender can consume.
   package static let membersMax = 256
 
   private(set) var members: [String: Value] = [:]
 
-  /// Reads a text that holds one such object and no more than white space around it.
+  /// Parses a text that consists of one flat object and optional white space.
   ///
-  /// Nested values, fractions, exponents, `true`, `false` and `null` are refused, and so is a name that comes twice:
-  /// readers differ in which of the two they take.
+  /// Nested values, fractions, exponents, `true`, `false` and `null` are rejected. Duplicate names are rejected too,
+  /// because parsers disagree about which one applies.
   package init(parsing text: [UInt8]) throws(JSONError) {
     var reader = JSONReader(text)
     try reader.take(UInt8(ascii: "{"))
@@ -119,13 +118,12 @@ package struct FlatJSONObject: Equatable, Sendable {
   }
 }
 
-/// Where a text stops being what was expected.
+/// A JSON syntax error: its position and what was expected there.
 package struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The offset of the byte that is wrong.
   package let offset: Int
   /// What should have been there.
   package let expected: String
 
-  /// The offset and what was expected.
   package var description: String { "byte \(offset): expected \(expected)" }
 }

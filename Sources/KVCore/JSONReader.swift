@@ -1,25 +1,24 @@
 import KVHTTP
 
-/// Takes a JSON text apart, from its first byte to its last, as its caller expects it to be made.
+/// A pull parser for JSON. The caller consumes the text from start to end, stating at each step what it expects.
 package struct JSONReader {
   private let text: [UInt8]
   /// The offset of the next byte.
   private(set) var offset = 0
 
-  /// What a backslash makes of further bytes than JSON's own.
+  /// Backslash escapes that are accepted in addition to those of JSON.
   private let extraEscapes: [UInt8: Unicode.Scalar]
 
-  /// Begins with the first byte.
   package init(_ text: [UInt8], extraEscapes: [UInt8: Unicode.Scalar] = [:]) {
     (self.text, self.extraEscapes) = (text, extraEscapes)
   }
 
-  /// Takes this byte, after any white space.
+  /// Skips white space and consumes `byte`. Throws if another byte is next.
   package mutating func take(_ byte: UInt8) throws(JSONError) {
     guard takeIfNext(byte) else { throw expected("'\(Unicode.Scalar(byte))'") }
   }
 
-  /// Takes this byte, after any white space, if it is the next one.
+  /// Skips white space and consumes `byte` if it is next. Returns whether it was.
   package mutating func takeIfNext(_ byte: UInt8) -> Bool {
     skipBlanks()
     guard next == byte else { return false }
@@ -33,13 +32,13 @@ package struct JSONReader {
     if next != nil { throw expected("nothing after the object") }
   }
 
-  /// Takes a string or a whole number, after any white space.
+  /// Skips white space and reads a string or an integer.
   package mutating func takeValue() throws(JSONError) -> FlatJSONObject.Value {
     skipBlanks()
     return next == UInt8(ascii: "\"") ? .string(try takeString()) : .integer(try takeInteger())
   }
 
-  /// Takes a string, or a number as it is written, also with a fraction or an exponent.
+  /// Reads a string, or the literal text of a number, which may have a fraction or an exponent.
   package mutating func takeText() throws(JSONError) -> String {
     skipBlanks()
     if next == UInt8(ascii: "\"") { return try takeString() }
@@ -49,7 +48,8 @@ package struct JSONReader {
     return number
   }
 
-  /// Takes any value and drops it: what a member has that only later releases know. Values lie at most so deep in one another.
+  /// Skips any value, such as that of a member that only later releases know. Throws if it is nested deeper than
+  /// `depthMax`.
   package mutating func skipValue(depthMax: Int = 8) throws(JSONError) {
     guard depthMax > 0 else { throw expected("values that lie less deep in one another") }
     if takeIfNext(UInt8(ascii: "{")) {
@@ -73,7 +73,7 @@ package struct JSONReader {
     _ = try takeValue()
   }
 
-  /// Takes a string, after any white space.
+  /// Skips white space and reads a string.
   package mutating func takeString() throws(JSONError) -> String {
     try take(UInt8(ascii: "\""))
     let start = offset
@@ -103,14 +103,14 @@ package struct JSONReader {
     guard !hasLeadingZero, let number = Int(String(decoding: text[start..<offset], as: UTF8.self)) else {
       throw JSONError(offset: start, expected: "a string or a whole number of at most 64 bits")
     }
-    // A fraction or an exponent: to leave it out would give another number.
+    // Rejects a fraction or an exponent, because ignoring it would yield a different number.
     if let byte = next, [UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E")].contains(byte) {
       throw expected("a whole number")
     }
     return number
   }
 
-  /// What follows a backslash in a string (RFC 8259 section 7).
+  /// Reads the escape sequence after a backslash (RFC 8259 section 7).
   private mutating func takeEscaped() throws(JSONError) -> Unicode.Scalar {
     guard let byte = next else { throw expected("the end of the string") }
     offset += 1
@@ -128,7 +128,7 @@ package struct JSONReader {
     }
   }
 
-  /// The scalar of `\uXXXX`, or of two such that are a surrogate pair.
+  /// Reads the scalar of one `\uXXXX` escape, or of two that form a surrogate pair.
   private mutating func takeUnicode() throws(JSONError) -> Unicode.Scalar {
     let start = offset
     let first = try takeHexadecimal()
@@ -163,6 +163,6 @@ package struct JSONReader {
     while let byte = next, [0x20, 0x09, 0x0A, 0x0D].contains(byte) { offset += 1 }
   }
 
-  /// The error that something else should stand here.
+  /// Returns a syntax error for the current offset.
   package func expected(_ expected: String) -> JSONError { JSONError(offset: offset, expected: expected) }
 }

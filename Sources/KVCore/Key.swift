@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What a value is stored under: 1 to 1024 bytes, any bytes, opaque to every node.
+/// The name under which a value is stored: 1 to 1024 arbitrary bytes, which nodes treat as opaque.
 package struct Key: Hashable, Sendable {
   /// The longest key, in bytes.
   package static let bytesMax = 1024
@@ -8,17 +8,17 @@ package struct Key: Hashable, Sendable {
   /// The key's bytes, as the client gave them.
   package let bytes: [UInt8]
 
-  /// Takes the bytes as they are.
+  /// Validates the length. The bytes are not normalized.
   package init(_ bytes: some Collection<UInt8>) throws(KeyError) { try self.init(Array(bytes)) }
 
-  /// The same without a copy.
+  /// Validates the length, and keeps the array without copying it.
   package init(_ bytes: [UInt8]) throws(KeyError) {
     guard !bytes.isEmpty else { throw .empty }
     guard bytes.count <= Self.bytesMax else { throw .tooLong(byteCount: bytes.count) }
     self.bytes = bytes
   }
 
-  /// Hashes eight bytes at a step: an array takes one, and each request looks its key up many times.
+  /// Hashes eight bytes per step instead of one, as `Array` would, because each request looks up its key many times.
   package func hash(into hasher: inout Hasher) {
     var word = UInt64(bytes.count)
     for (index, byte) in bytes.enumerated() {
@@ -29,22 +29,23 @@ package struct Key: Hashable, Sendable {
   }
 }
 
-/// Keys of the nodes' own, such as the parts of values that are still to be made.
+/// Reserved keys, which nodes use internally, for example for the parts of unfinished values.
 extension Key {
-  /// What they begin with. No client can ask for them.
+  /// The prefix of all reserved keys. Clients cannot access such keys.
   package static let reservedPrefix = [0] + Array("kvnode/".utf8)
-  /// Behind that, four hexadecimal digits and a slash: the number of the slot at which the key lies.
+  /// The prefix of keys that choose their own slot. It is followed by the slot's number in four hexadecimal digits, and
+  /// a slash.
   package static let placedPrefix = reservedPrefix + Array("at/".utf8)
-  /// The record of a multipart upload has this, the object's key, a zero byte and the upload's id.
+  /// The prefix of a multipart upload's record. It is followed by the object's key, a zero byte and the upload's ID.
   package static let multipartPrefix = reservedPrefix + Array("upload/".utf8)
 
-  /// Whether the key is one of them.
+  /// Whether the key begins with `reservedPrefix`.
   package var isReserved: Bool { Self.isReserved(bytes) }
 
-  /// Whether all keys that begin so are.
+  /// Returns whether all keys with this prefix are reserved.
   package static func isReserved(_ prefix: [UInt8]) -> Bool { prefix.first == 0 && prefix.starts(with: reservedPrefix) }
 
-  /// The slot that the key names itself, so that it lies beside another key; nil for all but a few.
+  /// The slot that a key with `placedPrefix` names in order to be stored beside another key; nil for all other keys.
   package var namedSlot: Slot? {
     guard isReserved, bytes.starts(with: Self.placedPrefix) else { return nil }
     let rest = bytes.dropFirst(Self.placedPrefix.count)
@@ -53,12 +54,11 @@ extension Key {
   }
 }
 
-/// Why some bytes are no key. Every case is the client's mistake.
+/// The reason why a byte string is not a valid key. Every case is a client error.
 package enum KeyError: Error, Equatable, CustomStringConvertible {
   case empty
   case tooLong(byteCount: Int)
 
-  /// What is wrong with the bytes.
   package var description: String {
     switch self {
     case .empty: "the key is empty"
@@ -68,7 +68,7 @@ package enum KeyError: Error, Equatable, CustomStringConvertible {
 }
 
 extension Key: CustomStringConvertible {
-  /// The key as it may stand in a log line or an error: well-formed UTF-8 stays, control characters and
-  /// other bytes become `\xNN`, so that no key can forge a second line or drive a terminal.
+  /// The key escaped for log lines and errors. Well-formed UTF-8 is kept, while control characters and other bytes
+  /// become `\xNN`, so that a key cannot forge a log line or control a terminal.
   package var description: String { PrintableText.escape(bytes) }
 }

@@ -1,24 +1,25 @@
-/// Gathers the first entries of many for a page, whatever order they come in.
+/// Builds a listing page from the first entries, in key order, of an input that may arrive in any order.
 ///
-/// Entries that cannot be on the page any more are dropped at once, and the others sorted and cut each time there are
-/// twice as many as the page has room for: so memory follows the page, and time hardly more than the number of entries.
+/// Entries that can no longer be on the page are dropped at once. The others are sorted and truncated whenever there
+/// are twice as many as the page holds. Memory is therefore proportional to the page size, and time is nearly linear in
+/// the number of entries.
 package struct ListGathering: Sendable {
   private static let slackEntries = 1024
 
   private let limit: Int
   private var entries: [ListEntry] = []
   private var textBytes = 0
-  /// Whether each entry has come after the one before it, as they mostly do.
+  /// Whether all entries have arrived in ascending order, which is the usual case.
   private var isInOrder = true
   private var next: [UInt8]?
 
-  /// Nothing yet, of a page of at most so many entries.
+  /// Starts an empty page of at most `limit` entries.
   package init(limit: Int) {
     precondition(limit > 0, "a page has room for an entry")
     self.limit = limit
   }
 
-  /// Takes an entry in.
+  /// Adds an entry, unless it is known to fall beyond the end of the page.
   package mutating func insert(_ entry: ListEntry) {
     if let next, !entry.name.lexicographicallyPrecedes(next) { return }
     if isInOrder, let last = entries.last { isInOrder = last.name.lexicographicallyPrecedes(entry.name) }
@@ -27,30 +28,30 @@ package struct ListGathering: Sendable {
     if entries.count > 2 * limit + Self.slackEntries || textBytes > 2 * ListPage.textBytesMax { cut() }
   }
 
-  /// Says that entries from this one on are not all known here: the page must end before it.
+  /// Ends the page before `name`, because the entries from that name on are not all known.
   package mutating func end(before name: [UInt8]) {
     if let next, !name.lexicographicallyPrecedes(next) { return }
     next = name
   }
 
-  /// Whether the page is full, if the entries come in order: no later one will be on it.
+  /// Whether the page is full. If entries arrive in order, no later entry can be on the page.
   package var isFull: Bool { entries.count > limit || textBytes > ListPage.textBytesMax }
 
-  /// The page.
+  /// Finishes and returns the page.
   package consuming func page() -> ListPage {
     cut()
     skipGroup()
     return ListPage(entries: entries, next: next)
   }
 
-  /// A page may end inside a group that is on it, where another node went past that group: what follows in it has been
-  /// told, and the next page would tell it again.
+  /// Moves `next` past the page's last group if it points into that group, which happens when nodes stop at different
+  /// keys. Otherwise the next page would list the group again.
   private mutating func skipGroup() {
     guard case .group(let group) = entries.last, let end = next, end.starts(with: group) else { return }
     next = Self.firstName(behind: group)
   }
 
-  /// The first bytes after all that begin with these, or nil if nothing can come after.
+  /// Returns the first name that sorts after all names with the prefix `group`, or nil if there is none.
   package static func firstName(behind group: [UInt8]) -> [UInt8]? {
     guard let last = group.lastIndex(where: { $0 < 0xFF }) else { return nil }
     return group[..<last] + [group[last] + 1]
@@ -58,7 +59,7 @@ package struct ListGathering: Sendable {
 
   private mutating func cut() {
     if !isInOrder { sort() }
-    // At least one stays, however long it is, or no page would get anywhere.
+    // Keeps at least one entry, however long it is, so that paging always makes progress.
     while let last = entries.last {
       if next.map(last.name.lexicographicallyPrecedes) ?? true {
         guard entries.count > 1, isFull else { return }
@@ -68,7 +69,7 @@ package struct ListGathering: Sendable {
     }
   }
 
-  /// Puts the entries in order, each name once.
+  /// Sorts the entries and removes duplicate names.
   private mutating func sort() {
     let sorted = entries.sorted { $0.name.lexicographicallyPrecedes($1.name) }
     (entries, textBytes, isInOrder) = ([], 0, true)

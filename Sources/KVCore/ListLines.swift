@@ -1,7 +1,7 @@
 import KVHTTP
 
-/// The form of a page for shells and between nodes: a line an entry, its words separated by tabs, and a last line by which a whole
-/// page can be told.
+/// The line format of a page, for shell scripts and between nodes. Each entry is one line of tab-separated fields, and
+/// a final line shows that the page is complete.
 extension ListPage {
   private static let undecided = "undecided"
   private static let malformed = HTTPSyntaxError.bad("the page of a listing is not as nodes write it")
@@ -50,7 +50,7 @@ extension ListPage {
     }
   }
 
-  /// Reads the lines of a page that another node wrote, or fails if the text is not such a page.
+  /// Parses a page in the line format. Throws if the text is malformed or incomplete.
   package init(parsing text: [UInt8]) throws(HTTPSyntaxError) {
     var entries: [ListEntry] = []
     var missing: [String] = []
@@ -90,7 +90,7 @@ extension ListPage {
 
     subscript(word: Int) -> ArraySlice<UInt8> { text[words[word]] }
 
-    /// Goes to the next line that is not empty; false if there is none.
+    /// Advances to the next non-empty line. Returns false at the end of the text.
     mutating func advance() throws(HTTPSyntaxError) -> Bool {
       var start = words.last.map { $0.upperBound + 1 } ?? 0
       words.removeAll(keepingCapacity: true)
@@ -109,7 +109,7 @@ extension ListPage {
       try PercentCoding.decode(text.span.extracting(words[word]))
     }
 
-    /// Nil if the word is absent, or is the one that stands for nothing.
+    /// Returns the decoded field, or nil if the field is absent or equals `nothing`.
     private func string(_ word: Int, unless nothing: String) throws(HTTPSyntaxError) -> String? {
       guard word < words.count else { return nil }
       let bytes = text.span.extracting(words[word])

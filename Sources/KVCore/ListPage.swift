@@ -1,22 +1,22 @@
 import KVHTTP
 
-/// What a listing tells of a value.
+/// The metadata of one value in a listing.
 package struct ListedValue: Equatable, Sendable {
   package var key: [UInt8]
   package let byteCount: Int
   /// Nil if none was recorded.
   package let checksum: ValueChecksum?
   package let modifiedAt: HTTPDate
-  /// What follows that second, below 1000. Only an imported value has more than 0.
+  /// The milliseconds to add to `modifiedAt`, 0 to 999. Nonzero only for imported values.
   package var millisecond: UInt16 = 0
-  /// Nil if nothing was said of it.
+  /// Nil if no type was specified.
   package let contentType: String?
-  /// The tag that clients of S3 know the value by, where there is one.
+  /// The value's S3 entity tag, if it has one.
   package let tag: String?
-  /// Whether the key's owners hold different things, and too few of them answer to decide: then a GET fails, and this is
-  /// only what one of them has.
+  /// Whether the key's owners disagree and too few of them respond to form a quorum. A GET then fails, and this entry
+  /// shows only one owner's copy.
   package var isUndecided = false
-  /// Nil unless its key keeps versions.
+  /// Nil unless the key is versioned.
   package var versionRecord: VersionRecord?
 
   package init(
@@ -34,10 +34,12 @@ package struct ListedValue: Equatable, Sendable {
 }
 
 extension ListedValue {
-  /// The type that marks an entry. Earlier releases pass it on, and would refuse a further word in a line.
+  /// The content type that marks an entry as damaged. Earlier releases pass a type through, but would reject an
+  /// additional field in a line.
   private static let damagedType = "application/vnd.kvnode.damaged"
 
-  /// The entry of a value that is known to be damaged. It has no checksum, so that no client takes it for its source.
+  /// Creates the entry of a value that is known to be damaged. It has no checksum, so that no client mistakes it for an
+  /// intact copy of its source.
   package init(damaged key: [UInt8], byteCount: Int, modifiedAt: HTTPDate) {
     self.init(key: key, byteCount: byteCount, checksum: nil, modifiedAt: modifiedAt, contentType: Self.damagedType)
   }
@@ -49,23 +51,25 @@ extension ListedValue {
       versionRecord: record)
   }
 
-  /// An old version's file may be unreadable, or have been copied without attributes.
+  /// Gives the entry a version record with `number` if it has none. An old version lacks its record if its file is
+  /// unreadable or was copied without extended attributes.
   package mutating func numberIfUnrecorded(_ number: VersionNumber) {
     guard versionRecord == nil else { return }
     versionRecord = VersionRecord(number: number, storedAtMilliseconds: max(modifiedAt.millisecondsSince1970, 0))
   }
 
-  /// Since 1970.
+  /// The modification time in milliseconds since 1970.
   package var modifiedAtMilliseconds: Int64 { modifiedAt.millisecondsSince1970 + Int64(millisecond) }
 
-  /// Whether a GET is known to fail until the key is stored again. What a client has stored with that type has a checksum.
+  /// Whether a GET is known to fail until the key is stored again. A value that a client stored with `damagedType`
+  /// differs in having a checksum.
   package var isDamaged: Bool { checksum == nil && contentType == Self.damagedType }
 }
 
 /// An entry of a listing. It is boxed, since pages are merged and copied entry by entry.
 package indirect enum ListEntry: Equatable, Sendable {
   case value(ListedValue)
-  /// All keys that begin so, up to and with the delimiter.
+  /// A common prefix: stands for all keys that begin with these bytes, which end with the delimiter.
   case group([UInt8])
 
   /// The key or group, by which entries are ordered.
@@ -85,11 +89,12 @@ package indirect enum ListEntry: Equatable, Sendable {
   }
 }
 
-/// A page of a listing: entries in byte order, each once, and where the next page goes on.
+/// One page of a listing: unique entries in byte order, and the position at which the next page starts.
 package struct ListPage: Equatable, Sendable {
-  /// After so many bytes a page ends, however many entries were asked for: memory follows the page.
+  /// The size at which a page ends regardless of the requested number of entries, which bounds memory use.
   package static let textBytesMax = 1 << 20
-  /// The most bytes that a written page can have: each byte of its text as `%XX` or `\u00XX`, and one entry more.
+  /// The maximum size of an encoded page. It allows for every byte being escaped as `%XX` or `\u00XX`, and for one
+  /// extra entry.
   package static let writtenBytesMax = 6 * (textBytesMax + 4096)
 
   /// The entries, in byte order.
@@ -98,10 +103,10 @@ package struct ListPage: Equatable, Sendable {
   package let next: [UInt8]?
   /// The nodes whose values may be missing.
   package var missing: [String] = []
-  /// The disk of which this is a part, where values have several copies.
+  /// The disk whose entries the page contains, if values have several copies.
   package var member: Member?
 
-  /// Whether each entry comes behind the one before it.
+  /// Whether the entries are in strictly ascending order.
   package var isInOrder: Bool {
     zip(entries, entries.dropFirst()).allSatisfy { $0.name.lexicographicallyPrecedes($1.name) }
   }
@@ -111,10 +116,11 @@ package struct ListPage: Equatable, Sendable {
     self.next = next
   }
 
-  /// The page without what only nodes are told. Programs rely on the number of words in a line, and on the form of a time.
+  /// The page without version records and milliseconds, which only nodes receive. Client programs rely on the number of
+  /// fields in a line and on the time format.
   package var forClients: ListPage { withoutMilliseconds(keepingRecords: false) }
 
-  /// The page for a host below the level of `following`.
+  /// Returns the page without milliseconds, for a host whose protocol level lacks `following`.
   package func withoutMilliseconds(keepingRecords: Bool = true) -> ListPage {
     let plain = entries.map { entry -> ListEntry in
       guard case .value(var value) = entry, value.versionRecord != nil || value.millisecond > 0 else { return entry }
@@ -126,7 +132,7 @@ package struct ListPage: Equatable, Sendable {
     return page
   }
 
-  /// The page as it is asked for.
+  /// Returns the page encoded in the given format.
   package func written(as format: ListRequest.Format) -> [UInt8] {
     switch format {
     case .json: json
@@ -135,8 +141,9 @@ package struct ListPage: Equatable, Sendable {
     }
   }
 
-  /// `{"values":[{"key":…,"size":…,"time":…,"etag":…,"tag":…,"type":…,"undecided":…},…],"keys":[…],"prefixes":[…],"next":…}`, each
-  /// key percent-encoded as it stands in a path. Programs written for the first release know the keys alone.
+  /// The page as
+  /// `{"values":[{"key":…,"size":…,"time":…,"etag":…,"tag":…,"type":…,"undecided":…},…],"keys":[…],"prefixes":[…],"next":…}`.
+  /// Keys are percent-encoded as in a path. Programs written for the first release read only `keys`.
   private var json: [UInt8] {
     var text = "{\"values\":["
     var groups: [String] = []

@@ -1,55 +1,56 @@
 import KVHTTP
 
-/// What a client or another node asks for when it lists values: `GET /<prefix>?list[&start=][&from=][&limit=][&delimiter=]`.
+/// A request from a client or another node to list values: `GET /<prefix>?list[&start=][&from=][&limit=][&delimiter=]`.
 package struct ListRequest: Equatable, Sendable {
-  /// How a page is written.
+  /// The encoding of a page.
   package enum Format: String, Equatable, Sendable {
     case json
-    /// A line an entry, for shells and between nodes.
+    /// One line per entry, for shell scripts and between nodes.
     case lines
     /// JSON with the keys alone, as `EarlierClient` reads it.
     case keysAlone = "keys"
   }
 
-  /// The most entries a page has.
+  /// The maximum number of entries in a page.
   package static let entriesMax = 100_000
-  /// How many it has where the client does not say.
+  /// The number of entries in a page if the client specifies no limit.
   package static let entriesDefault = 1000
   /// The longest delimiter, in bytes.
   package static let delimiterBytesMax = 64
 
   /// The bytes that the keys begin with; empty for all.
   package var prefix: [UInt8]
-  /// The first key to list, by bytes, whether or not it exists; empty for the first there is.
+  /// The key at which the listing starts, in byte order; it need not exist. Empty to start at the first key.
   package var from: [UInt8] = []
   /// The most entries to list.
   package var limit = entriesDefault
-  /// What ends a group: keys that have it behind the prefix are listed as one, up to and with it.
+  /// Keys that contain the delimiter after the prefix are listed as one group, whose name ends with the delimiter.
   package var delimiter: [UInt8] = []
   package var format = Format.json
-  /// Whether nodes that do not answer are left out, and named, instead of making the listing fail.
+  /// Whether unresponsive nodes are skipped and named in the page, instead of failing the listing.
   package var isPartial = false
-  /// Whether only values of the node that is asked are meant.
+  /// Whether to list only the values on the node that receives the request.
   package var isOwnOnly = false
-  /// Whether of that host only the disk that asks is meant. It is never sent.
+  /// Whether to list only the requesting disk instead of its whole host. Never sent to other nodes.
   package var isOfOneDisk = false
-  /// Whether only lists of parts are meant, and values without a checksum, which may be such lists. It is not sent to other nodes.
+  /// Whether to list only part lists, and values without a checksum, which might be part lists. Never sent to other
+  /// nodes.
   package var isOfPartLists = false
-  /// Whether values are meant that lie on a node and belong to another.
+  /// Whether to list stranded values, which are stored on one node but owned by another.
   package var isStranded = false
-  /// Set when another node asks: then only this node's values are meant.
+  /// Set if the request comes from another node. Only this node's values are then listed.
   package var relayed: RelayMark?
 
   /// A listing of all values with the prefix.
   package init(prefix: [UInt8]) { self.prefix = prefix }
 
-  /// Whether the nodes' own keys are meant, which are left out otherwise.
+  /// Whether the listing is of reserved keys, which other listings omit.
   package var isOfReserved: Bool { Key.isReserved(prefix) }
 
-  /// The group that a key of the listing belongs to, or nil if it stands for itself.
+  /// Returns the group that `key` belongs to, or nil if the key is listed individually.
   package func group(of key: [UInt8]) -> [UInt8]? {
     guard !delimiter.isEmpty else { return nil }
-    // The id of an old version is no part of its key.
+    // The ID of an old version is not part of its key.
     let end = prefix.starts(with: Key.oldVersionsPrefix) ? key.dropFirst().firstIndex(of: 0) ?? key.count : key.count
     guard end >= prefix.count + delimiter.count else { return nil }
     for start in prefix.count...(end - delimiter.count)
@@ -60,15 +61,15 @@ package struct ListRequest: Equatable, Sendable {
   }
 }
 
-/// Where the next page of a listing begins, as a word that any client's library leaves as it is: `next` of one page and
-/// `start=` of another.
+/// The continuation token of a listing: returned as `next` and passed back as `start=`. The encoding is one that no
+/// client library alters.
 package enum ListToken {
   private static let mark = "at-"
 
-  /// The word for a first key.
+  /// Returns the token for a page that starts at `key`.
   package static func encode(_ key: [UInt8]) -> String { mark + Hexadecimal.digits(key) }
 
-  /// The first key, or nil if the text is no such word.
+  /// Returns the key that a token encodes, or nil if the text is not a token.
   package static func decode(_ text: [UInt8]) -> [UInt8]? {
     guard text.starts(with: mark.utf8), text.count <= mark.utf8.count + 2 * Key.bytesMax else { return nil }
     return Hexadecimal.bytes(text.dropFirst(mark.utf8.count))

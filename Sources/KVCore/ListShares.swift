@@ -1,17 +1,18 @@
-/// How a page is divided among hosts, so that its cost does not grow with their number.
+/// Divides a page among the hosts, so that its cost does not grow with their number.
 ///
-/// Keys are spread by a hash, so each host is asked for its expected part of the page and a margin. If one has more, because of its
-/// weight or because groups are on all hosts, the page comes out short, and a second request without that limit fills it.
+/// Keys are distributed by a hash, so each host is asked for its expected share of the page plus a margin. A host may
+/// have more, because of its weight or because groups appear on all hosts. The page is then short, and a second request
+/// without the reduced limit fills it.
 extension ListRequest {
-  /// What each host is asked for first. The margin is at least four standard deviations.
+  /// Returns the first request to send to each host. The margin is at least four standard deviations.
   package func share(copies: Int, hostCount: Int) -> ListRequest {
     var share = self
-    // The nodes' own keys may all lie in one slot.
+    // Reserved keys may all be in one slot.
     if !isOfReserved { share.limit = min(limit, limit * copies / hostCount * 9 / 8 + 33) }
     return share
   }
 
-  /// What a page lacks; nil if it is full, or the last.
+  /// Returns the request for the entries that `page` still lacks, or nil if the page is full or is the last one.
   package func rest(after page: ListPage) -> ListRequest? {
     guard let next = page.next, page.entries.count < limit,
       page.entries.reduce(0, { $0 + $1.textBytes }) < ListPage.textBytesMax * 7 / 8
@@ -23,7 +24,7 @@ extension ListRequest {
 }
 
 extension ListPage {
-  /// One page of this and the next.
+  /// Merges this page and the following one into a page of at most `limit` entries.
   package func followed(by other: ListPage, limit: Int) -> ListPage {
     var gathering = ListGathering(limit: limit)
     for entry in entries + other.entries { gathering.insert(entry) }

@@ -1,5 +1,5 @@
-/// What a member of the layout is called. A host's data directory is its disk 0 and has the host's name; the disks of `Disks=` are
-/// `node1/1`, `node1/2` and so on.
+/// The names of the layout's members. A host's data directory is disk 0 and has the host's name. The disks of `Disks=`
+/// are named `node1/1`, `node1/2` and so on.
 package enum MemberName {
   /// The numbers of the disks of `Disks=`.
   package static let diskNumbers = 1...60
@@ -16,7 +16,7 @@ package enum MemberName {
     name.utf8.firstIndex(of: separator).flatMap { Int(decimalDigits: name.utf8[$0...].dropFirst()) } ?? 0
   }
 
-  /// Whether it is a host's name, or that of one of its disks in the only spelling.
+  /// Returns whether `name` is a valid host name, or a disk name in canonical form.
   package static func isValid(_ name: String) -> Bool {
     let (host, disk) = (host(of: name), disk(of: name))
     return (try? NodeName.parse(host)) != nil && disk <= diskNumbers.upperBound && of(host, disk: disk) == name

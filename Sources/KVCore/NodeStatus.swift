@@ -1,8 +1,9 @@
 import KVHTTP
 
-/// What a node tells of itself: the answer to `GET /?status`, one flat JSON object.
+/// The status that a node reports about itself: the response to `GET /?status`, as one flat JSON object.
 package struct NodeStatus: Equatable, Sendable {
-  /// The most bytes that such an answer has; and of a host without `Disks=`, which is what earlier releases read.
+  /// The maximum size of a status. `plainBytesMax` applies to a host without `Disks=`, and is the most that earlier
+  /// releases read.
   package static let bytesMax = 64 << 10
   static let plainBytesMax = 16 << 10
   package static let unreachableMax = 8
@@ -11,7 +12,7 @@ package struct NodeStatus: Equatable, Sendable {
   package var node: String
   package var version: String
   package var level = ProtocolLevel.current
-  /// Stands for the peer list that the node uses.
+  /// A fingerprint of the peer list that the node uses.
   package var fingerprint: String
   package var peers: Int
   package var values: Int
@@ -22,35 +23,38 @@ package struct NodeStatus: Equatable, Sendable {
   package var connections: Int
   /// `ok`, or what is wrong.
   package var health: String
-  /// How many parts of the store are still to be counted; until there is none, `values` and `bytes` are too few.
+  /// The number of parts of the store that have not been counted yet. While it is nonzero, `values` and `bytes` are too
+  /// low.
   package var uncountedParts = 0
-  /// How much less than `bytes` the values take because they are packed.
+  /// The number of bytes that compression saves, relative to `bytes`.
   package var savedBytes = 0
   /// How many of the values are old versions, and their bytes.
   package var oldVersions = 0
   package var oldVersionBytes = 0
-  /// How many bytes the cache has; how many GETs it has answered since the start, and with how many bytes.
+  /// The size of the cache, the number of GETs that it has served since the start, and the bytes of those GETs.
   package var cacheBytes = 0
   package var cacheHits = 0
   package var cacheSavedBytes = 0
-  /// How many damaged values lie in quarantine.
+  /// The number of damaged values in quarantine.
   package var quarantined = 0
-  /// How many values lie here that the peer list gives to other nodes.
+  /// The number of values stored here that the peer list assigns to other nodes.
   package var stranded = 0
-  /// How many values from before the host joined the cluster does not have yet, and how many it has not taken.
+  /// Of the values that the host had before it joined the cluster: how many the cluster does not have yet, and how many
+  /// it has refused.
   package var joining = 0
   package var refused = 0
   /// The version of the layout that the node uses; 0 where there is none.
   package var layout = 0
-  /// How a change of the layout gets on, while there is one.
+  /// A description of the progress of a layout change, while one is under way.
   package var progress: String?
-  /// How many keys have an owner that is known to hold less than the others.
+  /// The number of keys with an owner that is known to be behind the others.
   package var behind = 0
-  /// How repair gets on, while it has something to do.
+  /// A description of the progress of repair, while repair has work to do.
   package var repair: String?
   /// In how many days the disk will be full if its use grows as in the last month.
   package var fullInDays: Int?
-  /// How many more bytes of values the whole cluster can take until this disk is full; nil if it gets none, or does not say.
+  /// How many more bytes of values the whole cluster can store before this disk is full; nil if the disk receives no
+  /// values or the node does not report the figure.
   package var roomBytes: Int?
   /// How long ago the last complete `kvctl backup` of this host began; nil if there was none.
   package var backupAgeSeconds: Int?
@@ -58,29 +62,29 @@ package struct NodeStatus: Equatable, Sendable {
   package var backupTarget: String?
   /// Whether kvctl maintains the host's list of hosts, as after `kvctl init`.
   package var isManaged = false
-  /// The prefixes of which the cluster is a second site, in words; and up to when all of them are complete, since 1970.
+  /// A description of the prefixes for which the cluster is a second site, and the time (in milliseconds since 1970) up
+  /// to which all of them are complete.
   package var follows: String?
   package var completeMilliseconds: Int64?
-  /// What an administrator has to know of although the node does its work.
+  /// A description of the problems that an administrator should know about although the node is working.
   package var attention: String?
-  /// Whether nothing of that waits for the operator.
+  /// Whether everything in `attention` is only a note that requires no action.
   package var isOnlyNoted = false
-  /// What clients on other machines need; nil for a node of an earlier release, which does not tell.
+  /// What the node requires of clients on other machines; nil for an earlier release that does not report it.
   package var access: AccessRule?
-  /// What the rules allow clients without a key, if these need one otherwise.
+  /// What the rules allow clients without an access key, if clients otherwise need one.
   package var publicAccess: String?
-  /// The prefixes that have used 90 % of their sizes, in words.
+  /// A description of the prefixes that have used 90 % of their quotas.
   package var nearlyFull: String?
-  /// What should be the same on all hosts; nil for a node of an earlier release.
+  /// The settings that should be identical on all hosts; nil for a node of an earlier release.
   package var settings: AgreedSettings?
-  /// Empty without `Disks=`. The figures above are then the sums of theirs.
+  /// The status of each disk; empty without `Disks=`. If there are disks, the figures above are their totals.
   package var disks: [DiskStatus] = []
-  /// The hosts that do not answer this one, each with the reason.
+  /// The hosts that do not respond to this host, each with the reason.
   package var unreachable: [String: String] = [:]
-  /// Empty for a node of an earlier release.
+  /// The problems as the node reported them; empty for a node of an earlier release.
   private var reported: [Problem] = []
 
-  /// A status to be told.
   package init(
     node: String, version: String, fingerprint: String, peers: Int, values: Int, bytes: Int, freeBytes: Int,
     totalBytes: Int, uptimeSeconds: Int, connections: Int, health: String
@@ -98,7 +102,7 @@ package struct NodeStatus: Equatable, Sendable {
     self.health = health
   }
 
-  /// Reads a status that another node told. Members that are not known here are a newer node's, and left out.
+  /// Parses the status of another node. Unknown members, which newer nodes may add, are ignored.
   package init(parsing text: [UInt8]) throws(NodeStatusError) {
     let object: FlatJSONObject
     do throws(JSONError) { object = try FlatJSONObject(parsing: text) } catch {
@@ -116,7 +120,7 @@ package struct NodeStatus: Equatable, Sendable {
     connections = try Self.integer("connections", of: object)
     health = try Self.string("health", of: object)
     level = object.integer("level").map(ProtocolLevel.init) ?? ProtocolLevel(guessedFrom: object)
-    // Absent where there is nothing to tell.
+    // These members are omitted when they have nothing to report.
     uncountedParts = object.integer("counting") ?? 0
     savedBytes = object.integer("saved") ?? 0
     (oldVersions, oldVersionBytes) = (object.integer("old_versions") ?? 0, object.integer("old_version_bytes") ?? 0)
@@ -154,7 +158,8 @@ package struct NodeStatus: Equatable, Sendable {
     reported = [Problem](in: object, host: node)
   }
 
-  /// What is wrong with the host. If it reports no codes, its other members are used, without interpreting their text.
+  /// The host's problems. If the host reports no problem codes, they are derived from the other members without
+  /// interpreting their text.
   package var problems: [Problem] {
     guard reported.isEmpty else { return reported }
     let sickness = isHealthy ? nil : Problem(takesValues ? .starting : .unhealthy, health)
@@ -162,19 +167,20 @@ package struct NodeStatus: Equatable, Sendable {
     return completing([sickness, notice].compactMap(\.self))
   }
 
-  /// Sets the problems, and the members from which earlier releases learn of them. Call it after setting all others.
+  /// Sets the problems, and the members through which earlier releases learn of them. Call this after setting all other
+  /// properties.
   package mutating func report(_ problems: [Problem]) {
     reported = completing(problems)
     (attention, isOnlyNoted) = (reported.attention?.text, reported.attention?.isOnlyNoted ?? false)
-    // Readers would take a host with a longer status for one that is down.
+    // Drops the problems if the status is too long, because readers would then consider the host down.
     if !reported.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) { reported = [] }
   }
 
-  /// Adds the host's name, and the problems that follow from the status's figures.
+  /// Returns `problems` plus those that follow from the status's figures, each with this host's name.
   private func completing(_ problems: [Problem]) -> [Problem] {
     var all = problems
     if behind > 0 { all.append(Problem(.copiesMissing, repair ?? "", figures: ["count": behind])) }
-    // Each further disk says so itself.
+    // Checks only the data directory, because each additional disk reports its own free space.
     let (freeBytes, totalBytes) =
       disks.first.map { $0.number == 0 ? ($0.freeBytes, $0.totalBytes) : (0, 0) } ?? (freeBytes, totalBytes)
     if isHealthy, totalBytes > 0, freeBytes < totalBytes / 10 {
@@ -184,7 +190,7 @@ package struct NodeStatus: Equatable, Sendable {
     return all
   }
 
-  /// The status as it is told.
+  /// The status in the form in which it is sent.
   package var json: JSONObject {
     var object = JSONObject()
     object.add("node", node)
@@ -241,15 +247,15 @@ package struct NodeStatus: Equatable, Sendable {
   /// Whether the values are still being counted, as after a start.
   package var isCounting: Bool { uncountedParts > 0 }
 
-  /// Whether the node finds nothing wrong with itself.
+  /// Whether the node's self-check has found nothing wrong.
   package var isHealthy: Bool { health == "ok" }
 
-  /// Whether clients can store values on the node. It says that it starts until its first look at the disk.
+  /// Whether clients can store values on the node. The health is `starting` until the node first checks its disk.
   package var takesValues: Bool { isHealthy || health == "starting" }
 
   private static func string(_ name: String, of object: FlatJSONObject) throws(NodeStatusError) -> String {
     guard let text = object.string(name) else { throw NodeStatusError(reason: "no text under '\(name)'") }
-    // It goes to a terminal, or into what this node says.
+    // Sanitized because the text is printed to a terminal or included in this node's responses.
     return PrintableText.sanitize(text.utf8)
   }
 
@@ -259,7 +265,7 @@ package struct NodeStatus: Equatable, Sendable {
   }
 }
 
-/// Why an answer is no status.
+/// The reason why a response is not a valid status.
 package struct NodeStatusError: Error, Equatable {
   /// What is missing or wrong.
   package let reason: String

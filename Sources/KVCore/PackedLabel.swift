@@ -1,5 +1,5 @@
-/// The first frame of a packed file, which decoders of zstd skip. It says what the file holds, so that a copy without extended
-/// attributes is still recognised. docs/internals/formats.md specifies the file.
+/// The first frame of a compressed file, which zstd decoders skip. It describes the file's contents, so that a copy
+/// without extended attributes is still recognised. docs/internals/formats.md specifies the file.
 package struct PackedLabel: Equatable, Sendable {
   /// The length of the label.
   package static let byteCount = 48
@@ -10,20 +10,20 @@ package struct PackedLabel: Equatable, Sendable {
 
   private static let start = SeekTable.words([0x184D_2A5B, byteCount - 8]) + "kvnode\0\u{1}".utf8
 
-  /// The length of the plain value.
+  /// The length of the uncompressed value.
   package let valueBytes: Int
-  /// The length of the packed file.
+  /// The length of the compressed file.
   package let fileBytes: Int
-  /// The checksum of the plain value.
+  /// The checksum of the uncompressed value.
   package let checksum: ValueChecksum
 
-  /// The label of a file whose frames end at that offset.
+  /// Creates the label of a file whose frames end at the offset `framesEnd`.
   package init(valueBytes: Int, framesEnd: Int, checksum: ValueChecksum) {
     (self.valueBytes, self.checksum) = (valueBytes, checksum)
     fileBytes = framesEnd + SeekTable(valueBytes: valueBytes).byteCount
   }
 
-  /// Nil if the bytes are no label.
+  /// Returns nil if the bytes are not a valid label.
   package init?(decoding bytes: [UInt8]) {
     guard bytes.count == Self.byteCount, bytes.starts(with: Self.start) else { return nil }
     var reader = ByteReader(Array(bytes.dropFirst(Self.start.count)))
@@ -34,7 +34,7 @@ package struct PackedLabel: Equatable, Sendable {
     (self.valueBytes, self.fileBytes, self.checksum) = (valueBytes, fileBytes, checksum)
   }
 
-  /// The label as it is written.
+  /// The label as it is stored.
   package var encoded: [UInt8] {
     Self.start + BigEndian.bytes(Int64(valueBytes)) + BigEndian.bytes(Int64(fileBytes)) + checksum.bytes
   }
@@ -46,16 +46,15 @@ package struct PackedLabel: Equatable, Sendable {
   package var framesEnd: Int { fileBytes - table.byteCount }
 }
 
-/// The last frame of a packed file: a header, the sizes of each frame, and a footer, as zstd's seekable format has them.
+/// The last frame of a compressed file in zstd's seekable format: a header, the sizes of each frame, and a footer.
 package struct SeekTable: Sendable {
   /// The length of a frame's entry.
   package static let entryBytes = 8
-  /// The longest frame: a few bytes a block are added to content that cannot be compressed.
+  /// The maximum length of a frame. Incompressible content grows by a few bytes per block.
   package static let frameBytesMax = PackedLabel.frameContentBytes + 4096
 
   private let valueBytes: Int
 
-  /// The table for a value of that length.
   package init(valueBytes: Int) { self.valueBytes = valueBytes }
 
   /// How many frames hold the value.
@@ -64,10 +63,10 @@ package struct SeekTable: Sendable {
   /// The length of the table.
   package var byteCount: Int { 16 + frameCount * Self.entryBytes + 9 }
 
-  /// What stands before the entries of those frames, the label's entry included.
+  /// The bytes before the entries of the data frames: the table's header and the label's entry.
   package var header: [UInt8] { Self.words([0x184D_2A5E, byteCount - 8, PackedLabel.byteCount, 0]) }
 
-  /// What stands behind them.
+  /// The bytes after the entries.
   package var footer: [UInt8] { Self.words([frameCount + 1]) + [0] + Self.words([0x8F92_EAB1]) }
 
   /// The offsets of the value that a frame holds.
@@ -75,12 +74,12 @@ package struct SeekTable: Sendable {
     number * PackedLabel.frameContentBytes..<min((number + 1) * PackedLabel.frameContentBytes, valueBytes)
   }
 
-  /// The entry of a frame of that length.
+  /// Returns the table entry for a frame whose compressed length is `frameBytes`.
   package func entry(ofFrame number: Int, frameBytes: Int) -> [UInt8] {
     Self.words([frameBytes, content(ofFrame: number).count])
   }
 
-  /// The length of a frame; nil if the entry cannot be that frame's.
+  /// Returns the compressed length in `entry`, or nil if the entry is not valid for that frame.
   package func frameBytes(ofFrame number: Int, entry: ArraySlice<UInt8>) -> Int? {
     let (frameBytes, contentBytes) = (Self.word(entry.prefix(4)), Self.word(entry.suffix(4)))
     guard entry.count == Self.entryBytes, contentBytes == content(ofFrame: number).count else { return nil }

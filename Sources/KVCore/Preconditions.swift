@@ -1,32 +1,33 @@
 import KVHTTP
 
-/// Under which conditions a request is to be carried out (RFC 9110 section 13), as the client's fields say it.
+/// The conditions under which a request is carried out (RFC 9110 section 13), as stated in its header fields.
 package struct Preconditions: Equatable, Sendable {
   /// The field by which a node narrows If-Match to one version. Earlier releases ignore it, and compare the checksum alone.
   package static let versionField = "Kvnode-If-Version"
 
-  /// What the conditions come to.
+  /// The result of evaluating the conditions.
   package enum Outcome: Equatable, Sendable {
     case proceed
-    /// The client has what it asks for: 304.
+    /// The client already has the current value: 304.
     case notModified
-    /// 412.
+    /// A condition does not hold: 412.
     case failed
   }
 
-  /// What If-Range names.
+  /// The validator in an If-Range field.
   private enum Validator: Equatable, Sendable {
     case tag(EntityTag)
     case date(HTTPDate)
-    /// Nothing that can be read, and so no value that there is.
+    /// A malformed validator, which matches no value.
     case unreadable
   }
 
-  /// What was said. Most requests say nothing, and all of them are passed from hand to hand: so it lies apart.
+  /// Boxes the conditions, because most requests have none and requests are copied often.
   private indirect enum Stated: Equatable, Sendable {
     case conditions(Conditions)
   }
 
+  /// The parsed conditional fields.
   private struct Conditions: Equatable, Sendable {
     var ifMatch: EntityTagList?
     var ifVersion: VersionID?
@@ -55,7 +56,7 @@ package struct Preconditions: Equatable, Sendable {
 
   private var stated: Stated?
 
-  /// No condition.
+  /// Creates an empty set of conditions.
   package init() {}
 
   /// The conditions in a request's fields. A malformed one is ignored if `ignoresUnreadable` (RFC 9110 section 13.1). Otherwise it
@@ -86,7 +87,8 @@ package struct Preconditions: Equatable, Sendable {
     if !read.fields.isEmpty { stated = .conditions(read) }
   }
 
-  /// The condition that a key holds the value with that checksum, or none. With a version, the same bytes stored again are another value.
+  /// Creates the condition that the key holds the value with `checksum`, or no value if `checksum` is nil. With
+  /// `version`, the same bytes stored by another write do not match.
   package init(holding checksum: ValueChecksum?, version: VersionID? = nil) {
     guard let tag = checksum?.entityTag else {
       self.init()
@@ -102,10 +104,10 @@ package struct Preconditions: Equatable, Sendable {
     stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), ifVersion: version, fields: fields))
   }
 
-  /// A condition that holds for no value, nor for its absence.
+  /// A condition that always fails, whether or not the key has a value.
   package static let never = Preconditions(matching: "never", nil)
 
-  /// Whether there is any condition.
+  /// Whether there are no conditions.
   package var isEmpty: Bool { stated == nil }
 
   /// Adds the condition that there is no value.
@@ -116,13 +118,13 @@ package struct Preconditions: Equatable, Sendable {
     stated = .conditions(conditions)
   }
 
-  /// The conditions as fields, for a relayed request.
+  /// Appends the conditions to the fields of a relayed request.
   package func append(to fields: inout HTTPFields) {
     guard case .conditions(let stated) = stated else { return }
     fields.append(contentsOf: stated.fields)
   }
 
-  /// The conditions as lines of a head, for another node that decides.
+  /// The conditions as header lines, for sending to the node that evaluates them.
   package var lines: [UInt8] {
     guard case .conditions(let stated) = stated else { return [] }
     return stated.fields.lines
@@ -137,7 +139,8 @@ package struct Preconditions: Equatable, Sendable {
     return (names(stated.ifMatch), names(stated.ifNoneMatch))
   }
 
-  /// The conditions for owners that hold the list of a value's parts: they name the list's checksum wherever they name the value's.
+  /// Returns the conditions for owners that hold a part list instead of the value. Wherever a condition matches the
+  /// whole value, it also matches the list's checksum.
   package func naming(_ list: ValueChecksum, like whole: ValueState, now: HTTPDate) -> Preconditions {
     guard case .conditions(let stated) = stated else { return self }
     var fields = stated.fields
@@ -148,12 +151,12 @@ package struct Preconditions: Equatable, Sendable {
     return conditions
   }
 
-  /// Reads such lines.
+  /// Parses the format of `lines`.
   package init(lines: [UInt8], now: HTTPDate) throws(HTTPSyntaxError) {
     try self.init(lines.isEmpty ? [:] : try HTTPFields.parse(section: lines), now: now)
   }
 
-  /// Whether to carry the request out on a key in that state, by the order of RFC 9110 section 13.2.2.
+  /// Evaluates the conditions in the order of RFC 9110 section 13.2.2. `state` is nil if the key has no value.
   package func evaluate(_ state: ValueState?, for operation: Operation) -> Outcome {
     guard case .conditions(let stated) = stated else { return .proceed }
     if let ifMatch = stated.ifMatch {
@@ -171,8 +174,9 @@ package struct Preconditions: Equatable, Sendable {
     return .proceed
   }
 
-  /// Whether a Range is to be heeded: If-Range, where given, must name the very value there is (RFC 9110 section
-  /// 13.1.5). A date is none of a second that has not passed: the value could change in it once more.
+  /// Returns whether a Range field applies. If-Range, if present, must match the current value exactly (RFC 9110
+  /// section 13.1.5). A date in the current second does not match, because the value could change again within that
+  /// second.
   package func permitsRange(of state: ValueState, now: HTTPDate) -> Bool {
     guard case .conditions(let stated) = stated else { return true }
     return switch stated.ifRange {
@@ -198,25 +202,25 @@ package struct Preconditions: Equatable, Sendable {
   }
 }
 
-/// What conditions are compared with.
+/// The properties of a value against which preconditions are evaluated.
 package struct ValueState: Equatable, Sendable {
-  /// The value's checksum; nil if none was recorded, and then no tag names the value.
+  /// The value's checksum; nil if none was recorded, in which case no checksum tag matches.
   package let checksum: ValueChecksum?
   /// When the value was committed, to the second.
   package let modifiedAt: HTTPDate
-  /// Another tag that names the value where it is read. What the owners decide together about a write knows no such.
+  /// An additional entity tag that matches the value on reads. The owners' vote on a write does not know this tag.
   package var otherTag: String?
   /// Which write has stored the value, if that is known.
   package var version: VersionID?
 
-  /// The state of a value.
   package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: VersionID? = nil) {
     self.checksum = checksum
     self.version = version
     self.modifiedAt = modifiedAt
   }
 
-  /// Whether a tag is the value's own, weak or not. Tags were the bare hex digits once, and clients may hold such.
+  /// Returns whether `tag` matches the value, ignoring weakness. Earlier releases used bare hexadecimal digits as tags,
+  /// and clients may still have those.
   fileprivate func isNamed(_ tag: EntityTag) -> Bool {
     if let otherTag, tag.opaque == otherTag { return true }
     guard let checksum else { return false }
@@ -225,13 +229,14 @@ package struct ValueState: Equatable, Sendable {
 }
 
 extension EntityTagList {
-  /// Whether the tag of what there is, or nothing, is in the list by the strong comparison (RFC 9110 section 8.8.3.2).
+  /// Returns whether the list matches the value by strong comparison (RFC 9110 section 8.8.3.2). An absent value never
+  /// matches.
   func matchesStrongly(_ state: ValueState?) -> Bool {
     guard let state else { return false }
     return isAny || tags.contains { !$0.isWeak && state.isNamed($0) }
   }
 
-  /// The same by the weak comparison.
+  /// Returns whether the list matches the value by weak comparison. An absent value never matches.
   func matchesWeakly(_ state: ValueState?) -> Bool {
     guard let state else { return false }
     return isAny || tags.contains { state.isNamed($0) }

@@ -1,12 +1,12 @@
-/// Numbers as people read them.
+/// Formats sizes, rates and times for display.
 package enum Quantity {
   private static let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"]
 
-  /// `0 B`, `999 B`, `1.5 KiB`, `128 MiB`: three digits at most, but for 1000 to 1023.
+  /// Formats a size with at most three digits, except for 1000 to 1023: `0 B`, `999 B`, `1.5 KiB`, `128 MiB`.
   package static func bytes(_ count: Double) -> String {
     var value = count
     var unit = 0
-    // What would be rounded to 1024 is one of the next unit.
+    // A value that would round to 1024 is shown as 1 of the next unit.
     while value >= 1023.5, unit < units.count - 1 {
       value /= 1024
       unit += 1
@@ -27,13 +27,13 @@ package enum Quantity {
   /// `118 MiB/s`.
   package static func rate(_ bytesPerSecond: Double) -> String { "\(bytes(bytesPerSecond))/s" }
 
-  /// `0:07`, `12:34`, `1:02:03`, for what is watched while it passes.
+  /// Formats a running time for a progress display: `0:07`, `12:34`, `1:02:03`.
   package static func clock(seconds: Int) -> String {
     let (hours, minutes, rest) = (seconds / 3600, seconds / 60 % 60, seconds % 60)
     return hours > 0 ? "\(hours):\(padded(minutes)):\(padded(rest))" : "\(minutes):\(padded(rest))"
   }
 
-  /// `12 s`, `3 min`, `5 h`, `12 d`, for what has passed.
+  /// Formats an age in one unit: `12 s`, `3 min`, `5 h`, `12 d`.
   package static func age(seconds: Int) -> String {
     switch seconds {
     case ..<120: "\(seconds) s"

@@ -1,24 +1,24 @@
 import KVHTTP
 
-/// What a client or another node asks of this one, in whatever dialect it was said. It is passed through many hands, each
-/// of which would hold all of it.
+/// A request from a client or another node, independent of the dialect in which it arrived. The enum is indirect
+/// because it is passed through many functions, each of which would otherwise hold a full copy.
 package indirect enum Request: Equatable, Sendable {
-  /// Something about the value of a key.
+  /// A read, write or deletion of a key's value.
   case value(ValueRequest)
   /// A step of a resumable upload.
   case upload(ResumableRequest)
-  /// Which keys there are.
+  /// A listing of keys.
   case list(ListRequest)
-  /// Something about this node rather than a key, asked by a client or, with its mark, by another node.
+  /// A request about this node rather than a key. `relayed` is set if it comes from another node.
   case node(NodeRequest, relayed: RelayMark? = nil)
-  /// Something about access keys or rules.
+  /// A request about access keys or rules.
   case settings(SettingsRequest)
-  /// Something about the versions of keys.
+  /// A request about the versions of keys.
   case versions(VersionRequest)
-  /// What only nodes ask each other; the body says what.
+  /// A message between nodes, which is encoded in the body.
   case message(RelayMark)
 
-  /// The request in words, for errors: `GET mykey`.
+  /// Describes the request in error messages: `GET mykey`.
   package var subject: String {
     switch self {
     case .value(let request): request.subject
@@ -28,7 +28,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// The request in one word.
+  /// The name of the operation, as one word.
   package var operationName: String {
     switch self {
     case .value(let request): request.operation.rawValue
@@ -41,7 +41,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Whether a body belongs to it: one that comes with any other request must turn out to be empty.
+  /// Whether this kind of request has a body. Any body sent with another request must be empty.
   package var hasBody: Bool {
     switch self {
     case .value(let request): request.operation == .put
@@ -52,7 +52,8 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Why no client may ask this, whatever it may do else; nil if clients may.
+  /// The failure to return if the request is reserved for nodes, regardless of the client's permissions; nil if clients
+  /// may send it.
   package var reservation: Failure? {
     if let wrapped, wrapped.isOfFollower {
       return Failure(.badRequest, "\(subject): \(Original.field) is for a plain PUT or DELETE; nothing was done")
@@ -79,14 +80,14 @@ package indirect enum Request: Equatable, Sendable {
     return Failure(.badRequest, "\(subject): keys that begin with \(prefix) are the nodes' own")
   }
 
-  /// The PUT that the creation of an upload or a restore comes to.
+  /// The PUT that underlies the creation of an upload or the restoring of a version.
   private var wrapped: ValueRequest? {
     if case .upload(let upload) = self, case .create(let request) = upload.action { return request }
     if case .versions(.restore(let request, _)) = self { return request }
     return nil
   }
 
-  /// Whether it says that a follower sends it.
+  /// Whether the request claims to come from a follower.
   package var isOfFollower: Bool {
     switch self {
     case .value(let request): request.isOfFollower
@@ -95,7 +96,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// The key whose value or versions it may change.
+  /// The key whose value or versions the request may change.
   package var changedKey: Key? {
     switch self {
     case .value(let request): request.operation.isRead ? nil : request.key
@@ -106,7 +107,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Has a value stored only where there is none.
+  /// Restricts a write to keys that have no value yet.
   package mutating func demandAbsence() {
     switch self {
     case .value(var request):
@@ -119,7 +120,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Has a version that it makes name that writer, unless a follower has stated another.
+  /// Records `writer` on the version that the request creates, unless a follower has stated another writer.
   package mutating func attribute(to writer: VersionWriter) {
     switch self {
     case .value(var request) where !request.operation.isRead && request.options.versionTerms.writer == nil:
@@ -132,7 +133,7 @@ package indirect enum Request: Equatable, Sendable {
     }
   }
 
-  /// Set when another node asks, for a client or for itself.
+  /// Set if the request comes from another node, either on behalf of a client or for the node itself.
   package var relayed: RelayMark? {
     switch self {
     case .value(let request): request.relayed
@@ -144,50 +145,50 @@ package indirect enum Request: Equatable, Sendable {
   }
 }
 
-/// What is asked about a node itself.
+/// A request about a node or the cluster, rather than for a value.
 package enum NodeRequest: Equatable, Sendable {
-  /// What it is and how it does, in figures.
+  /// The node's identity, health and statistics.
   case status
-  /// The same of every node of its list.
+  /// The status of every node in the peer list.
   case cluster
-  /// What it has had to do in the last hour, or another node has.
+  /// The last hour's metrics of this node, or of the named node.
   case history(of: String?)
   /// The layout in force and the list of each host: binary for programs of this source tree, or JSON for others.
   case layout(isBinary: Bool)
-  /// Which nodes answer for a key, whether or not it has a value.
+  /// The nodes that own a key, whether or not the key has a value.
   case owners(of: Key)
   /// The list of the parts of a key's value.
   case parts(of: Key)
-  /// The space that uploads take beside the values.
+  /// The space that uploads occupy in addition to the stored values.
   case leftovers(LeftoversRequest)
   /// One disk's part of the digests and keys of slots.
   case slots(SlotsRequest)
-  /// Something to show in a query, by which a browser fetches the key's value without a token.
+  /// A `ReadPass`, with which a browser can fetch the key's value without an access key.
   case pass(to: Key, seconds: Int = ReadPass.lifetimeSeconds)
   /// The sealed files that root's kvctl offers to hosts that have missed a change.
   case bundle
-  /// Whether it does well, for a balancer that chooses among nodes.
+  /// Whether the node is healthy, for a load balancer.
   case health
-  /// Whether it reaches enough of the cluster.
+  /// Whether the node can reach enough of the cluster.
   case reach(Reach)
-  /// What answers here, for people.
+  /// A short text for people that identifies the service.
   case welcome
-  /// The same for people with a browser: a page to look at the cluster, and to store and fetch with.
+  /// The web page for viewing the cluster and for uploading and downloading values.
   case page
-  /// Which methods there are for a key.
+  /// The HTTP methods that are allowed for a key.
   case methods
-  /// The same of the node as a whole, which has none while it does not do well.
+  /// The HTTP methods of the node as a whole. An unhealthy node offers none.
   case methodsOfNode
 
-  /// How much of the cluster a health probe asks for.
+  /// How much of the cluster must be reachable for a health probe to succeed.
   package enum Reach: Sendable {
-    /// Half of the hosts, and a quorum for some keys: a proxy finds no much better host.
+    /// Half of the hosts, and a quorum for some keys. A proxy would then find no much better host.
     case serve
     /// A quorum for every key.
     case readAll, writeAll
   }
 
-  /// The question in one word.
+  /// The name of the request, as one word.
   package var name: String {
     switch self {
     case .status: "STATUS"

@@ -1,32 +1,32 @@
 import KVHTTP
 
-/// What a request came to, before a dialect puts it into bytes. It is passed through many hands, each of which would hold all
-/// of it.
+/// The result of a request, before a dialect encodes it. The enum is indirect because it is passed through many
+/// functions, each of which would otherwise hold a full copy.
 package indirect enum Response: Equatable, Sendable {
-  /// The value is durable on its owner; `created` tells whether the key had none before, and `digests` those that were
-  /// wanted, as a field says them. `version` is there if the key keeps versions.
+  /// The value is durable on its owner. `created` is true if the key had no value before. `digests` has the requested
+  /// digests as a field value. `version` is set if the key is versioned.
   case stored(Key, checksum: ValueChecksum?, created: Bool?, digests: String? = nil, version: VersionRecord? = nil)
-  /// The value's bytes, or the part asked for, follow, unless only the head was asked for.
+  /// The value's bytes, or the requested range, follow unless only the head was requested.
   case value(ValueHead)
   /// The client has the value already.
   case notModified(ValueHead)
-  /// The value has so many bytes, and none where the client wants some.
+  /// The requested range is outside the value, whose length is `byteCount`.
   case rangeNotSatisfiable(byteCount: Int)
-  /// The key has no value any more; `existed` tells whether it had one.
+  /// The key no longer has a value. `existed` is true if it had one.
   case deleted(Key, existed: Bool, marker: VersionRecord? = nil)
   /// A whole JSON text about the cluster rather than a key.
   case json([UInt8])
-  /// What only nodes tell each other.
+  /// The response to a message between nodes.
   case message([UInt8])
   /// A text for people and programs about the node rather than a key.
   case text(String)
-  /// A document for a browser, and the fields that say what it may do there.
+  /// A document for a browser, with the header fields that set its security policy.
   case document([UInt8], HTTPFields)
-  /// Which methods there are.
+  /// The list of allowed HTTP methods.
   case methods
-  /// An answer that a gateway has put into HTTP itself, less the fields that all answers have.
+  /// A response that a gateway has already encoded as HTTP, without the fields that all responses have.
   case written(HTTPResponseHead, [UInt8])
-  /// Nothing was done, or not all of it.
+  /// The request failed, entirely or in part.
   case failure(Failure)
 
   /// The version that a write has made.
@@ -38,32 +38,31 @@ package indirect enum Response: Equatable, Sendable {
   }
 }
 
-/// What is told of a value ahead of its bytes.
+/// The metadata of a value, which is sent before its bytes.
 package struct ValueHead: Equatable, Sendable {
   /// How many bytes the whole value has.
   package let byteCount: Int
-  /// The part of it that is sent, or nil for all.
+  /// The range that is sent, or nil for the whole value.
   package var range: Range<Int>?
   /// The value's checksum, where it was recorded.
   package let checksum: ValueChecksum?
-  /// When it was committed.
+  /// When the value was committed.
   package let modifiedAt: HTTPDate
-  /// What is kept beside it.
+  /// The header fields that are stored with the value.
   package let fields: ValueFields
-  /// Its version: with which upload it came. Only nodes are told.
+  /// The ID of the upload that stored the value. It is sent only to other nodes.
   package var upload: VersionID?
-  /// Nil unless its key keeps versions.
+  /// Nil unless the key is versioned.
   package var versionRecord: VersionRecord? {
     get { boxedRecord?.value }
     set { boxedRecord = newValue.map(Boxed.init) }
   }
   private var boxedRecord: Boxed<VersionRecord>?
-  /// What it was answered from: `any` where too few of the owners could be asked whether it is still the value.
+  /// The consistency of the read: `any` if too few owners could be asked whether the value is still current.
   package var consistency = ReadConsistency.majority
-  /// What all answers with the value tell of it, put together before by `prepare`.
+  /// The header fields common to all responses for this value, if `prepare` has cached them.
   private(set) var prepared: HTTPFields?
 
-  /// The head of a value.
   package init(byteCount: Int, checksum: ValueChecksum?, modifiedAt: HTTPDate, fields: ValueFields = ValueFields()) {
     self.byteCount = byteCount
     self.checksum = checksum
@@ -71,16 +70,16 @@ package struct ValueHead: Equatable, Sendable {
     self.fields = fields
   }
 
-  /// The offsets of what is sent.
+  /// The offsets of the bytes that are sent.
   package var offsets: Range<Int> { range ?? 0..<byteCount }
 
-  /// What conditions are compared with.
+  /// The state against which preconditions are evaluated.
   package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt, version: upload) }
 
-  /// Puts together what all answers tell, for a value that many are expected to read.
+  /// Caches the header fields common to all responses, for a value that is expected to be read often.
   package mutating func prepare(now: HTTPDate) { if modifiedAt <= now { prepared = description(now: now) } }
 
-  /// The fields that tell of the value, whatever part of it is sent.
+  /// Returns the header fields that describe the value, regardless of the range that is sent.
   package func description(now: HTTPDate) -> HTTPFields {
     if let prepared, consistency == .majority { return prepared }
     var description = HTTPFields()
@@ -90,8 +89,9 @@ package struct ValueHead: Equatable, Sendable {
     return description
   }
 
-  /// Adds what tells versions of the value apart. Last-Modified is never after Date, though another node's clock may be ahead
-  /// (RFC 9110 section 8.8.2.1). A node is told the stored time: if this clock is behind, the value would seem to have expired.
+  /// Appends the fields that distinguish versions of the value. For clients, Last-Modified is never after Date, even if
+  /// another node's clock is ahead (RFC 9110 section 8.8.2.1). Nodes receive the stored time, because the value could
+  /// otherwise appear to have expired if this node's clock is behind.
   package func appendVersion(now: HTTPDate, to fields: inout HTTPFields) {
     let modifiedAt = upload == nil ? min(modifiedAt, now) : modifiedAt
     fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { modifiedAt.write(to: &$0) }
@@ -103,7 +103,7 @@ package struct ValueHead: Equatable, Sendable {
     versionRecord?.append(to: &fields)
   }
 
-  /// The same with the tag by which clients of S3 know it.
+  /// `state` with the value's S3 entity tag added.
   package var stateWithTags: ValueState {
     var state = state
     state.otherTag = fields.s3Tag
@@ -111,15 +111,15 @@ package struct ValueHead: Equatable, Sendable {
   }
 }
 
-/// What a GET or HEAD of a value that is there comes to.
+/// Determines the response to a GET or HEAD of an existing value.
 package enum ReadOutcome {
-  /// The response by the request's conditions and range (RFC 9110 sections 13.2.2 and 14.2).
+  /// Returns the response that the request's conditions and range call for (RFC 9110 sections 13.2.2 and 14.2).
   package static func response(to request: ValueRequest, _ head: ValueHead, now: HTTPDate) -> Response {
-    // They are about the whole value, for which the node that was asked needs all of the list.
+    // Conditions and ranges apply to the whole value, so the node that serves the client needs the entire part list.
     head.isPartList ? .value(head) : response(to: request, plain: head, now: now)
   }
 
-  /// The same for a value that is known to be no list of parts, whatever its label.
+  /// Returns the response for a value that is known not to be a part list, regardless of its label.
   package static func response(to request: ValueRequest, plain head: ValueHead, now: HTTPDate) -> Response {
     let state = request.preconditions.isEmpty ? head.state : head.stateWithTags
     switch request.preconditions.evaluate(state, for: request.operation) {
@@ -129,7 +129,7 @@ package enum ReadOutcome {
         Failure(.preconditionFailed, "\(request.operation.rawValue) \(request.key): the precondition does not hold"))
     case .proceed: break
     }
-    // Of no bytes no part can be asked for, and all of them are the answer.
+    // An empty value has no ranges, so it is always returned whole.
     guard head.byteCount > 0, let range = request.options.range.flatMap({ ByteRange(parsing: $0) }),
       request.preconditions.permitsRange(of: state, now: now)
     else { return .value(head) }

@@ -1,21 +1,22 @@
 import KVHTTP
 
-/// How far a second site is with one prefix. Its follower reports it, and the cluster keeps it as a value: so it outlasts the follower's
-/// host, and goes back with a restore.
+/// The progress of a second site for one prefix. The follower sends the report, and the cluster stores it as a value,
+/// so that it survives the follower's host and is rolled back by a restore.
 package struct FollowerReport: Equatable, Sendable {
   package static let bytesMax = 4096
   private static let failureCharactersMax = 300
 
-  /// That of its rule.
+  /// The `sinceMilliseconds` of the `Following` rule that this report belongs to.
   package let sinceMilliseconds: Int64
-  /// All that the source had acknowledged before this time is here; nil until a pass has succeeded. A follower states each time
-  /// only once, and the cluster keeps the last: a follower that outlives a restore must not repeat what held before it.
+  /// Everything that the source acknowledged before this time has been copied; nil until a pass has succeeded. A
+  /// follower sends each time only once, and the cluster keeps the latest, because a follower that keeps running across
+  /// a restore must not repeat a time from before the restore.
   package var completeMilliseconds: Int64?
-  /// When the cluster got it.
+  /// When the cluster received the report.
   package var receivedMilliseconds: Int64 = 0
-  /// Whether the source has deleted so much that no old version is removed.
+  /// Whether the removal of old versions is paused because of a mass deletion at the source.
   package var isHolding = false
-  /// Why the last pass has failed, safe for a terminal.
+  /// The reason why the last pass failed, sanitized for a terminal.
   package private(set) var failure: String?
 
   package init(sinceMilliseconds: Int64) { self.sinceMilliseconds = sinceMilliseconds }
@@ -26,7 +27,7 @@ package struct FollowerReport: Equatable, Sendable {
       .map { String(decoding: $0.utf8.prefix(4 * limit), as: UTF8.self) }
   }
 
-  /// The one that counts for a prefix of the rules. No client can read, list or write it.
+  /// Returns the reserved key that stores the report for a rule's prefix. Clients cannot read, list or write that key.
   package static func key(of prefix: [UInt8], digest: ([UInt8]) -> [UInt8]) -> Key {
     guard let key = try? Key(keyPrefix + Hexadecimal.digits(digest(prefix)).utf8) else {
       preconditionFailure("it is short")
@@ -57,7 +58,7 @@ package struct FollowerReport: Equatable, Sendable {
     try reader.end()
   }
 
-  /// Adds its members to those of its rule.
+  /// Adds the report's fields to the JSON object of its rule.
   package func add(to object: inout JSONObject) {
     if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate.timestamp(milliseconds: time)) }
     if let failure { object.add("failure", failure) }

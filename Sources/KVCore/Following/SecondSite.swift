@@ -1,14 +1,14 @@
 import KVHTTP
 
-/// What a host knows of a prefix that follows another store for good.
+/// A host's view of a prefix that follows another store permanently.
 package struct SecondSite: Equatable, Sendable {
-  /// How long a follower may fail or be silent, and how far behind it may be otherwise.
+  /// How long a follower may fail or stay silent, and how far a working follower may lag, before a problem is reported.
   package static let troubleSecondsMax: Int64 = 60
   package static let lagSecondsMax: Int64 = 900
 
   package let prefix: [UInt8]
   package let source: String
-  /// Without a report of its rule, this is an empty one that was received when the rule was set.
+  /// The latest report. If the current rule has none yet, this is an empty report dated when the rule was set.
   package let report: FollowerReport
 
   package init(prefix: [UInt8], source: String, sinceMilliseconds: Int64, report: FollowerReport?) {
@@ -20,7 +20,8 @@ package struct SecondSite: Equatable, Sendable {
 
   package var name: String { PrintableText.shortened(PrintableText.escape(prefix), to: 100) }
 
-  /// Why it needs attention; nil if it does not. A first copy may take days.
+  /// Returns the reason why the second site needs attention, or nil. The lag limit does not apply to the first copy,
+  /// which may take days.
   package func trouble(atMilliseconds now: Int64) -> String? {
     let age = { (time: Int64) in (now - time) / 1000 }
     let reason: String? =
@@ -36,20 +37,21 @@ package struct SecondSite: Equatable, Sendable {
 }
 
 extension [SecondSite] {
-  /// The earliest of their times; nil if one is not complete yet.
+  /// The time up to which all prefixes are complete; nil if any of them is not complete yet.
   package var completeMilliseconds: Int64? {
     let times = compactMap(\.report.completeMilliseconds)
     return times.count == count ? times.min() : nil
   }
 
-  /// The first few prefixes, and where they come from.
+  /// Names the first few prefixes and their sources.
   package var summary: String? {
     guard !isEmpty else { return nil }
     let names = prefix(4).map(\.name) + (count > 4 ? ["\(count - 4) more"] : [])
     return "\(names.listed) from \(PrintableText.shortened(Set(map(\.source)).sorted().listed, to: 300))"
   }
 
-  /// A status has limited room, so only the first trouble is told.
+  /// Returns the problems of the followers. Only the first lagging prefix is described, because a status is limited in
+  /// size.
   package func problems(atMilliseconds now: Int64) -> [Problem] {
     let (troubles, holding) = (compactMap { $0.trouble(atMilliseconds: now) }, filter(\.report.isHolding))
     let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""

@@ -1,7 +1,8 @@
 import KVHTTP
 
-/// A key as the listing of its slot tells of it.
+/// A key and its versions, as they appear in the listing of a slot.
 package struct SlotKey: Equatable, Sendable {
+  /// One version of the key.
   package struct Version: Equatable, Sendable {
     package let listed: ListedVersion
     /// `ValueFields.detailsHash`.
@@ -15,25 +16,28 @@ package struct SlotKey: Equatable, Sendable {
   package static let versionsMax = 1000
 
   package let key: [UInt8]
-  /// Newest first. Nil if there are too many, or the slot is unsettled: the key must then be listed by itself.
+  /// The versions, newest first. Nil if there are too many or the slot is unsettled; the key must then be listed
+  /// separately.
   package let versions: [Version]?
 
   package init(key: [UInt8], versions: [Version]?) { (self.key, self.versions) = (key, versions) }
 }
 
-/// The answer to a `SlotsRequest`, by a cluster or by one of its disks. A digest changes with every change of a key below it.
+/// The response of a cluster, or of one of its disks, to a `SlotsRequest`. A digest changes whenever a key that it
+/// covers changes.
 package struct SlotsAnswer: Equatable, Sendable {
   package static let bytesMax = 64 << 20
-  /// Another store answers with a listing of the bucket.
+  /// Distinguishes this response from the bucket listing with which other S3 stores answer the same request.
   private static let signature = Array("kvnode slots 1\n".utf8)
 
-  /// Those of all groups, or of the one that was asked for.
+  /// The digests of all groups, or only of the requested group.
   package var groupDigests: [UInt64] = []
-  /// By place. Nil for a slot that is unsettled: no majority of its owners has the same.
+  /// The digests of the group's slots, indexed by place. Nil for an unsettled slot, on which no majority of the owners
+  /// agrees.
   package var slotDigests: [UInt64?] = []
-  /// For each place that was asked for, the keys that it had with that digest.
+  /// For each requested place, the keys that the slot had when its digest was computed.
   package var listings: [[SlotKey]] = []
-  /// The disk of which this is a part.
+  /// The disk that sent this response, if the response covers only one disk.
   package var member: Member?
 
   package init() {}
@@ -49,7 +53,7 @@ package struct SlotsAnswer: Equatable, Sendable {
 
   package static func isOne(_ bytes: [UInt8]) -> Bool { bytes.starts(with: signature) }
 
-  /// Refuses an answer that lacks something of what was asked for, or has other keys.
+  /// Decodes a response. Throws if it is incomplete for `request` or contains keys outside the requested prefix.
   package init(_ bytes: [UInt8], to request: SlotsRequest) throws(ByteReader.Malformed) {
     guard Self.isOne(bytes) else { throw ByteReader.Malformed("no digests") }
     var reader = ByteReader(Array(bytes.dropFirst(Self.signature.count)))
@@ -116,7 +120,7 @@ extension SlotKey.Version {
 }
 
 extension ValueFields {
-  /// Stands for the metadata and tags, which no listing shows. A follower's copy has the same.
+  /// A hash of the metadata and tags, which listings do not show. A follower's copy has the same hash as its source.
   package var detailsHash: UInt64 {
     let tags = others[Self.s3Name]?.split(separator: "&").filter { $0.hasPrefix("*") }.map(String.init) ?? []
     let headers = others.filter { $0.name != Self.s3Name && $0.name != Self.digestName }

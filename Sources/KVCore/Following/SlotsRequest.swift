@@ -1,13 +1,13 @@
 import KVHTTP
 
-/// What a follower asks to find changes: a digest of each group, of each slot of a group, or the keys of some slots besides.
-/// docs/internals/following.md specifies it.
+/// A follower's request to detect changes. It asks for a digest of each group, or for a digest of each slot in one
+/// group and optionally the keys of some of those slots. docs/internals/following.md specifies it.
 package struct SlotsRequest: Equatable, Sendable {
-  /// Its name in the query of a bucket, and of a node's request to another.
+  /// The name of the query parameter, both in S3 requests for a bucket and in requests between nodes.
   package static let parameter = "kvnode-slots"
   package static let placesMax = 32
 
-  /// What the listed keys begin with. Digests are of all keys.
+  /// The prefix of the keys to list. Digests always cover all keys.
   package let prefix: [UInt8]
   package let group: Int?
   /// The slots of the group that are to be listed.
@@ -17,7 +17,7 @@ package struct SlotsRequest: Equatable, Sendable {
     (self.prefix, self.group, self.places) = (prefix, group, places)
   }
 
-  /// Reads `text`; nil if it names a slot that does not exist, or too many.
+  /// Parses the format of `text`. Returns nil if it names a nonexistent slot or too many slots.
   package init?(_ text: [UInt8], prefix: [UInt8]) {
     let words = text.isEmpty ? [] : text.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
     let numbers = words.compactMap { Int(decimalDigits: $0) }
@@ -29,6 +29,6 @@ package struct SlotsRequest: Equatable, Sendable {
     self.init(prefix: prefix, group: numbers.first, places: places)
   }
 
-  /// The parameter's value: nothing, or the group and the places with dots between them.
+  /// The value of the query parameter: empty, or the group and the places separated by dots.
   package var text: String { ((group.map { [$0] } ?? []) + places).map(String.init).joined(separator: ".") }
 }

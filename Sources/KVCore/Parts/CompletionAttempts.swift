@@ -1,23 +1,24 @@
 import KVHTTP
 
-/// The attempts to store an upload's value that may have stored it, or may do so yet. The upload's record keeps them.
+/// The unresolved attempts to complete an upload: each may have stored the value, or may still do so. They are kept in
+/// the upload's record.
 package struct CompletionAttempts: Equatable, Sendable {
   private static let fieldName = "Kvnode-Attempts"
   private static let countMax = 16
-  /// The name of attempts that no request will withdraw.
+  /// The name for attempts that cannot be identified, and that therefore no request will withdraw.
   private static let unknownName = "0"
 
   private var names: [String] = []
-  /// The condition under which a further attempt may write while there are any.
+  /// The precondition that a further attempt must use for its write while there are unresolved attempts.
   package private(set) var fence = Preconditions()
 
-  /// None.
   package init() {}
 
-  /// One that an earlier release has made.
+  /// Creates one unidentified attempt, such as an earlier release makes.
   package init(unknownUnder fence: Preconditions) { (names, self.fence) = ([Self.unknownName], fence) }
 
-  /// Reads `lines`. An earlier release wrote the fence alone, and before it began to write. What cannot be read admits no attempt.
+  /// Parses the format of `lines`. Earlier releases wrote only the fence, and did so before they began to write. If the
+  /// fence cannot be parsed, no further attempt is admitted.
   init(lines: [UInt8], hasBegun: Bool) {
     self.init()
     guard hasBegun, !lines.isEmpty else { return }
@@ -28,7 +29,7 @@ package struct CompletionAttempts: Equatable, Sendable {
     if !listed.isEmpty { names = listed }
   }
 
-  /// Lines of HTTP. Earlier releases take them for conditions, and ignore the names.
+  /// The attempts as HTTP header lines. Earlier releases read them as preconditions and ignore the names.
   var lines: [UInt8] {
     isEmpty ? [] : fence.lines + ([Self.fieldName: names.joined(separator: " ")] as HTTPFields).lines
   }
@@ -37,7 +38,7 @@ package struct CompletionAttempts: Equatable, Sendable {
 
   package func contains(_ name: UInt64) -> Bool { names.contains("\(name)") }
 
-  /// These and one more, which is not 0.
+  /// Returns the attempts with one added. `name` must not be 0.
   package func adding(_ name: UInt64, fence: Preconditions) -> CompletionAttempts {
     var next = self
     next.names = (names.count < Self.countMax ? names : [Self.unknownName]) + ["\(name)"]
@@ -45,7 +46,7 @@ package struct CompletionAttempts: Equatable, Sendable {
     return next
   }
 
-  /// These without one that is known to have stored nothing.
+  /// Returns the attempts without the named one, which must be known to have stored nothing.
   package func removing(_ name: UInt64) -> CompletionAttempts {
     var next = self
     next.names.removeAll { $0 == "\(name)" }
@@ -54,7 +55,7 @@ package struct CompletionAttempts: Equatable, Sendable {
 }
 
 extension UploadRecord {
-  /// The attempts to store the value whose outcome is open.
+  /// The attempts to store the value whose outcome is not known yet.
   package var attempts: CompletionAttempts {
     get { CompletionAttempts(lines: attemptLines, hasBegun: phase != .open) }
     set {

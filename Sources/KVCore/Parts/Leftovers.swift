@@ -1,13 +1,14 @@
-/// A question for the space that uploads take beside the values, or the order to free it. docs/http.md specifies it.
+/// A request to measure or to free the space that uploads occupy in addition to the stored values. docs/http.md
+/// specifies it.
 package struct LeftoversRequest: Equatable, Sendable {
-  /// The parameter of the query that names it.
+  /// The name of the request's query parameter.
   package static let parameter = "leftovers"
 
   /// What the keys of the uploads begin with.
   package let prefix: [UInt8]
   /// Whether the space is to be freed.
   package let frees: Bool
-  /// Unfinished uploads are left out unless nothing has been added to them for so long.
+  /// Unfinished uploads are included only if they have been idle for this long.
   package let idleSeconds: Int
 
   package init(below prefix: [UInt8], frees: Bool, idleSeconds: Int) {
@@ -15,19 +16,18 @@ package struct LeftoversRequest: Equatable, Sendable {
   }
 }
 
-/// The space that uploads take beside the values, counted for one copy.
+/// The space that uploads occupy in addition to the stored values, counted for one copy.
 package struct Leftovers: Equatable, Sendable {
-  /// The most bytes that the JSON has.
+  /// The maximum size of the JSON form.
   package static let writtenBytesMax = 4096
 
   /// Uploads that can still be completed, and have parts.
   package var unfinishedUploads = 0
   package var unfinishedBytes = 0
-  /// Parts that no value has any more.
+  /// Parts that no longer belong to any value.
   package var retainedParts = 0
   package var retainedBytes = 0
 
-  /// None.
   package init() {}
 
   /// Reads `json`; nil if the text is something else.

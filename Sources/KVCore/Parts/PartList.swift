@@ -7,7 +7,7 @@ package struct UploadHandle: Hashable, Sendable, CustomStringConvertible {
   /// 24 hexadecimal digits.
   package let description: String
 
-  /// One that no client can guess.
+  /// Returns a new handle that no client can guess.
   package static func random() -> UploadHandle { UploadHandle(digits: Hexadecimal.digits(.random(count: byteCount))) }
 
   private init(digits: String) { description = digits }
@@ -23,12 +23,12 @@ package struct UploadHandle: Hashable, Sendable, CustomStringConvertible {
 package struct PartName: Hashable, Sendable {
   /// What the keys of all parts begin with.
   package static let prefix = Key.reservedPrefix + Array("part/".utf8)
-  /// The field of a part that names the key of its value, percent-encoded.
+  /// The name of the field in which a part records the percent-encoded key of its value.
   package static let keyField = "\(ValueFields.ownPrefix)Key"
   private static let numberMask: UInt64 = (1 << 48) - 1
 
   package let upload: UploadHandle
-  /// 48 bits that tell it from the other parts of its upload.
+  /// 48 bits that distinguish the part from the other parts of its upload.
   package let number: UInt64
 
   /// Only the lower 48 bits of the number count.
@@ -52,25 +52,25 @@ package struct PartName: Hashable, Sendable {
   /// The number in hexadecimal.
   package var digits: String { Hexadecimal.digits(Array(BigEndian.bytes(Int64(number)).suffix(6))) }
 
-  /// What the part is stored under.
+  /// The key under which the part is stored.
   package var key: Key { Key(reserved: Self.prefix + "\(upload)/\(digits)".utf8) }
 }
 
 extension Key {
-  /// One of the nodes' own keys, which are short.
+  /// Creates a reserved key. Traps if `bytes` is not a valid key.
   init(reserved bytes: [UInt8]) {
     guard let key = try? Key(bytes) else { preconditionFailure("a reserved key is too long") }
     self = key
   }
 
-  /// Whether it is the key of a part, which is written once and never changed.
+  /// Whether this is the key of a part. Parts are written once and never changed.
   package var isPart: Bool { isReserved && bytes.starts(with: PartName.prefix) }
 }
 
-/// A stretch of a value that is stored under a key of its own.
+/// A range of a value that is stored under a key of its own.
 package struct ValuePart: Equatable, Sendable {
   package let name: PartName
-  /// Where its bytes are in the whole value; not empty.
+  /// The part's offsets in the whole value; not empty.
   package let offsets: Range<Int>
   package let checksum: ValueChecksum
 
@@ -78,22 +78,23 @@ package struct ValuePart: Equatable, Sendable {
     (self.name, self.offsets, self.checksum) = (name, offsets, checksum)
   }
 
-  /// Whether a head is that of this part. Of a file that was copied without attributes, only the length is known.
+  /// Returns whether `head` describes this part. For a file that was copied without extended attributes, only the
+  /// length can be compared.
   package func isDescribed(by head: ValueHead) -> Bool {
     head.byteCount == offsets.count && (head.checksum ?? checksum) == checksum
   }
 }
 
-/// What a key holds in place of a value that is stored in parts. docs/internals/formats.md specifies it.
+/// The manifest that a key holds in place of a value that is stored in parts. docs/internals/formats.md specifies it.
 package struct PartList: Equatable, Sendable {
   package static let partsMax = 10_000
-  /// The most bytes that a list has.
+  /// The maximum size of an encoded list.
   package static let writtenBytesMax = 1 << 20
   private static let magic = "kvnode parts "
   private static let opening = "\(magic)1 "
 
   package let upload: UploadHandle
-  /// In order, from offset 0 on and without a gap.
+  /// The parts in order, starting at offset 0 and without gaps.
   package let parts: [ValuePart]
 
   package init(_ upload: UploadHandle, _ parts: [ValuePart]) { (self.upload, self.parts) = (upload, parts) }
@@ -101,24 +102,25 @@ package struct PartList: Equatable, Sendable {
   /// The length of the whole value.
   package var byteCount: Int { parts.last?.offsets.upperBound ?? 0 }
 
-  /// The lines.
+  /// The encoded list: a header line, and one line per part.
   package var written: [UInt8] {
     let lines = parts.map { "\($0.name.digits) \($0.offsets.count) \($0.checksum)\n" }
     return Array(("\(Self.opening)\(upload)\n" + lines.joined()).utf8)
   }
 
-  /// Whether a text begins like a list, also one of a later version.
+  /// Returns whether `text` begins like a list of this or a later format version.
   package static func begins(_ text: [UInt8]) -> Bool { text.starts(with: magic.utf8) }
 
-  /// Whether the list of a value of that length can have so many bytes. Listings know no more of its content.
+  /// Returns whether the list of a value of `valueBytes` can have the size `writtenBytes`. Listings know only a list's
+  /// size, not its content.
   static func mayHave(writtenBytes: Int, valueBytes: Int) -> Bool {
-    // A part's line has 47 bytes beside the digits of its length.
+    // A part's line has 47 bytes plus the digits of its length.
     let (linesBytes, lineBytes) = (writtenBytes - opening.utf8.count - 25, 48...47 + "\(valueBytes)".utf8.count)
     let partCount = min(linesBytes / lineBytes.lowerBound, partsMax)
     return linesBytes >= 0 && linesBytes <= partCount * lineBytes.upperBound
   }
 
-  /// Nil unless the text is a list, whole.
+  /// Returns nil unless the text is a complete list.
   package init?(parsing text: [UInt8]) {
     let lines = text.split(separator: HTTPByte.lineFeed, omittingEmptySubsequences: false)
     guard text.last == HTTPByte.lineFeed, lines.count - 2 <= Self.partsMax, text.starts(with: Self.opening.utf8),
@@ -143,25 +145,26 @@ package struct PartList: Equatable, Sendable {
   }
 }
 
-/// How large values have to be to be split, and how large their parts are.
+/// Decides when a value is split, and how large its parts are.
 package enum PartSize {
-  /// No smaller value is split, whether by `SplitAbove=` or for want of room.
+  /// Smaller values are never split, whether because of `SplitAbove=` or for lack of free space.
   package static let splitBytesMin = 64 << 20
   private static let usualBytes = 1 << 30
   private static let bytesMin = 16 << 20
-  /// A disk takes at least so many parts, so that little of its room is left over.
+  /// A disk holds at least this many parts, so that little of its capacity is left unusable.
   private static let partsPerDiskMin = 16
 
   /// The size of all parts of a value but the last. `valueBytes` is nil if the length is not known.
   package static func bytes(splitAboveBytes: Int, diskBytes: Int, valueBytes: Int?) -> Int {
     let wanted = min(usualBytes, splitAboveBytes, max(diskBytes / partsPerDiskMin / bytesMin, 1) * bytesMin)
-    // The fragments of an unfinished part are in the count too.
+    // Leaves some of the part count for the fragments of an unfinished part.
     return max(wanted, (valueBytes ?? 0) / (PartList.partsMax - 2 * UploadRecord.fragmentsMax) + 1)
   }
 
-  /// How much of a value of unknown length is received into one file, and the size of the parts that this divides into.
+  /// Returns how many bytes of a value of unknown length are received into one file, and the size of the parts into
+  /// which that file divides.
   package static func firstFile(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (bytes: Int, partBytes: Int) {
-    // The rest of the room is for other writes, and for the upload's record and list.
+    // The remaining free space is left for other writes, and for the upload's record and list.
     let limit = min(splitAboveBytes, max(roomBytes / 8 * 7, splitBytesMin))
     let count = (limit - 1) / bytes(splitAboveBytes: splitAboveBytes, diskBytes: diskBytes, valueBytes: limit) + 1
     let partBytes = (limit - 1) / count + 1

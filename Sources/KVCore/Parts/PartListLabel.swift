@@ -1,18 +1,19 @@
 import KVHTTP
 
-/// What is known of a value in parts without reading its list.
+/// The metadata of a value in parts that is available without reading its part list.
 ///
-/// It is the Content-Type of the list: every release keeps that with a value, copies it and has it in listings.
+/// The label is stored as the list's Content-Type, because every release stores, copies and lists that field.
 package struct PartListLabel: Equatable, Sendable {
   package static let mediaType = "application/vnd.kvnode.parts"
-  /// The field of a list with the digests of the whole value. Repr-Digest would be checked against the list's own bytes.
+  /// The field in which a list stores the digests of the whole value. Repr-Digest cannot be used, because it would be
+  /// checked against the list's own bytes.
   static let digestField = "\(ValueFields.ownPrefix)Kvnode-Digest"
-  /// What is written for none, as earlier releases need a checksum.
+  /// The placeholder for an unknown checksum, because earlier releases require one.
   private static let noChecksum = ValueChecksum(high: 0, low: 0)
 
-  /// Of the whole value.
+  /// The length of the whole value.
   package let byteCount: Int
-  /// Nil if it was lost with the attributes of the list's file.
+  /// The checksum of the whole value; nil if it was lost with the extended attributes of the list's file.
   package let checksum: ValueChecksum?
   package let contentType: String?
 
@@ -35,7 +36,7 @@ package struct PartListLabel: Equatable, Sendable {
     word.utf8.starts(with: name.utf8) ? String(word.utf8.dropFirst(name.utf8.count)) : nil
   }
 
-  /// The Content-Type.
+  /// The label as a Content-Type value.
   package var text: String {
     "\(Self.mediaType); length=\(byteCount); checksum=\(checksum ?? Self.noChecksum)"
       + (contentType.map { "; type=\($0)" } ?? "")
@@ -46,7 +47,7 @@ extension ValueFields {
   /// Whether the Content-Type begins like a label. Releases without parts let clients store such values.
   package var hasReservedType: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) ?? false }
 
-  /// Whether the value is labelled as the list of another one's parts. Only its content proves that it is one.
+  /// Whether the value is labelled as a part list. Only its content can prove that it is one.
   package var isPartList: Bool { hasReservedType && PartListLabel(parsing: contentType) != nil }
 
   /// The key of the value that a part with these fields belongs to.
@@ -57,7 +58,8 @@ extension ValueFields {
     return try? Key(bytes)
   }
 
-  /// The fields of the list of a value that has these fields. Fails if they do not fit beside the label.
+  /// Returns the fields for the part list of a value with these fields. Throws if they do not fit together with the
+  /// label.
   package func ofList(
     byteCount: Int, checksum: ValueChecksum, digests: String?
   ) throws(HTTPSyntaxError) -> ValueFields {
@@ -67,7 +69,7 @@ extension ValueFields {
     return try ValueFields(fields)
   }
 
-  /// The fields of the value that this is the list of.
+  /// Returns the fields of the whole value, given that these are the fields of its part list.
   fileprivate func ofWhole(_ label: PartListLabel) -> ValueFields? {
     var fields = others(without: PartListLabel.digestField, contentType: label.contentType)
     if let digests = others[PartListLabel.digestField] { fields.append(Self.digestName, digests) }
@@ -85,7 +87,8 @@ extension ValueHead {
   /// Whether the value has the label of a list, and is not too long to be one.
   package var isPartList: Bool { fields.isPartList && byteCount <= PartList.writtenBytesMax }
 
-  /// The head of the value that this is the list of; nil if it is no list, or its label cannot be read.
+  /// The head of the whole value if this is the head of its part list. Nil for other values, or if the label cannot be
+  /// parsed.
   package var whole: ValueHead? {
     guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
     else { return nil }
@@ -112,7 +115,7 @@ extension ListPage {
 extension ListedValue {
   fileprivate var mayBeList: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true }
 
-  /// The entry as clients see it.
+  /// The entry as clients see it: for a part list, the entry of the whole value.
   package var whole: ListedValue {
     guard mayBeList, let label = PartListLabel(parsing: contentType),
       PartList.mayHave(writtenBytes: byteCount, valueBytes: label.byteCount)

@@ -1,8 +1,8 @@
 /// A request about a resumable upload (draft-ietf-httpbis-resumable-upload). docs/http.md specifies it.
 package struct ResumableRequest: Equatable, Sendable {
-  /// What is asked.
+  /// The requested step of the upload.
   package enum Action: Equatable, Sendable {
-    /// Begin an upload that comes to this PUT. The content is the value's first bytes.
+    /// Begins an upload that will be completed as the given PUT. The content is the value's first bytes.
     case create(ValueRequest)
     case tellOffset(UploadHandle)
     case append(UploadHandle, offset: Int)
@@ -21,7 +21,7 @@ package struct ResumableRequest: Equatable, Sendable {
     package static let checksum = "Kvnode-Checksum"
   }
 
-  /// The versions of the draft that are served.
+  /// The supported interop versions of the draft.
   package static let interopVersions = 5...10
   /// The parameter of the query that names an upload.
   package static let parameter = "upload"
@@ -32,26 +32,27 @@ package struct ResumableRequest: Equatable, Sendable {
   package var isLast = false
   /// The length of the content, unless it comes in chunks.
   package var contentBytes: Int?
-  /// The length of the whole value, if the request says it.
+  /// The length of the whole value, if the request states it.
   package var valueBytes: Int?
-  /// The client's version of the draft, if it is served. Only such clients expect interim answers.
+  /// The client's interop version, if it is supported. Only such clients expect interim responses.
   package var interopVersion: Int?
-  /// Whether the content is one whole part, sent beside others and in any order.
+  /// Whether the content is one whole part. Such parts may be sent in parallel and in any order.
   package var isWholePart = false
-  /// The client's word for the checksum of a value that was sent so, since no node has seen all its bytes.
+  /// The client's checksum of a value that was sent as whole parts. It is trusted, because no node has seen all the
+  /// bytes.
   package var checksum: ValueChecksum?
   /// Whether the client may store only under a key without a value.
   package var onlyCreates = false
-  /// The name of the client's token. An upload belongs to the token that began it.
+  /// The name of the client's access key. An upload belongs to the access key that began it.
   package var tokenName: String?
 
   package init(_ action: Action, of key: Key) { (self.action, self.key) = (action, key) }
 
-  /// Whether the client speaks version 5 or 6 (drafts 03 to 05). Their answers differ, and clients such as tus-js-client take an upload
-  /// that has reached its length for complete.
+  /// Whether the client speaks version 5 or 6 (drafts 03 to 05). The responses differ in those versions, and clients
+  /// such as tus-js-client consider an upload complete once it has reached its length.
   package var isEarlyVersion: Bool { interopVersion ?? .max <= 6 }
 
-  /// What it is counted and logged as.
+  /// The operation under which the request is counted and logged.
   package var operation: Operation {
     switch action {
     case .create, .append: .put
@@ -60,6 +61,6 @@ package struct ResumableRequest: Equatable, Sendable {
     }
   }
 
-  /// The request in words, for errors. All of them serve one PUT.
+  /// Describes the request in error messages. All steps of an upload are described as its PUT.
   package var subject: String { "PUT \(key)" }
 }

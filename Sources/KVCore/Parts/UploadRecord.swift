@@ -1,46 +1,47 @@
 import KVHTTP
 
-/// The state of an upload in parts. It is a value itself, and changes only by compare-and-swap, so any node can go on with the upload.
-/// docs/internals/formats.md specifies it.
+/// The state of an upload in parts. The record is itself stored as a value and changes only by compare-and-swap, so any
+/// node can continue the upload. docs/internals/formats.md specifies it.
 package struct UploadRecord: Equatable, Sendable {
-  /// How far the upload has come. It never goes back.
+  /// The progress of the upload. The phase never moves backwards.
   package enum Phase: UInt8, Sendable {
     /// Parts are being added.
     case open
-    /// A request has begun to complete it. The owners of the key may be making one file of the parts.
+    /// A request has begun to complete the upload. The key's owners may be concatenating the parts into one file.
     case composing
-    /// The list of the parts may be in force, or about to be.
+    /// The part list may have been stored under the key, or may be about to be.
     case listing
-    /// The value was stored. The record stays for a client that has missed the answer.
+    /// The value was stored. The record is kept for a client that has missed the response.
     case complete
-    /// It has ended without a value. The record stays until the parts are gone.
+    /// The upload has ended without a value. The record is kept until the parts are removed.
     case cancelled
   }
 
-  /// How many fragments of one part there may be before they are joined.
+  /// The maximum number of fragments that one part may have before they are joined.
   package static let fragmentsMax = 100
   package static let writtenBytesMax = 1 << 20
-  /// The Content-Type of a record that counts only while its request renews it. Listings show it.
+  /// The Content-Type of a record that is valid only while its request keeps renewing it. The type is visible in
+  /// listings.
   package static let leaseType = "application/vnd.kvnode.lease"
   private static let version: UInt8 = 1
   private static let recordInfix = Array("/open/".utf8)
 
   package let handle: UploadHandle
-  /// What the value will be stored under.
+  /// The key under which the value will be stored.
   package let key: Key
   /// The size of all parts but the last, once their fragments are joined.
   package let partBytes: Int
-  /// The fields of the request that began it, as lines: what is kept with the value, conditions and digests.
+  /// The header lines of the request that began the upload: the value's metadata, preconditions and digests.
   package var terms: [UInt8] = []
   /// The length of the value, once it is known.
   package var byteCount: Int?
   package var phase = Phase.open
   /// `attempts` as they are stored.
   var attemptLines: [UInt8] = []
-  /// What the client is told of the stored value.
+  /// The checksum and digests of the stored value, which are reported to the client.
   package var checksum: ValueChecksum?
   package var digests: String?
-  /// By their offsets. There may be gaps.
+  /// The parts, sorted by offset. There may be gaps.
   package var parts: [ValuePart] = []
 
   /// An upload without any bytes yet.
@@ -48,31 +49,32 @@ package struct UploadRecord: Equatable, Sendable {
     (self.handle, self.key, self.partBytes, self.byteCount) = (handle, key, partBytes, byteCount)
   }
 
-  /// What the record is stored under: beside the value, so that the upload needs no other host to be up.
+  /// Returns the key of an upload's record. The record is in the value's slot, so that the upload needs no additional
+  /// host to be up.
   package static func key(of handle: UploadHandle, at slot: Slot) -> Key {
     let digits = Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)])
     return Key(reserved: Key.reservedPrefix + "at/\(digits)".utf8 + recordInfix + handle.description.utf8)
   }
 
-  /// Whether a record is stored under that key.
+  /// Returns whether `key` is the key of an upload's record.
   package static func isStored(under key: Key) -> Bool {
     key.namedSlot != nil
       && key.bytes.dropFirst(Key.reservedPrefix.count + "at/0000".utf8.count).starts(with: recordInfix)
   }
 
-  /// How many bytes there are from the beginning on, without a gap.
+  /// The number of contiguous bytes received from the beginning of the value.
   package var offset: Int {
     if phase == .complete { return byteCount ?? 0 }
     return parts.reduce(0) { $1.offsets.lowerBound == $0 ? $1.offsets.upperBound : $0 }
   }
 
-  /// The offsets of the whole part in which an offset lies.
+  /// Returns the offsets of the whole part that contains `offset`.
   package func stretch(at offset: Int) -> Range<Int> {
     let start = offset / partBytes * partBytes
     return start..<max(offset + 1, min(start + partBytes, byteCount ?? .max))
   }
 
-  /// What there is of the part in which an offset lies.
+  /// Returns the stored fragments of the part that contains `offset`.
   package func fragments(at offset: Int) -> [ValuePart] {
     let stretch = stretch(at: offset)
     return parts.filter { $0.offsets.overlaps(stretch) }
@@ -94,7 +96,8 @@ package struct UploadRecord: Equatable, Sendable {
     return next
   }
 
-  /// The record once the value is stored. It goes on naming the parts only if no list can name them.
+  /// Returns the record for after the value has been stored. It keeps naming the parts only if no part list can name
+  /// them.
   package func completed(_ checksum: ValueChecksum?, _ digests: String?) -> UploadRecord {
     var next = self
     (next.phase, next.byteCount, next.checksum, next.digests) = (.complete, offset, checksum, digests)
@@ -102,7 +105,7 @@ package struct UploadRecord: Equatable, Sendable {
     return next
   }
 
-  /// The bytes.
+  /// The encoded record.
   package var written: [UInt8] {
     var writer = ByteWriter()
     writer.write(Self.version)
@@ -124,7 +127,7 @@ package struct UploadRecord: Equatable, Sendable {
     return writer.bytes
   }
 
-  /// Reads the bytes.
+  /// Decodes the format of `written`.
   package init(parsing bytes: [UInt8]) throws(ByteReader.Malformed) {
     typealias Malformed = ByteReader.Malformed
     var reader = ByteReader(bytes)

@@ -107,7 +107,8 @@ extension Problem {
     command(fixedWords, arguments: arguments, on: host.map { .hosts([$0]) } ?? .anyHost)
   }
 
-  /// Returns nil if a name could be taken for an option. The arguments of an unfinished command include options.
+  /// Builds a command. Returns nil if an argument could be mistaken for an option, except for an unfinished command,
+  /// whose arguments include options.
   private func command(_ fixedWords: String, arguments: [String] = [], on place: Remedy.Command.Place)
     -> Remedy.Command?
   {

@@ -56,13 +56,13 @@ package struct Problem: Equatable, Sendable {
     case versionsDiffer = "versions_differ"
     case publicValues = "public_values"
     case prefixNearlyFull = "prefix_nearly_full"
-    // kvctl finds this on its own host.
+    // kvctl detects this problem on its own host.
     case commandUnfinished = "command_unfinished"
-    /// A sentence of an earlier release, or a code of a later one.
+    /// A problem that an earlier release reports only as text, or whose code only a later release knows.
     case other
   }
 
-  /// The worst comes first.
+  /// The urgency of a problem, from most to least severe.
   package enum Severity: String, CaseIterable, Sendable { case critical, warning, note }
 
   /// The code as it was reported, even if this release does not know it.
@@ -70,16 +70,16 @@ package struct Problem: Equatable, Sendable {
   package var severity: Severity
   /// Nil if the problem is about the whole cluster.
   package var host: String?
-  /// What no figure can say, such as an error of the system. It is shown, never interpreted.
+  /// Details that figures cannot express, such as a system error. The text is displayed but never interpreted.
   package let reason: String
   package private(set) var figures: [String: Int]
   /// The arguments that the remedy's command needs, such as a mount point or the names of a certificate.
   package private(set) var targets: [String] = []
 
-  /// A status has limited room.
+  /// Limits the targets, because a status is limited in size.
   private static let targetBytesMax = 300
 
-  /// Without a severity, the problem has the usual one of its code.
+  /// If `severity` is nil, the default severity of the code applies.
   package init(
     _ code: Code, _ reason: String = "", figures: [String: Int] = [:], severity: Severity? = nil, host: String? = nil,
     targets: [String] = []
@@ -91,7 +91,7 @@ package struct Problem: Equatable, Sendable {
 
   package var code: Code { Code(rawValue: name) ?? .other }
 
-  /// The same about one of the disks of `Disks=`.
+  /// Returns a copy of the problem that refers to one of the disks of `Disks=`.
   package func about(disk: Int) -> Problem {
     var problem = self
     problem.figures["disk"] = disk
@@ -100,19 +100,20 @@ package struct Problem: Equatable, Sendable {
 
   package var disk: Int? { figures["disk"] }
 
-  /// The name of its host, or of its disk.
+  /// The name of the affected host or disk.
   package var subject: String? { host.map { MemberName.of($0, disk: disk ?? 0) } }
 
-  /// Whether it keeps the hosts from agreeing on their first layout.
+  /// Whether the problem keeps the hosts from agreeing on their first layout.
   package var isFounding: Bool { figures["founding"] == 1 }
 
-  /// Whether it is about a host that is slower than the others. The cluster works around that.
+  /// Whether the problem is that a host is slower than the others, which the cluster works around.
   package var isAboutSpeed: Bool { [.slowDisk, .slowLink, .slowHost, .writesSlowed].contains(code) }
 
-  /// Whether the status has it in `attention`, which scripts take for a failure. Most others are in `health`, `free` and `behind`.
+  /// Whether the problem appears in the status's `attention`, which scripts treat as a failure. Most other problems
+  /// appear in `health`, `free` and `behind`.
   package var isInAttention: Bool {
     if code == .fileSystemUnfit { return severity != .note }
-    // One disk's health is not its host's.
+    // The host's `health` does not cover a single disk, so these must appear in `attention`.
     if disk != nil, [.unhealthy, .diskFull, .diskFailed].contains(code) { return true }
     return ![.starting, .unhealthy, .diskFull, .diskFailed, .diskNearlyFull, .copiesMissing].contains(code)
       && !isAboutSpeed
@@ -146,7 +147,7 @@ extension [Problem] {
 
 extension Problem {
   fileprivate init?(in object: FlatJSONObject, prefix: String, host: String) {
-    // The texts go to a terminal.
+    // Sanitized because the strings are printed to a terminal.
     let text = { (name: String) in object.string(prefix + name).map { PrintableText.sanitize($0.utf8) } }
     guard let code = text("code") else { return nil }
     var figures: [String: Int] = [:]
@@ -156,11 +157,12 @@ extension Problem {
     let severity = text("severity").flatMap(Severity.init) ?? .warning
     self.init(.other, text("reason") ?? "", figures: figures, severity: severity, host: host)
     name = code
-    // Only a command line of kvctl's own may be advised with options.
+    // The remedy for an unfinished command may include options, so its targets are never accepted from a status.
     if self.code != .commandUnfinished { targets = (text("target") ?? "").split(separator: " ").map(String.init) }
   }
 
-  /// The targets with spaces between them. Nil if one would not arrive unchanged: a remedy must never name something else.
+  /// The targets separated by spaces. Nil if any target would not survive the encoding, because a remedy must never
+  /// name the wrong object.
   fileprivate var encodedTargets: String? {
     let text = targets.joined(separator: " ")
     let isPlain = targets.allSatisfy { !$0.isEmpty && $0.utf8.allSatisfy { (0x21...0x7E).contains($0) } }

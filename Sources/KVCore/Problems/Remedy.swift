@@ -2,6 +2,7 @@
 package struct Remedy: Equatable, Sendable {
   /// A command line that can be typed as it stands, and the hosts on which to type it.
   package struct Command: Equatable, Sendable {
+    /// Where a command must be run.
     package enum Place: Equatable, Sendable {
       /// As root on each of these hosts.
       case hosts([String])
@@ -40,14 +41,15 @@ package struct Remedy: Equatable, Sendable {
     var text: String { "\(condition) \(command.text)" }
   }
 
-  /// For a host that is down amid a restore. If it were started, it could meet hosts that have gone back to the backup.
+  /// The remedy for a host that is down during a restore. If it were started, it could contact hosts that have already
+  /// been rolled back to the backup.
   package static let awaitingRestore = Remedy("Do not start it by hand: the unfinished restore does that.")
 
   /// The most commands in a remedy that was merged from those of many hosts or disks.
   private static let commandsMax = 8
 
   package let advice: String
-  /// To be run in this order.
+  /// The commands, in the order in which they must be run.
   package private(set) var commands: [Command]
   package private(set) var alternatives: [Alternative] = []
 

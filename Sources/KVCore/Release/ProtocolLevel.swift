@@ -1,8 +1,9 @@
-/// What a host can do for other hosts, as a number in its greetings and its status. It rises if a release adds a `Feature`.
+/// A number that states which peer features a host supports. Hosts send it in heartbeats and in their status. It
+/// increases whenever a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
   package static let current = ProtocolLevel(12)
 
-  /// Something that not all releases can do. docs/internals/peer-protocol.md has the same table.
+  /// A capability that not all releases have. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
     case layouts
     case parts
@@ -16,7 +17,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case secondSites
     case sizes
 
-    /// The first level that has it.
+    /// The first level that has the feature.
     package var level: ProtocolLevel {
       switch self {
       case .layouts: ProtocolLevel(2)

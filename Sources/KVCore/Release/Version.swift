@@ -1,4 +1,4 @@
-/// The number of this release. No package can be built with another (packaging/debian/rules).
+/// The version number of this release. packaging/debian/rules refuses to build a package with a different number.
 package enum Version {
   package static let current = "0.11.0"
 }
