@@ -2,28 +2,31 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What `kvctl join` is to do on one host, and the files for it. It is a text of `name=value` lines that ends with its checksum.
-/// It names no path: the host decides where its files lie.
+/// The instruction that `kvctl join` carries out on one host, together with the files that it needs.
+///
+/// A bundle is encoded as `name=value` lines followed by a checksum. It names no paths, because each host decides where
+/// its own files are stored.
 struct Bundle: Equatable, Sendable {
+  /// The kind of change that a bundle makes on its host.
   enum Purpose: String, Sendable, CaseIterable {
-    /// The host is one of a new cluster's.
+    /// The host is one of the founding members of a new cluster.
     case found
-    /// The host is new in a cluster that serves.
+    /// The host joins a running cluster.
     case enter
-    /// The list of hosts changes, or the certificates for clients.
+    /// The list of hosts or the certificates presented to clients change.
     case update
-    /// The same, fetched by the host itself.
+    /// Like `update`, but the host fetched the change itself after missing it.
     case catchUp = "catch-up"
-    /// The host was set up by hand, and takes a step.
+    /// The host was configured by hand, and performs one step of a `TakeOver`.
     case takeOver = "take-over"
     /// The host gets a new certificate.
     case renew
-    /// The host trusts other authorities, or root gets another token.
+    /// The host's trusted certificate authorities or root's access key change.
     case rekey
-    /// The host has no values any more, and gives up the cluster's keys.
+    /// The host no longer stores values, and removes the cluster's secrets.
     case leave
 
-    /// Whether it is for a host that has none of the cluster's files.
+    /// Whether the bundle is meant for a host that has none of the cluster's files yet.
     var isFirst: Bool { self == .found || self == .enter }
   }
 
@@ -32,26 +35,28 @@ struct Bundle: Equatable, Sendable {
   private static let identifierDigits = 32
 
   let purpose: Purpose
-  /// What tells the cluster from others.
+  /// The random identifier that distinguishes this cluster from others.
   let cluster: String
   var host: String
   var files: [HostFile: [UInt8]] = [:]
-  /// For `Disks=`.
+  /// The mount point patterns for the host's `Disks=` setting.
   var disks: [String] = []
-  /// What the other hosts have; a new host must not be more open.
+  /// The settings of the other hosts. A new host's settings must not be less restrictive.
   var settings = AgreedSettings(parsing: "")
-  /// How long a certificate that is made for this is valid.
+  /// The validity period, in days, of a certificate that is issued for this bundle.
   var days = HostCertificate.daysDefault
 
-  /// What the cluster's stores know it by, so that a new host can tell its earlier disks from another cluster's.
+  /// The cluster identifier recorded in the stores' layouts, by which a new host distinguishes its own former disks
+  /// from those of another cluster.
   var layoutCluster: String?
-  /// Whether the disks may hold an earlier cluster.
+  /// Whether the host may reuse disks that hold the data of an earlier cluster (`--take-back`).
   var takesBack = false
   var step: TakeOver.Step?
 
   static func newIdentifier() -> String { Hexadecimal.digits(.random(count: identifierDigits / 2)) }
 
-  /// The same for asking whether a host would take it. The address may still turn out to be a wrong one.
+  /// A copy of the bundle with the secret files emptied, for a dry run, in which the host's address may still turn out
+  /// to be wrong.
   var withoutSecrets: Bundle {
     var bundle = self
     for file in files.keys where file.readers != .all { bundle.files[file] = [] }
@@ -63,7 +68,7 @@ struct Bundle: Equatable, Sendable {
       Self.opening, "purpose=\(purpose.rawValue)", "cluster=\(cluster)", "host=\(host)",
       "disks=\(disks.joined(separator: " "))", "settings=\(settings)", "days=\(days)",
     ]
-    // Only if needed: earlier releases refuse lines that they do not know.
+    // These lines are written only when needed, because earlier releases reject unknown lines.
     let further = [
       layoutCluster.map { "layout=\($0)" }, takesBack ? "take-back=yes" : nil, step.map { "step=\($0.rawValue)" },
     ]
@@ -79,7 +84,7 @@ struct Bundle: Equatable, Sendable {
 }
 
 extension Bundle {
-  /// Reads `bytes`. No error repeats what is in them.
+  /// Parses an encoded bundle. Errors never quote `bytes`, which may contain secrets.
   init(parsing bytes: [UInt8]) throws(SettingError) {
     let lines = bytes.count <= Self.bytesMax ? bytes.settingLines : []
     guard lines.first == Self.opening else {

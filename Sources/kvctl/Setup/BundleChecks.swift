@@ -1,16 +1,16 @@
 import KVCore
 import KVLinux
 
-/// The reasons for which a host refuses a bundle.
+/// The checks that a host runs on a bundle before it changes any file.
 struct BundleChecks {
   let bundle: Bundle
   let directory: HostDirectory
-  /// The files that the host has.
+  /// The cluster files that are currently on the host.
   let present: [HostFile: [UInt8]]
 
   private func refusal(_ text: String) -> CommandError { CommandError(.failure, text) }
 
-  /// Fails unless this is the host that is meant, and it is in no other cluster.
+  /// Fails unless the bundle is addressed to this host and the host belongs to no other cluster.
   func checkHost() throws(CommandError) {
     guard let identifier = present[.identifier] else { return try checkNewHost() }
     guard identifier.settingLines == [bundle.cluster] else {
@@ -25,7 +25,7 @@ struct BundleChecks {
     guard let own = present[.list].map(ClusterList.init), let sent = bundle.files[.list].map(ClusterList.init) else {
       return
     }
-    // The sender was down during a change, and has made one of its own.
+    // The sender was down during a change to the list, and has since made a conflicting change.
     if sent.revision == own.revision, bundle.purpose == .update, try sent.peers() != own.peers() {
       throw refusal("this host has another list of hosts of the same revision, \(own.revision); run the command here")
     }
@@ -62,7 +62,8 @@ struct BundleChecks {
     }
   }
 
-  /// Fails if other files of this host would undo what the bundle is for. `configuration` is what it would have.
+  /// Fails if other configuration files on this host would override the bundle's settings, or if a new host's security
+  /// settings would differ from the cluster's. `configuration` is the configuration after installing `written`.
   func check(_ configuration: Configuration, _ written: [HostFile: [UInt8]]) throws(CommandError) {
     let overridden = { (setting: String) in
       refusal("another file of this host's configuration sets \(setting); remove it there")
@@ -90,9 +91,10 @@ struct BundleChecks {
   }
 }
 
-/// Which of the listed hosts this machine is.
+/// Determines which of the listed hosts is the local machine.
 enum OwnHost {
-  /// The one with its name; otherwise those with one of its addresses.
+  /// Returns the host called `name` or, if there is none, the hosts that match the short form of `name` or one of the
+  /// machine's addresses.
   static func candidates(among peers: [Peer], named name: String) -> [Peer] {
     let named = peers.filter { $0.name == name }
     return named.isEmpty ? peers.filter { $0.name == name.prefix { $0 != "." } || isOwn($0.address.host) } : named
@@ -104,7 +106,8 @@ enum OwnHost {
     return Process.addresses.filter { address in !local.contains { $0.contains(address) } }
   }
 
-  /// This host with the machine's first address of the same family, if the machine does not have the listed one.
+  /// If the machine no longer has its listed address, returns its entry with the machine's first address of the same
+  /// family. Otherwise returns nil.
   static func moved(in configuration: Configuration) -> Peer? {
     guard let own = configuration.peers.first(where: { $0.name == configuration.nodeName }),
       case .address(let listed) = own.address.host, !isOwn(own.address.host),
@@ -113,7 +116,8 @@ enum OwnHost {
     return Peer(name: own.name, address: PeerAddress(host: .address(address), port: own.address.port))
   }
 
-  /// Whether a socket can be bound to it proves nothing: `ip_nonlocal_bind` allows any address.
+  /// Returns whether `host` resolves to an address of this machine. Binding a socket would prove nothing, because
+  /// `ip_nonlocal_bind` allows any address.
   static func isOwn(_ host: PeerAddress.Host) -> Bool {
     let (addresses, own) = ((try? SocketAddress.resolve(host: "\(host)", port: 0)) ?? [], Process.addresses)
     return addresses.compactMap(\.address).contains { $0.isLoopback || own.contains($0) }

@@ -1,13 +1,14 @@
 import KVCore
 import KVLinux
 
-/// A bundle in a file, on its way to a host that kvctl does not reach through ssh.
+/// Handles bundles that are written to files, for hosts that kvctl does not reach through ssh.
 enum BundleFile {
-  /// Its name in the directory in which the command runs.
+  /// Returns the name of the bundle file for `host`, relative to the working directory.
   static func name(for host: String) -> String { "\(host).bundle" }
 
-  /// Removes the cluster's keys from a bundle that has served its purpose, and returns a line for people; nil if the file is no
-  /// bundle of that cluster with keys. The file itself stays, because scripts remove it or join with it again.
+  /// Removes the cluster's secrets from a bundle file that has been used, and returns a message for the user. Returns
+  /// nil if the file is not a bundle of `cluster` or has no secrets. The file is not deleted, because scripts may
+  /// delete it or join with it again.
   static func removeKeys(from path: String, of cluster: String) -> String? {
     guard let path = Process.resolvedPath(path), let slash = path.lastIndex(of: "/"),
       (try? File.status(ofPath: path))?.isRegular == true,

@@ -1,9 +1,11 @@
 import KVCore
 import KVHTTP
 
-/// The text of `cluster.conf`. A change touches only the lines that it is about, so what a person has added stays.
+/// The text of `cluster.conf`, which lists the cluster's hosts. Edits touch only the affected lines, so that an
+/// administrator's additions are preserved.
 struct ClusterList: Equatable, Sendable {
-  /// Before the line of a host that was removed, so that `kvctl host remove` finds its address when it is run again.
+  /// The prefix that comments out a removed host's line. The line is kept so that `kvctl host remove` can find the
+  /// address when it is run again.
   private static let removedOpening = "# Removed: "
 
   private var lines: [String]
@@ -13,7 +15,7 @@ struct ClusterList: Equatable, Sendable {
     if lines.last == "" { lines.removeLast() }
   }
 
-  /// That of a new cluster.
+  /// Creates the list for a new cluster.
   init(peers: [Peer], copies: Int, placement: PlacementRule = .rendezvous, revision: Int = 1) {
     let lines =
       ["# The same on all hosts. kvctl host changes it, and copies it to the others.", "[Peers]"] + peers.map(Self.line)
@@ -25,9 +27,9 @@ struct ClusterList: Equatable, Sendable {
 
   var revision: Int { bytes.revision }
 
-  /// The hosts in order.
+  /// Returns the listed hosts in order.
   func peers() throws(CommandError) -> [Peer] {
-    // Empty lines in the place of all others keep the numbers in messages right.
+    // Blanking all other lines keeps the line numbers in error messages correct.
     let section = Set(indices(in: "Peers"))
     let kept = lines.indices.map { section.contains($0) ? lines[$0] : "" }
     do throws(ConfigurationError) { return try Self.peers(in: kept) } catch {
@@ -35,7 +37,7 @@ struct ClusterList: Equatable, Sendable {
     }
   }
 
-  /// Whether it states that number of copies and that placement.
+  /// Returns whether the list specifies the same number of copies and the same placement as `cluster`.
   func agrees(with cluster: ClusterSettings) -> Bool {
     let value = { (key: String) in
       self.index(of: key).map { lines[$0].drop { $0 != "=" }.dropFirst().filter { !$0.isWhitespace }.lowercased() }
@@ -43,13 +45,14 @@ struct ClusterList: Equatable, Sendable {
     return value("replicas") == "\(cluster.copies)" && value("placement") == cluster.placement.rawValue
   }
 
-  /// The host of that name as it was listed before it was removed.
+  /// Returns the entry that the host called `name` had before it was removed.
   func removed(_ name: String) -> Peer? {
     lines.last { $0.hasPrefix("\(Self.removedOpening)\(name)=") }
       .flatMap { try? Self.peer(parsing: String($0.dropFirst(Self.removedOpening.count))) }
   }
 
-  /// The next revision: without one host, with another in its place or at the end, with so many copies, and with that placement.
+  /// Returns the next revision of the list, with the given changes. `new` takes the place of `old`, or is appended if
+  /// `old` is not listed. The revision stays the same if nothing changes.
   func changing(removing old: Peer? = nil, adding new: Peer? = nil, copies: Int? = nil, placement: PlacementRule? = nil)
     -> ClusterList
   {
@@ -69,7 +72,8 @@ struct ClusterList: Equatable, Sendable {
     return revised(to: list)
   }
 
-  /// The next revision, in which these hosts have other addresses. A file that kvctl does not maintain gets no revision.
+  /// Returns the next revision of the list, with the addresses of `peers` updated. A file that kvctl does not maintain
+  /// gets no revision number.
   func moving(_ peers: [Peer]) -> ClusterList {
     var list = self
     for index in indices(in: "Peers") {
@@ -93,12 +97,12 @@ struct ClusterList: Equatable, Sendable {
     }
   }
 
-  /// The line that decides a key of `[Cluster]`.
+  /// Returns the index of the last, and thus effective, line that sets `key` in `[Cluster]`. `key` must be lowercase.
   private func index(of key: String) -> Int? {
     indices(in: "Cluster").last { Self.key(of: lines[$0])?.lowercased() == key }
   }
 
-  /// The lines of a section, with its headers.
+  /// Returns the indices of the lines in `section`, including its header lines.
   private func indices(in section: String) -> [Int] {
     var isInside = false
     return lines.indices.filter { index in
@@ -114,7 +118,7 @@ struct ClusterList: Equatable, Sendable {
     return String(text[..<equals])
   }
 
-  /// A host's line in `[Peers]`.
+  /// Formats a host as a line of `[Peers]`.
   static func line(_ peer: Peer) -> String {
     let address = "\(peer.address)"
     let short =
@@ -123,7 +127,7 @@ struct ClusterList: Equatable, Sendable {
       + (peer.zone.map { " zone=\($0)" } ?? "")
   }
 
-  /// Reads an argument: such a line, or a name that is its own address.
+  /// Parses a command-line argument: either a line of `[Peers]`, or a name that also serves as the address.
   static func peer(parsing text: String) throws(CommandError) -> Peer {
     let shown = PrintableText.escape(Array(text.utf8))
     let line = text.contains("=") ? text : "\(text)=\(text)"
@@ -133,7 +137,7 @@ struct ClusterList: Equatable, Sendable {
       let hint = text.hasPrefix("/") ? "; put the pattern of --disks in quotes" : ""
       throw CommandError(.usage, "'\(shown)': expected NAME=ADDRESS, such as node1=192.0.2.11\(hint)")
     }
-    // Beside a host that stores values, since this one may have weight=0.
+    // The list needs a host that stores values, and this one may have weight=0, so a dummy host is added.
     let lines = ["[Peers]", line, "\(line.hasPrefix("_=") ? "__" : "_")=other.invalid"]
     do throws(ConfigurationError) { return try peers(in: lines)[0] } catch {
       throw CommandError(.usage, error.problems.first?.message ?? "'\(shown)' is not a host")

@@ -3,18 +3,18 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The disks that a host is to get, looked at as its node will look at them.
+/// Checks that the node will be able to use the disks that a bundle assigns to this host.
 struct DiskChecks {
-  /// What the sandbox of kvnode.service hides.
+  /// The directories that the sandbox of kvnode.service hides from the node.
   private static let hiddenDirectories = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/dev"]
 
-  /// The mount points.
+  /// The mount points of the disks that the host will use.
   private(set) var paths: [String] = []
-  /// Those that hold a store already, with its name.
+  /// The disks that already hold a store, each with its member name.
   private(set) var takenBack: [(path: String, name: String)] = []
   private let dataPath: String
 
-  /// `planned` is the configuration that the host would have.
+  /// Fails if any of the bundle's disks is unusable. `planned` is the configuration after installing the bundle.
   init(_ bundle: Bundle, _ planned: Configuration, _ directory: HostDirectory) throws(CommandError) {
     dataPath = planned.dataDirectory
     let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
@@ -51,7 +51,8 @@ struct DiskChecks {
     }
   }
 
-  /// The data directory belongs to the node's user.
+  /// Returns why the node could not access `path`, or nil if it can. The owner of the data directory is assumed to be
+  /// the node's user.
   private func barrier(before path: String) throws(SystemError) -> String? {
     do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
       return "cannot be written (\(error.reason)); mount it for writing"
@@ -76,7 +77,7 @@ struct DiskChecks {
     guard case .store(let label) = content, !isInUse else { return nil }
     let found = (try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: path))) ?? nil
     let layout = found?.contents.record.known
-    // The label keeps the name that its host had at first.
+    // The label keeps the host's original name, so the name in the layout takes precedence.
     let name = layout?.members.first { $0.disk == found?.disk }?.name ?? label.name
     let erasing = "erase it there with kvctl reset --disks \(ShellWord(path))"
     let isOfCluster =
@@ -93,8 +94,8 @@ struct DiskChecks {
     return nil
   }
 
-  /// After a new installation the node's user has another number. A store's directory comes last, so a run that broke off is
-  /// repeated.
+  /// Makes the node's user the owner of the stores on the disks, because the user ID may differ after a reinstallation.
+  /// A store's top directory is changed last, so an interrupted run is repeated.
   static func giveToNode(_ configuration: Configuration) throws(CommandError) {
     guard let node = try? File.status(ofPath: configuration.dataDirectory), let mounts = try? MountTable() else {
       return

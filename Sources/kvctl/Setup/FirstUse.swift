@@ -3,11 +3,12 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// The end of `kvctl init`: tries the cluster, makes the administrator's key, and says how to use it.
+/// The last phase of `kvctl init`: tests the cluster, creates the administrator's access key, and prints usage
+/// examples.
 struct FirstUse: Sendable {
   private static let keyName = "admin"
   private static let patience = Duration.seconds(90)
-  /// Not indented: those lines are pasted on a client as they stand.
+  /// Not indented, because users paste the indented lines of the output into a client's shell unchanged.
   private static let undoAdvice = [
     "",
     "What is deleted or overwritten is gone. To be able to undo that for a week, run kvctl rule set PREFIX/ --keep 7d.",
@@ -19,9 +20,9 @@ struct FirstUse: Sendable {
   ]
 
   let member: Membership
-  /// False if the cluster had clients before.
+  /// False if the cluster was already serving clients before this command.
   var isNew = true
-  /// Whether values that the cluster had before move or get more copies, which may take hours.
+  /// Whether existing values must be moved or get more copies, which may take hours.
   var movesValues = false
 
   private var isClosed: Bool { member.configuration.access.usesClusterTokens }
@@ -37,7 +38,7 @@ struct FirstUse: Sendable {
     try output.write(lines: (hasKey ? usage : Self.keyAdvice) + Self.undoAdvice)
   }
 
-  /// In at the first host, and out at the last.
+  /// Stores a test value through the first host, then fetches and deletes it through the last.
   private static func storeAndFetch(_ nodes: Nodes) async throws(CommandError) {
     let name = "kvctl-init-\(Hexadecimal.digits(.random(count: 8)))"
     let (target, value, limits) = (
@@ -55,15 +56,17 @@ struct FirstUse: Sendable {
     guard fetched == value else { throw CommandError(.checksumMismatch, "GET \(name): other bytes than were stored") }
   }
 
-  /// Whether this host has the key's secret. The secret is on the disk before the cluster knows it, so no run loses it; and a key
-  /// that was made once is not made again, so no run brings a revoked one back.
+  /// Creates the administrator's access key if it is pending, and returns whether this host has its secret.
+  ///
+  /// The secret is written to disk before the cluster learns it, so an interrupted run cannot lose it. The access key
+  /// is created only once, so a later run cannot restore it after it has been revoked.
   private func makeKey(_ nodes: Nodes) throws(CommandError) -> Bool {
     guard member.files[.adminToken] == nil else { return true }
     guard let text = member.files[.pendingAdminToken]?.settingLines.first else { return false }
     let token = Token(name: Self.keyName, digest: SHA256.digest(Array(text.utf8)), grants: .all, signingSecret: text)
     let isMade = try Runtime.value { () async throws(CommandError) in
       do throws(CommandError) { try await SettingsQuestion(nodes).add(token) } catch {
-        // A cluster that was taken back has its keys.
+        // A cluster restored with `--take-back` already has its access keys.
         guard error.isConflict,
           try await SettingsQuestion(nodes).ask(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
         else { throw error }

@@ -1,9 +1,10 @@
 import KVCore
 import KVLinux
 
-/// The bundles of a new cluster, from the arguments of `kvctl init` and what an earlier run has left on this host.
+/// Builds the bundles for a new cluster from the arguments of `kvctl init` and any files that an earlier run left on
+/// this host.
 struct Founding {
-  /// What the arguments ask for.
+  /// The cluster that the arguments of `kvctl init` describe.
   struct Wish {
     let peers: [Peer]
     let disks: [String]
@@ -13,7 +14,7 @@ struct Founding {
     let requiresTLS: Bool
     let takesBack: Bool
 
-    /// The number of copies without `--copies`.
+    /// Returns the default number of copies, which applies when `--copies` is not given.
     func usualCopies(for peers: [Peer], _ current: Configuration) -> Int {
       let diskCount = (try? MountTable())?.disks(matching: disks + current.diskPatterns).count ?? 0
       return SetupSettings.copies(peers, ownDiskCount: diskCount)
@@ -25,12 +26,12 @@ struct Founding {
   /// False if an earlier run has written the same `cluster.conf`.
   let changesList: Bool
   let raisesCopies: Bool
-  /// This host's comes first: it keeps the keys for a second run.
+  /// The bundles to deliver. This host's comes first, so that the generated secrets are saved for a second run.
   let deliveries: [Rollout.Delivery]
 
   init(_ wish: Wish, in directory: HostDirectory) throws(CommandError) {
     let (found, current) = (try directory.read(), try directory.configuration())
-    // Files of a host without the identifier are none of ours, and its checks refuse them.
+    // Without the cluster identifier, the files were not written by kvctl, and `BundleChecks` refuses to replace them.
     let present = found[.identifier] == nil ? [:] : found
     let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
     let own = try Self.own(among: wish.peers, current)
@@ -72,7 +73,8 @@ struct Founding {
     return candidates[0]
   }
 
-  /// A second run completes the first. It may add disks and copies, and correct the list until the hosts have agreed on one.
+  /// Fails if the arguments contradict an earlier run of `kvctl init`. A second run completes the first: it may add
+  /// disks and copies, and may correct the list of hosts until the hosts have agreed on one.
   private static func compare(
     _ wish: Wish, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) {
@@ -98,7 +100,8 @@ struct Founding {
     if let difference { throw CommandError(.failure, "this host is in a cluster already, and \(difference)") }
   }
 
-  /// What every host must have. For a new cluster that is what these files say, whatever else this host's configuration has.
+  /// Returns the settings that all hosts must share. For a new cluster they come from the generated files alone,
+  /// regardless of the rest of this host's configuration.
   private static func settings(
     of bundle: Bundle, isRepeated: Bool, _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) -> AgreedSettings {

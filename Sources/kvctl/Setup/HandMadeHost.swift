@@ -1,11 +1,12 @@
 import KVCore
 import KVLinux
 
-/// The files of a host that was set up by hand, and what the steps of a `TakeOver` make of them. A setting that moves stays in its
-/// old file as a comment.
+/// Applies the steps of a `TakeOver` to the files of a host that was configured by hand. A setting that moves to
+/// another file is left in its old file as a comment.
 struct HandMadeHost {
   private static let mark = "Taken over by kvctl init: "
-  /// A copy of `Secret=` that also accepts hosts which have given it up.
+  /// The name of a transitional copy of the `Secret=` file, which also accepts unsigned requests from hosts that have
+  /// already dropped the secret.
   private static let endingSecretName = "secret.ending"
 
   private let bundle: Bundle
@@ -13,14 +14,14 @@ struct HandMadeHost {
   private let isDryRun: Bool
   private let present: [HostFile: [UInt8]]
   private let presentTexts: [String: [UInt8]]
-  /// Those in `/etc/kvnode`.
+  /// The planned contents of the files in `/etc/kvnode`.
   private var files: [HostFile: [UInt8]]
-  /// The configuration's files, by path.
+  /// The planned contents of the configuration files, by path.
   private var texts: [String: [UInt8]]
   private var endingSecret: [UInt8]?
   private var notes: [String] = []
 
-  /// Takes the bundle's step. A dry run takes all steps in memory. Returns the lines for people.
+  /// Performs the bundle's step, and returns messages for the user. A dry run performs all steps, in memory only.
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
     var host = try HandMadeHost(bundle, directory, isDryRun: isDryRun)
     let all = [.trust] + (bundle.files[.authority] == nil ? [] : TakeOver.Step.closing) + [.addDisks]
@@ -50,7 +51,7 @@ struct HandMadeHost {
     try require(
       identifier == [bundle.cluster], "another host has begun to take this one over, or has made it; run this there")
     try require(current.nodeName == bundle.host, "this host is \(current.nodeName), not \(bundle.host)")
-    // The last step raises the copies by a later revision of the list.
+    // The last step raises the number of copies with a later revision of the list.
     let isLater = present[.identifier] != nil && list.revision > texts[directory.path(of: .list)]?.revision ?? .max
     try require(
       (current.peers == listed || current.peers.isEmpty && listed.count == 1)
@@ -108,7 +109,9 @@ struct HandMadeHost {
     assign("PeerAuthorities", in: "TLS", [directory.path(of: .authority)], .hostSettings)
   }
 
-  /// A certificate that the hosts knew each other by gives its names to the new one. Any other was for clients, and stays that.
+  /// Issues the host's certificate from the cluster's authority. If the old certificate authenticated the host to its
+  /// peers, the new one inherits its names. Any other old certificate was meant for clients, and is still presented to
+  /// them.
   private mutating func certify(_ current: Configuration) throws(CommandError) {
     let (path, now) = (directory.path(of: .certificate), TLSContext.wallClock())
     let old = try current.tls.certificateFile.map { file throws(CommandError) in
@@ -132,7 +135,7 @@ struct HandMadeHost {
     texts[directory.path(of: .nameSettings)] = try SetupSettings.names(of: bundle.host, files, directory)
     guard current.tls.privateKeyFile != path || old?.isIssued(by: bundle.files[.authority]) != true else { return }
     let hosts = try HostCertificate.requiredHosts(current, files[.names]) + (isOfHosts ? old?.hosts ?? [] : [])
-    // A dry run on another host has no key of the authority.
+    // A dry run on another host does not have the authority's private key.
     files[.certificate] = isDryRun ? [] : try HostCertificate.issue(for: current, hosts, days: bundle.days, by: files)
     for key in ["Certificate", "PrivateKey"] { assign(key, in: "TLS", [path], .hostSettings) }
   }
@@ -157,7 +160,7 @@ struct HandMadeHost {
     assign("Peers", in: "TLS", ["required"], .accessSettings)
     assign("ClusterTokens", in: "Access", ["yes"], .accessSettings)
     assign("Anonymous", in: "Access", ["\(current.access.anonymous ?? .none)"], .accessSettings)
-    // A new host gets a copy of access.conf.
+    // These settings move to access.conf, because new hosts receive a copy of that file.
     for (key, section) in [("AdminTokens", "Access"), ("Required", "TLS"), ("Page", "HTTP")] {
       let usual = SettingsEdit.values(of: key, in: section, bundle.files[.accessSettings] ?? [])
       assign(key, in: section, (usual + values(of: key, in: section)).suffix(1), .accessSettings)
@@ -171,7 +174,7 @@ struct HandMadeHost {
     texts.sorted { $0.key < $1.key }.flatMap { SettingsEdit.values(of: key, in: section, $1) }
   }
 
-  /// Has one file give a key these values, and no other file any.
+  /// Sets `key` to `values` in `file`, and comments it out in all other files.
   private mutating func assign(_ key: String, in section: String, _ values: [String], _ file: HostFile) {
     let target = directory.path(of: file)
     let isSo = SettingsEdit.values(of: key, in: section, texts[target] ?? []) == values
@@ -194,7 +197,9 @@ struct HandMadeHost {
 
   private var changedFiles: [HostFile] { HostFile.allCases.filter { files[$0] != present[$0] } }
 
-  /// New files come first and then ours, so that no setting is ever missing. `Tokens=` in `host.conf` needs `access.conf`.
+  /// The paths of the changed configuration files, in the order in which to write them: new files, then kvctl's own,
+  /// then the rest, so that no setting is ever missing. `access.conf` precedes `host.conf`, whose `Tokens=` depends on
+  /// it.
   private var changedTexts: [String] {
     let ours = [HostFile.list, .nameSettings, .accessSettings, .hostSettings].map(directory.path)
     let others = texts.keys.filter { !ours.contains($0) }.sorted()

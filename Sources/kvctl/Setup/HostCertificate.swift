@@ -2,9 +2,10 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A further name or address for certificates: `s3.example.org` or `*.s3.example.org` for all hosts, `node1=203.0.113.1` for one.
+/// An additional name or address to include in certificates: `s3.example.org` or `*.s3.example.org` for all hosts, or
+/// `node1=203.0.113.1` for one host.
 struct CertificateName: Equatable, Sendable, CustomStringConvertible {
-  /// Nil for all hosts.
+  /// The host that the name applies to, or nil if it applies to all hosts.
   let owner: String?
   let host: PeerAddress.Host
 
@@ -27,13 +28,14 @@ struct CertificateName: Equatable, Sendable, CustomStringConvertible {
 
   var description: String { owner.map { "\($0)=\(host)" } ?? "\(host)" }
 
-  /// What `AllowedHosts=` of that host needs for it. Addresses are always allowed, and wildcards are for `Domain=`.
+  /// Returns the entry that the host called `name` needs in `AllowedHosts=` for this name, if any. Addresses are always
+  /// allowed, and wildcards belong in `Domain=`.
   func allowedHost(of name: String) -> String? {
     guard owner == nil || owner == name, case .name(let text) = host, !text.hasPrefix("*") else { return nil }
     return text
   }
 
-  /// Reads the file `names`.
+  /// Parses the contents of the file `names`.
   static func list(in contents: [UInt8]?) throws(CommandError) -> [CertificateName] {
     try (contents ?? []).settingLines.map { line throws(CommandError) in
       do throws(SettingError) { return try CertificateName(parsing: line) } catch {
@@ -43,7 +45,7 @@ struct CertificateName: Equatable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// That file with these names too.
+  /// Returns the contents of the file `names` with any of the given names that it lacks appended.
   static func file(_ contents: [UInt8]?, adding names: [CertificateName]) throws(CommandError) -> [UInt8] {
     var known = try list(in: contents)
     var file =
@@ -56,22 +58,22 @@ struct CertificateName: Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// The certificate of a host.
+/// Issues host certificates and the cluster's certificate authority, and decides when renewal is due.
 enum HostCertificate {
-  /// How long an authority is valid, and so the longest that a certificate from it can be.
+  /// The validity period of a certificate authority, which is also the maximum for the certificates that it issues.
   static let authorityDays = 3650
   /// Apple's systems refuse certificates that are valid for longer.
   static let daysDefault = 825
   private static let renewalDaysMin = 60
   private static let addressesMax = 32
 
-  /// The names and addresses at which clients and other hosts reach it.
+  /// Returns the names and addresses at which clients and other hosts reach `peer`.
   static func hosts(of peer: Peer, _ further: [CertificateName]) -> [PeerAddress.Host] {
     let own = further.filter { $0.owner == nil || $0.owner == peer.name }.map(\.host)
     return ([peer.address.host, .name(peer.name.lowercased())] + own).withoutRepeats
   }
 
-  /// Those that this host's certificate must have, given the file `names`.
+  /// Returns the names and addresses that this host's certificate must cover, given the contents of the file `names`.
   static func requiredHosts(_ configuration: Configuration, _ names: [UInt8]?) throws(CommandError) -> [PeerAddress
     .Host]
   {
@@ -81,7 +83,7 @@ enum HostCertificate {
     return own.flatMap { hosts(of: $0, further) } + [.name("localhost")]
   }
 
-  /// The machine's own names and addresses. None may let it pass for another host.
+  /// Returns the machine's own names and addresses, except those that would let it impersonate another host.
   private static func machineHosts(_ configuration: Configuration) -> [PeerAddress.Host] {
     let names = [Process.fullHostName, Process.hostName].compactMap {
       try? CertificateName(parsing: $0?.lowercased() ?? "").host
@@ -90,7 +92,8 @@ enum HostCertificate {
     return (names + OwnHost.addresses.prefix(addressesMax).map { .address($0) }).filter { !others.contains($0) }
   }
 
-  /// For how many days a certificate is to be renewed now; nil if that is not due. One that is not valid yet was made by a wrong clock.
+  /// Returns the validity period in days for a renewed certificate, or nil if renewal is not due. A certificate that is
+  /// not yet valid was issued under a wrong clock, and is renewed too.
   static func daysOfRenewal(validSeconds: (start: Int, end: Int), now: Int) -> Int? {
     let (whole, left) = (validSeconds.end - validSeconds.start, validSeconds.end - now)
     guard left < max(whole / 2, renewalDaysMin / 2 * 86_400) || now < validSeconds.start else { return nil }
@@ -105,7 +108,7 @@ enum HostCertificate {
     try making { () throws(TLSError) in try CertificateAuthority(name: name, days: authorityDays).pair }
   }
 
-  /// A new certificate for this machine, also under its own names and addresses.
+  /// Issues a certificate for this machine that covers `hosts` and the machine's own names and addresses.
   static func issue(
     for configuration: Configuration, _ hosts: [PeerAddress.Host], days: Int, by files: [HostFile: [UInt8]]
   ) throws(CommandError) -> [UInt8] {
@@ -113,7 +116,7 @@ enum HostCertificate {
       name: configuration.nodeName, hosts: (hosts + machineHosts(configuration)).withoutRepeats, days: days, by: files)
   }
 
-  /// A new certificate, followed by its key, from the authority among a host's files.
+  /// Issues a certificate from the authority in `files`, and returns it followed by its private key.
   static func issue(name: String, hosts: [PeerAddress.Host], days: Int, by files: [HostFile: [UInt8]])
     throws(CommandError) -> [UInt8]
   {
@@ -130,7 +133,7 @@ enum HostCertificate {
 }
 
 extension CertificateChain {
-  /// Whether it is from one of the authorities in a file's contents.
+  /// Returns whether the chain was issued by one of `authorities`, which is the contents of a PEM file.
   func isIssued(by authorities: [UInt8]?) -> Bool {
     (try? verify(by: try CertificateChain(authorities ?? [], named: ""))) != nil
   }

@@ -2,17 +2,18 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The places of the files of `kvctl init` on this host: `/etc/kvnode.conf.d`, and `/etc/kvnode`, whose group is the node's.
+/// Reads and writes the files that `kvctl init` manages on this host. They are stored in `/etc/kvnode.conf.d` and in
+/// `/etc/kvnode`, which belongs to the node's group.
 struct HostDirectory: Sendable {
   private static let bytesMax = 1 << 20
-  /// As kvnode.service has it.
+  /// Must match the state directory in kvnode.service.
   private static let statePath = "/var/lib/kvnode-state"
 
-  /// The configuration's main file.
+  /// The path of the main configuration file.
   let main: String
   private let name: String?
 
-  /// Those beside the configuration that the options name.
+  /// Locates the directories next to the configuration file that `option` names. Fails unless they are writable.
   init(_ option: ConfigurationOption) throws(CommandError) {
     name = option.name
     main =
@@ -35,7 +36,7 @@ struct HostDirectory: Sendable {
 
   func path(of file: HostFile) -> String { "\(file.isDropIn ? dropIns : keys)/\(file.rawValue)" }
 
-  /// The contents of those that are there.
+  /// Returns the contents of each `HostFile` that exists.
   func read() throws(CommandError) -> [HostFile: [UInt8]] {
     var files: [HostFile: [UInt8]] = [:]
     for file in HostFile.allCases {
@@ -46,7 +47,7 @@ struct HostDirectory: Sendable {
     return files
   }
 
-  /// The files of the configuration, by path.
+  /// Returns the contents of all configuration files, by path.
   func texts() throws(CommandError) -> [String: [UInt8]] {
     let files = try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
       try ConfigurationFiles(named: name == nil ? nil : main).read()
@@ -54,21 +55,22 @@ struct HostDirectory: Sendable {
     return Dictionary(files.map { ($0.name, $0.contents) }) { $1 }
   }
 
-  /// The configuration that this host has, or would have with these files.
+  /// Returns the configuration that this host would have after writing `files`, by default its current one.
   func configuration(with files: [HostFile: [UInt8]] = [:]) throws(CommandError) -> Configuration {
     try configuration(of: try texts().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
   }
 
-  /// What these texts say.
+  /// Parses the given configuration files, which are keyed by path.
   func configuration(of texts: [String: [UInt8]]) throws(CommandError) -> Configuration {
-    // The main file's name is the beginning of all others, so it comes first.
+    // The main file's path is a prefix of all the others, so it sorts first.
     let all = texts.sorted { $0.key < $1.key }.map { (name: $0, contents: $1) }
     return try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
       try Configuration.parse(files: all, hostName: Process.hostName, isNode: false).configuration
     }
   }
 
-  /// Keeps other commands from changing the files while the result lives.
+  /// Takes the lock that prevents other commands from changing the files. The lock is held until the returned file is
+  /// closed.
   func lock() throws(CommandError) -> File {
     let file = try CommandError.naming(keys) { () throws(SystemError) in try File(path: keys) }
     guard try CommandError.naming(keys, { () throws(SystemError) in try file.lock() }) else {
@@ -77,8 +79,8 @@ struct HostDirectory: Sendable {
     return file
   }
 
-  /// Keeps other backups and restores from running while the result lives. It is not the lock of `kvctl host`: a copy that takes
-  /// hours must not keep a lost host from being replaced.
+  /// Takes the lock that excludes other backups and restores, until the returned file is closed. It is separate from
+  /// the lock of `kvctl host`, because a copy that takes hours must not block the replacement of a lost host.
   func lockForBackup() throws(CommandError) -> File {
     let file = try CommandError.naming(dropIns) { () throws(SystemError) in try File(path: dropIns) }
     guard try CommandError.naming(dropIns, { () throws(SystemError) in try file.lock() }) else {
@@ -91,7 +93,7 @@ struct HostDirectory: Sendable {
     try Self.write(contents, as: file.rawValue, in: file.isDropIn ? dropIns : keys, for: file.readers)
   }
 
-  /// Replaces a file of the configuration.
+  /// Atomically replaces the configuration file at `path`, and preserves whether it is world-readable.
   func write(_ contents: [UInt8], at path: String) throws(CommandError) {
     let slash = path.lastIndex(of: "/") ?? path.startIndex
     let isOpen = (try? File.status(ofPath: path))?.isReadableByAll ?? true
@@ -100,7 +102,7 @@ struct HostDirectory: Sendable {
       ownedLike: keys)
   }
 
-  /// Tells the package's service that its stores have changed on purpose.
+  /// Records for the packaged service that its stores were changed deliberately.
   func forgetStores() throws(CommandError) {
     guard isStandard, Process.resolvedPath(Self.statePath) != nil else { return }
     try CommandError.naming(Self.statePath) { () throws(SystemError) in
@@ -115,7 +117,7 @@ struct HostDirectory: Sendable {
     }
   }
 
-  /// Replaces a file at once and durably. It has its owner and mode before it has its contents.
+  /// Replaces a file atomically and durably. The owner and mode are set before the contents are written.
   static func write(
     _ contents: [UInt8], as name: String, in path: String, for readers: HostFile.Readers, ownedLike owner: String? = nil
   ) throws(CommandError) {

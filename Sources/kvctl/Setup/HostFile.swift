@@ -1,32 +1,33 @@
 import KVCore
 import KVLinux
 
-/// A file that `kvctl init` gives a host. They are written in this order, so that a host is closed before it has a list of hosts,
-/// and a file is there before a setting names it.
+/// A file that `kvctl init` installs on a host. The files are written in the order of the cases, so that access is
+/// restricted before the host has a list of hosts, and each file exists before a setting refers to it.
 enum HostFile: String, CaseIterable, Sendable {
   case identifier = "cluster-id"
   case authority = "authority.pem"
   case authorityKey = "authority.key"
   case names
-  /// With its key in the same file, so that one rename renews both.
+  /// The host's certificate and its private key, in one file so that a single rename renews both.
   case certificate = "host.pem"
   case sites = "sites.pem"
   case rootToken = "root.token"
   case tokens
-  /// The secret of the key `admin`, before and after the cluster has taken it. It stays on the host that made it.
+  /// The secret of the access key `admin`, before and after the cluster has accepted that key. The secret stays on the
+  /// host that generated it.
   case pendingAdminToken = "admin.token.new"
   case adminToken = "admin.token"
   case hostSettings = "host.conf"
   case nameSettings = "names.conf"
   case accessSettings = "access.conf"
   case list = "cluster.conf"
-  /// As `ConfigurationFiles.offerName`.
+  /// Must match `ConfigurationFiles.offerName`.
   case offer = "offer.sealed"
 
   /// Who may read a file.
   enum Readers { case all, node, root }
 
-  /// Those that are the same on all hosts, and so travel in bundles.
+  /// The files that are identical on all hosts, and are therefore sent in bundles.
   static let shared: [HostFile] = [
     .authority, .authorityKey, .names, .sites, .rootToken, .tokens, .accessSettings, .list,
   ]
@@ -51,7 +52,8 @@ extension [UInt8] {
 
   private static let revisionOpening = ConfigurationFiles.revisionOpening
 
-  /// Of two versions of a text file, the one with the higher number in this comment is the later one.
+  /// The number in the file's revision comment, or 0 if there is none. Of two versions of a file, the one with the
+  /// higher number is newer.
   var revision: Int {
     let line = TextFile.lines(of: self).first { $0.starts(with: Self.revisionOpening.utf8) }
     return line.flatMap { UInt32(String(decoding: $0.dropFirst(Self.revisionOpening.count), as: UTF8.self)) }.map(
@@ -69,11 +71,11 @@ extension [UInt8] {
     return Array(lines.joined(separator: "\n".utf8))
   }
 
-  /// The beginning of a file in PEM, up to the end of its first certificate.
+  /// The contents of a PEM file up to the end of its first certificate.
   var firstCertificate: [UInt8] {
     firstRange(of: "-----END CERTIFICATE-----".utf8).map { self[..<$0.upperBound] + "\n".utf8 }.map(Array.init) ?? self
   }
 
-  /// A text file with these lines.
+  /// Creates the contents of a text file, with a newline after each line.
   init(lines: [String]) { self = Array(lines.map { "\($0)\n" }.joined().utf8) }
 }

@@ -2,14 +2,14 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// New addresses for hosts that keep their names and their disks. The layout knows hosts by name, so no value moves: each host only
-/// gets the new list, and a certificate for its new address.
+/// Changes the addresses of hosts that keep their names and disks. The layout identifies hosts by name, so no values
+/// move: each host only receives the new list, and a certificate for its new address.
 struct HostMove {
   private static let patience = Duration.seconds(120)
 
   /// All hosts in their order, with the new addresses.
   let peers: [Peer]
-  /// Those whose addresses differ from the listed ones.
+  /// The hosts whose new addresses differ from the listed ones.
   let moved: [Peer]
 
   /// `named` are the hosts with their new addresses. They keep their weights and zones.
@@ -35,14 +35,15 @@ struct HostMove {
     listed.count == wished.count && zip(listed, wished).allSatisfy { $0.moved(to: $1.address) == $1 }
   }
 
-  /// The command line that gives these hosts their addresses.
+  /// Returns the `kvctl host move` command line that changes the addresses in `listed` to those in `peers`.
   static func command(_ peers: [Peer], among listed: [Peer]) -> String {
     let changed = peers.filter { peer in !listed.contains { $0.name == peer.name && $0.address == peer.address } }
     let hosts = changed.map { ClusterList.line(Peer(name: $0.name, address: $0.address)) }
     return (["kvctl", "host", "move"] + hosts + (listed.count > 1 ? ["--ssh"] : [])).commandLine
   }
 
-  /// Shows the plan, has it confirmed, and carries it out. This host's list changes last, so a run that broke off can be repeated.
+  /// Prints the plan, asks for confirmation, and carries it out. This host's list changes last, so an interrupted run
+  /// can be repeated.
   func run(as member: Membership, shell: RemoteShell?, isDryRun: Bool, asks: Bool) throws(CommandError) {
     let output = try StandardOutput()
     let (own, list) = (member.configuration.nodeName, member.list.moving(moved))
@@ -66,7 +67,8 @@ struct HostMove {
     try output.write("All hosts answer at their addresses. Clients that use an old address need the new one.\n")
   }
 
-  /// ssh proves the other hosts' addresses, since each host refuses a bundle that is for another. This checks this host's.
+  /// Checks that the hosts would accept each other, and that this machine has its new address. The other hosts'
+  /// addresses are verified through ssh, because each host refuses a bundle addressed to another.
   private func check(_ planned: Configuration) throws(CommandError) {
     try checkAccess(planned)
     guard let own = moved.first(where: { $0.name == planned.nodeName }), !OwnHost.isOwn(own.address.host),

@@ -4,19 +4,20 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// What `kvctl reset` erases on this host. After a run that broke off, the node is disabled and refuses the half-erased stores.
+/// Erases this host's stores and cluster files for `kvctl reset`. After an interrupted run, the node is disabled and
+/// refuses to open the half-erased stores.
 struct HostReset {
   let configuration: Configuration
   private let directory: HostDirectory
   private let files: [HostFile]
-  /// The data directory comes first.
+  /// The paths of the stores to erase, starting with the data directory.
   private var stores: [String] = []
 
-  /// `patterns` name disks beside those of the configuration.
+  /// Finds the stores and files to erase. `patterns` name disks in addition to the configured ones.
   init(_ directory: HostDirectory, patterns: [String]) throws(CommandError) {
     let present = try directory.read()
     (self.directory, configuration) = (directory, try directory.configuration())
-    // Without the identifier, files of the same names are the administrator's.
+    // Without the cluster identifier, files with these names belong to the administrator.
     files = present[.identifier] == nil ? [] : HostFile.allCases.filter { present[$0] != nil }
     let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
     if let pattern = patterns.first(where: { mounts.disks(matching: [$0]).isEmpty }) {
@@ -30,7 +31,7 @@ struct HostReset {
     }
   }
 
-  /// What goes, for people.
+  /// A description for the user of everything that will be erased.
   var plan: [String] {
     let erased = stores.map { path in
       let amount = (try? StoreCensus(at: path).summary) ?? "cannot be counted"
@@ -42,12 +43,12 @@ struct HostReset {
       + files.map { "  \(directory.path(of: $0))" } + (others.isEmpty ? [] : [caution])
   }
 
-  /// Returns the last line for people.
+  /// Stops the node, erases the stores and files, and returns the final message for the user.
   func run() throws(CommandError) -> String {
     let lock = try directory.lock()
     try Service.stop.run()
     let replacements = try stores.map(HostStores.replacement)
-    // No node may find some of its stores whole and others empty.
+    // Mark all stores before emptying any, so that a node never finds some intact and others empty.
     for step in [StoreReplacement.begin, StoreReplacement.empty] {
       for (path, replacement) in zip(stores, replacements) { try CommandError.naming(path, step(replacement)) }
     }

@@ -3,19 +3,20 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// What a bundle changes on this host. All checks come before the first change, and a second run finds nothing to write.
+/// Plans and applies the changes that a bundle makes on this host. All checks run before the first change, and a second
+/// run finds nothing to write.
 struct Installation {
   private let bundle: Bundle
   private let directory: HostDirectory
   private let present: [HostFile: [UInt8]]
   private var written: [HostFile: [UInt8]] = [:]
-  /// What a new certificate is for; nil if the host needs none.
+  /// The names and addresses for a new certificate, or nil if the host needs none.
   private var certified: [PeerAddress.Host]?
   private var service = Service.reload
   /// Nil if the host's disks stay as they are.
   private var disks: DiskChecks?
 
-  /// The files that the host has afterwards.
+  /// The host's files after the installation.
   private var files: [HostFile: [UInt8]] { present.merging(written) { $1 } }
 
   private init(_ bundle: Bundle, _ directory: HostDirectory) throws(CommandError) {
@@ -29,12 +30,14 @@ struct Installation {
     try checks.check(configuration, written)
     try chooseCertificate(configuration)
     if bundle.purpose == .catchUp { service = .reloadIfRunning }
-    // Settings that were made for the cluster, such as DataDirectory=, may need a restart. It is due until the host has a layout.
+    // Settings made for the cluster, such as DataDirectory=, may need a restart, so every run restarts the node until
+    // the host has a layout.
     if bundle.purpose.isFirst, present[.list] == nil || configuration.layoutHosts == nil { service = .start }
     if written[.hostSettings] != nil { disks = try DiskChecks(bundle, configuration, directory) }
   }
 
-  /// Carries a bundle out, or only says what that would do. Returns the lines for people; those with a file's contents are indented.
+  /// Installs a bundle or, in a dry run, only describes the changes. Returns messages for the user, in which lines that
+  /// show a file's contents are indented.
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
     let lock = try directory.lock()
     let lines: [String]
@@ -49,11 +52,13 @@ struct Installation {
     return lines
   }
 
-  /// The list and the names follow the sender. Of all other files a host keeps its own: no bundle brings a revoked token back.
+  /// Decides which files to write. The list of hosts and the certificate names follow the sender, and site certificates
+  /// are merged. Unless it is being rekeyed, a host keeps all its other files, so that no bundle restores a revoked
+  /// access key.
   private mutating func chooseFiles() throws(CommandError) {
     let isRekeyed = bundle.purpose == .rekey || takesKeys
     for (file, contents) in bundle.files where present[file] != contents {
-      // An authority without its key is left from a run that broke off.
+      // An authority without its private key is left over from an interrupted run.
       let isUnfinished = file == .authority && present[.authorityKey] == nil && present[.list] == nil
       let follows = [.list, .names].contains(file) && contents.revision >= present[file]?.revision ?? 0
       let isKey = isRekeyed && [.authority, .authorityKey, .rootToken].contains(file)
@@ -78,8 +83,9 @@ struct Installation {
     if !forgotten.isEmpty { written[.hostSettings] = SettingsEdit.appending(forgotten, in: "Node", to: settings) }
   }
 
-  /// Whether the host is put back into a cluster whose authority is no older than its own. It may have been down when that was
-  /// replaced. A dry run has no keys.
+  /// Whether the host adopts the bundle's authority and root's access key, because it rejoins a cluster whose authority
+  /// is no older than its own. The host may have been down when the authority was replaced. False if the secrets are
+  /// omitted, as in a remote dry run.
   private var takesKeys: Bool {
     guard bundle.purpose == .enter, bundle.files[.authorityKey]?.isEmpty == false, let sent = bundle.files[.authority],
       let later = try? CertificateChain(sent, named: ""),
@@ -129,7 +135,8 @@ struct Installation {
     try service.run()
   }
 
-  /// The identifier goes last: until then the command can be repeated.
+  /// Stops the node and removes the cluster's files. The identifier is removed last, so an interrupted run can be
+  /// repeated.
   private func leave() throws(CommandError) {
     guard present[.identifier] != nil else { return }
     try Service.stop.run()
@@ -171,7 +178,7 @@ struct Installation {
 }
 
 extension Configuration {
-  /// The hosts that this host's data directory knows as its cluster; nil if it was never in one.
+  /// The hosts in the layout stored in this host's data directory, or nil if the host was never in a cluster.
   var layoutHosts: Set<String>? {
     let found = (try? LayoutFile.found(inDataDirectory: dataDirectory)) ?? nil
     return found?.contents.record.known.map { Set($0.members.map(\.host)) }

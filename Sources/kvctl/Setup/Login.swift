@@ -3,21 +3,22 @@ import KVLinux
 
 /// One way to reach root on another host with ssh.
 struct Login: Equatable, Sendable {
-  /// The command that ssh runs under; empty for this process's user.
+  /// The command prefix that runs ssh as another user, or empty to run it as this process's user.
   let launcher: [String]
   let user: String
-  /// The host's address, or its name if ssh has an entry for that.
+  /// The host's address, or its name if ssh's configuration has an entry for the name.
   let host: String
-  /// Where that leads.
+  /// The address that ssh connects to.
   let address: String
   /// Whether ssh may ask for a password, or about an unknown host key.
   var isInteractive = true
-  /// For sudo on the host.
+  /// The password for sudo on the remote host.
   var password: String?
 
   var name: String { "\(user)@\(host)" }
 
-  /// The command line that runs kvctl there. A shell reads `words`, so they must be fixed ones.
+  /// Returns the command line that runs kvctl on the remote host. The remote shell interprets `words`, so they must be
+  /// constants.
   func command(_ words: String) -> [String] {
     let sudo = user == "root" ? "" : password == nil ? "sudo -n " : "sudo -k -S -p '' "
     let options =
@@ -26,10 +27,10 @@ struct Login: Equatable, Sendable {
     return launcher + ["ssh", "-T"] + options.flatMap { ["-o", $0] } + ["--", name, "\(sudo)kvctl \(words)"]
   }
 
-  /// What comes before the command's own input.
+  /// The bytes to send before the command's own input: the password for sudo, if there is one.
   var preamble: [UInt8] { password.map { [UInt8](lines: [$0]) } ?? [] }
 
-  /// The ways to try, in order. Without a `user`, these are the one that ssh's configuration names, and root.
+  /// Returns the logins to try, in order. If `user` is nil, they use the user from ssh's configuration and root.
   static func candidates(for peer: Peer, user: String?) -> [Login] {
     let (launcher, address) = (SudoCaller.launcher, "\(peer.address.host)")
     let entry = SSHSettings(of: peer.name, launcher)
@@ -44,7 +45,7 @@ struct Login: Equatable, Sendable {
   }
 }
 
-/// What ssh's configuration says about a host (`ssh -G`); nothing if ssh does not tell.
+/// The effective ssh configuration for a host, from `ssh -G`. Empty if that command fails.
 private struct SSHSettings {
   private(set) var values: [String: String] = [:]
 
@@ -60,12 +61,12 @@ private struct SSHSettings {
   }
 }
 
-/// The user who has called sudo. The keys, the agent and the `Host` entries are usually theirs, not root's.
+/// The user who invoked sudo. The ssh keys, the agent and the `Host` entries usually belong to that user, not to root.
 enum SudoCaller {
   private static let agentVariable = "SSH_AUTH_SOCK"
   private static let ancestorsMax = 8
 
-  /// The beginning of a command that runs as that user; empty without sudo.
+  /// The command prefix that runs a program as the user who invoked sudo, or empty without sudo.
   static var launcher: [String] {
     guard Process.isRoot, let user = Process.environment("SUDO_UID").flatMap({ UInt32($0) }), user != 0,
       let group = Process.environment("SUDO_GID").flatMap({ UInt32($0) })
@@ -73,7 +74,8 @@ enum SudoCaller {
     return ["setpriv", "--reuid=\(user)", "--regid=\(group)", "--init-groups", "env"] + [agent].compactMap(\.self)
   }
 
-  /// sudo removes the variable, and its own process still has it.
+  /// The `SSH_AUTH_SOCK=…` entry from the environment of this process or its nearest ancestor that has one. sudo
+  /// removes the variable for its child, but its own process still has it.
   private static var agent: String? {
     let read = { (path: String) in (try? File(path: path).contents(bytesMax: 4 << 20)) ?? [] }
     let processes = sequence(first: "self") { process in
@@ -90,6 +92,6 @@ enum SudoCaller {
 }
 
 extension Array where Element: Equatable {
-  /// Each element at its first place.
+  /// The elements in order, with only the first occurrence of each.
   var withoutRepeats: [Element] { enumerated().filter { !self[..<$0].contains($1) }.map(\.element) }
 }

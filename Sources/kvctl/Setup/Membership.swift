@@ -2,7 +2,8 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// This host as one of a cluster that `kvctl init` has made.
+/// This host's files and configuration as a member of a cluster created by `kvctl init`. Commands that change the
+/// cluster start from this state.
 struct Membership: Sendable {
   let directory: HostDirectory
   let cluster: String
@@ -24,10 +25,10 @@ struct Membership: Sendable {
 
   func peer(named name: String) -> Peer? { configuration.peers.first { $0.name == name } }
 
-  /// The hosts in order, but this one first.
+  /// The hosts in their listed order, except that this host comes first.
   var ownFirst: [Peer] { configuration.peers.putting(first: configuration.nodeName) }
 
-  /// What a host's node says of itself.
+  /// Requests the status of the node on `peer`.
   func answer(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
     let nodes = try nodes()
     return try Runtime.value {
@@ -39,23 +40,23 @@ struct Membership: Sendable {
     if case .down(_, let code, _) = try answer(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
   }
 
-  /// A bundle for that host with some of the cluster's files.
+  /// Returns a delivery for `peer` whose bundle contains `files`.
   func delivery(_ purpose: Bundle.Purpose, to peer: Peer, _ files: [HostFile: [UInt8]]) -> Rollout.Delivery {
     (peer, Bundle(purpose: purpose, cluster: cluster, host: peer.name, files: files))
   }
 
-  /// The cluster's hosts, to be asked with root's token whatever the environment names.
+  /// Returns the cluster's nodes, set up to use root's access key regardless of the environment.
   func nodes() throws(CommandError) -> Nodes {
     Nodes(configuration, named: [], manner: try RootToken.manner(configuration))
   }
 
-  /// What the hosts say now.
+  /// Requests the current status of the cluster.
   func report() throws(CommandError) -> ClusterReport {
     let question = ClusterQuestion(nodes: try nodes())
     return try Runtime.value { await question.report() }
   }
 
-  /// Returns once the listed hosts, and no others, have all values. Fails if nothing changes for so long.
+  /// Waits until the listed hosts, and no others, hold all values. Fails if there is no progress for `patience`.
   func awaitSettling(patience: Duration) throws(CommandError) {
     let wait = SettlingWait(question: ClusterQuestion(nodes: try nodes()))
     let listed = Set(configuration.peers.filter { $0.weight > 0 }.map(\.name))
@@ -76,6 +77,6 @@ struct Membership: Sendable {
 }
 
 extension [Peer] {
-  /// In their order, but that host first.
+  /// Returns the hosts in order, with the one called `name` moved to the front.
   func putting(first name: String) -> [Peer] { filter { $0.name == name } + filter { $0.name != name } }
 }

@@ -3,19 +3,22 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// What a host offers to those that have missed a change: the files that change after `kvctl init`. The node serves it, sealed
-/// with a secret that only root has on each host. So no client can read the keys in it, and no node can write another host's files.
+/// The files that change after `kvctl init`, which each host offers to hosts that have missed a change.
+///
+/// The node serves the offer, sealed with a secret that only root has on each host. Clients therefore cannot read the
+/// private keys in it, and a node cannot write another host's files.
 struct Offer: Equatable {
   private static let kinds: [HostFile] = [.names, .sites, .list]
-  /// Each host offers what it has got, so a few are enough.
+  /// The maximum number of hosts to query. A few suffice, because each host also offers the changes that it has
+  /// received.
   private static let askedMax = 8
 
   private(set) var files: [HostFile: [UInt8]]
 
-  /// Of all files of a host.
+  /// Creates an offer from a host's files, keeping only the kinds that are offered.
   init(of files: [HostFile: [UInt8]]) { self.files = files.filter { Self.kinds.contains($0.key) } }
 
-  /// Nil unless a host with the same keys as in `own` has sealed it.
+  /// Opens a sealed offer. Returns nil unless it was sealed with the same secrets as those in `own`.
   init?(sealed: [UInt8], _ own: [HostFile: [UInt8]]) {
     guard let bytes = Self.seal(own).open(sealed), let bundle = try? Bundle(parsing: bytes) else { return nil }
     self.init(of: bundle.files)
@@ -25,12 +28,13 @@ struct Offer: Equatable {
     Self.seal(own).close(Bundle(purpose: .update, cluster: bundle.cluster, host: bundle.host, files: files).bytes)
   }
 
-  /// An open cluster has no authority.
+  /// Derives the seal from the cluster identifier and the authority's private key. An open cluster has no authority,
+  /// and uses the identifier alone.
   private static func seal(_ own: [HostFile: [UInt8]]) -> Seal {
     Seal(secret: (own[.identifier] ?? []) + (own[.authorityKey] ?? []))
   }
 
-  /// Takes what is later in another.
+  /// Adopts the files of `other` that have a later revision, and merges the site certificates.
   mutating func merge(_ other: Offer) {
     for (file, contents) in other.files where files[file] != contents {
       if file == .sites {
@@ -41,7 +45,7 @@ struct Offer: Equatable {
     }
   }
 
-  /// Installs what other hosts have and this one lacks. Returns the lines for people.
+  /// Fetches the offers of other hosts and installs the changes that this host lacks. Returns messages for the user.
   static func catchUp(_ member: Membership, isDryRun: Bool) throws(CommandError) -> [String] {
     let (nodes, own) = (try member.nodes().impatient, member.configuration.nodeName)
     let others = Array(nodes.all.filter { $0.name != own }.shuffled().prefix(askedMax))
@@ -67,7 +71,7 @@ struct Offer: Equatable {
     return lines
   }
 
-  /// Empty if the host has none, or is of an earlier release.
+  /// Fetches a host's sealed offer. Returns no bytes if the host has none, or runs an earlier release.
   private static func fetch(from endpoint: Endpoint, _ limits: Limits) async throws(CommandError) -> [UInt8] {
     let connection = try await NodeConnection.open([endpoint], limits, subject: "BUNDLE")
     let answer = try await connection.ask(

@@ -3,12 +3,13 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// A connection to another host's port that has failed. A host reports these in a dry run, each as a line.
+/// A failed attempt to connect to a host's port. In a dry run, each host reports its failed attempts, one per line.
 struct PortProbe: Equatable, Sendable {
   private static let words = ": cannot connect to "
 
+  /// The reason why the connection failed.
   enum Reason: Equatable, Sendable, CustomStringConvertible {
-    /// The port may be open, with no node behind it yet.
+    /// The firewall may allow the port, although no node listens on it yet.
     case refused
     case other(String)
 
@@ -34,7 +35,7 @@ struct PortProbe: Equatable, Sendable {
       reason: rest[1] == Reason.refused.description ? .refused : .other(String(rest[1])))
   }
 
-  /// Connects to all listed hosts, this one included.
+  /// Connects to all listed hosts, including this one, and returns the attempts that failed.
   static func failures(_ configuration: Configuration) throws(CommandError) -> [PortProbe] {
     try Runtime.value {
       await configuration.peers.concurrentMap(on: IOExecutor.current) { peer -> PortProbe? in

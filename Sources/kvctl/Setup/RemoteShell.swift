@@ -3,31 +3,31 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// Root's kvctl on the other hosts, reached through ssh. It remembers which login works for each.
+/// Runs kvctl as root on other hosts through ssh, and remembers which login works for each host.
 final class RemoteShell: Sendable {
-  /// Runs a command line with that input.
+  /// A function that runs `command` with `input` as its standard input.
   typealias Start = (_ command: [String], _ input: [UInt8]) throws(SystemError) -> ChildProcess
 
-  /// The exit status of ssh itself, and of a shell that does not find the command.
+  /// The exit statuses for a failure of ssh itself, and for a shell that cannot find the command.
   private static let (sshFailure, notFound) = (255, 127)
   private static let passwordAttemptsMax = 3
 
   private let user: String?
   private let known = Mutex<[PeerAddress: Login]>([:])
-  /// The last one that sudo has taken. Its lock also keeps questions at the terminal apart.
+  /// The last password that sudo accepted. The lock also serializes the password prompts at the terminal.
   private let password = Mutex<String?>(nil)
 
-  /// Without a user, it is root or the one that ssh's configuration names.
+  /// If `user` is nil, logins use root or the user from ssh's configuration.
   init(user: String?) { self.user = user }
 
-  /// Runs `kvctl WORDS` there, and fails unless it succeeds. ssh also ends with 0 if a forced command has run in its place,
-  /// so `isAnswer` must find kvctl's own words.
+  /// Runs `kvctl WORDS` on `peer`, and throws unless it succeeds. ssh also exits with 0 if a forced command ran
+  /// instead, so `isAnswer` must recognize kvctl's own output.
   func run(
     _ words: String, at peer: Peer, input: [UInt8], isAnswer: (ChildProcess) -> Bool, start: Start
   ) throws(CommandError) -> ChildProcess {
     var failures: [CommandError] = []
     for var login in known.withLock({ $0[peer.address] }).map({ [$0] }) ?? attempts(for: peer) {
-      // Only a question of ssh's can change its refusal.
+      // An interactive attempt can only help if ssh itself refused all earlier attempts.
       if login.isInteractive, failures.contains(where: { $0.status != .unreachable }) { break }
       func attempt() throws(CommandError) -> ChildProcess {
         try CommandError.naming("ssh \(login.name)") { () throws(SystemError) in
@@ -54,8 +54,8 @@ final class RemoteShell: Sendable {
       failures.map(\.message).withoutRepeats.joined(separator: "\n"))
   }
 
-  /// Logs in once, so that ssh and sudo can ask their questions while no other host does. Returns whether later logins need no
-  /// question, unlike those with a password for ssh.
+  /// Logs in once, so that ssh and sudo can prompt the user for one host at a time. Returns whether later logins work
+  /// without a prompt, which is not the case if ssh needs a password.
   func logIn(at peer: Peer) throws(CommandError) -> Bool {
     let start: Start = { command, input throws(SystemError) in
       try ChildProcess(running: command, input: input, within: .seconds(600))
@@ -71,7 +71,8 @@ final class RemoteShell: Sendable {
     return true
   }
 
-  /// Of several, none may ask anything until all have failed.
+  /// Returns the logins to try for `peer`. If there are several, all are tried non-interactively before the first may
+  /// prompt.
   private func attempts(for peer: Peer) -> [Login] {
     let candidates = Login.candidates(for: peer, user: user)
     guard candidates.count > 1 else { return candidates }
@@ -83,7 +84,8 @@ final class RemoteShell: Sendable {
     return silent + candidates.prefix(Terminal.isPresent ? 1 : 0)
   }
 
-  /// Each is tried alone first: sudo would take the lines that follow a wrong one for further passwords.
+  /// Returns a password that sudo accepts for `login`, trying the last accepted one before prompting. Each password is
+  /// tested without further input, because sudo would read the lines after a wrong password as more passwords.
   private func password(for login: Login) throws(CommandError) -> String {
     try password.withLock { last throws(CommandError) in
       var (trial, complaint) = (login, "")
@@ -125,7 +127,8 @@ extension ChildProcess {
   private static let complaintLinesMax = 3
   private static let opening = "kvctl: "
 
-  /// The end of what it wrote to standard error, or else to standard output, in one line.
+  /// The last lines of the process's standard error and standard output, joined into one line. If kvctl reported
+  /// errors, only those are included.
   var complaint: String {
     let texts = [errors, output].map {
       TextFile.lines(of: $0).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
@@ -139,7 +142,7 @@ extension ChildProcess {
     status != 0 && status != 255 && errors.settingLines.contains { $0.hasPrefix(Self.opening) }
   }
 
-  /// sudo's messages are translated, so only their beginnings are known.
+  /// Whether sudo could not find kvctl. Only the prefix is matched, because sudo's messages are localized.
   fileprivate var lacksKvctl: Bool { errors.settingLines.contains { $0.hasPrefix("sudo: kvctl: ") } }
 
   fileprivate var lacksPassword: Bool {

@@ -7,15 +7,16 @@ struct Renewal {
   let member: Membership
   /// The hosts that get a certificate, this one first.
   let peers: [Peer]
-  /// The file `names`.
+  /// The contents of the file `names`.
   let names: [UInt8]
   let days: Int
 
-  /// With the authority that there is.
+  /// The steps that renew the certificates with the existing authority.
   var steps: [[Rollout.Delivery]] { [step(.renew, [.names: names])] }
 
-  /// With another authority and another token for root, so that the keys on a stolen disk are worthless. This host is the first to
-  /// trust the new authority and the last to distrust the old one: after a run that broke off, its file has all that are in use.
+  /// Returns the steps that also replace the authority and root's access key, which makes the secrets on a stolen disk
+  /// worthless. This host is the first to trust the new authority and the last to distrust the old one, so after an
+  /// interrupted run its file lists all authorities in use.
   func stepsToNewAuthority() throws(CommandError) -> [[Rollout.Delivery]] {
     let pair = try HostCertificate.newAuthority(named: "kvnode cluster \(Bundle.newIdentifier().prefix(8))")
     let both = pair.certificate + (member.files[.authority] ?? [])
@@ -32,8 +33,9 @@ struct Renewal {
     }
   }
 
-  /// Renews this host's certificate with the same names if that is due, and returns a line for people. It needs no other host, and
-  /// no reload: the node notices the file. A certificate from another authority is not kvctl's to renew.
+  /// Renews this host's certificate with the same names if renewal is due, and returns a message for the user. This
+  /// needs no other host and no reload, because the node detects the changed file. A certificate from another authority
+  /// is left alone.
   static func renewIfDue(_ directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> String? {
     let (files, now) = (try directory.read(), TLSContext.wallClock())
     guard files[.identifier] != nil, let contents = files[.certificate], let trusted = files[.authority] else {

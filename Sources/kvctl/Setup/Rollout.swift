@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Brings bundles to their hosts: to this one directly, and to the others through ssh or as files.
+/// Delivers bundles to their hosts: directly to this host, and through ssh or as files to the others.
 final class Rollout {
   /// A bundle and its host.
   typealias Delivery = (peer: Peer, bundle: Bundle)
@@ -13,26 +13,28 @@ final class Rollout {
   let ownName: String
   /// The hosts that are down, and are left out.
   private(set) var absent: [String] = []
-  /// The new hosts that have used their bundles from an earlier run, and so get none.
+  /// The new hosts that have already joined with their bundles from an earlier run, and therefore get no new bundle
+  /// file.
   var joined: Set<String> = []
   private let directory: HostDirectory
-  /// Nil without ssh.
+  /// Nil if bundles are written to files instead of being sent through ssh.
   private let shell: RemoteShell?
-  /// Nil if there is no cluster yet: then all hosts are needed.
+  /// Nil if there is no cluster yet, in which case all hosts must be reachable.
   private let member: Membership?
 
   init(directory: HostDirectory, ownName: String, shell: RemoteShell?) {
     (self.directory, self.ownName, self.shell, member) = (directory, ownName, shell, nil)
   }
 
-  /// One that goes on without the hosts that are down.
+  /// Creates a rollout for an existing cluster, which skips the hosts that are down.
   init(_ member: Membership, shell: RemoteShell?) {
     (directory, ownName, self.shell, self.member) = (member.directory, member.configuration.nodeName, shell, member)
   }
 
   var usesSSH: Bool { shell != nil }
 
-  /// Asks all hosts that can be asked whether they would take their bundles, and returns what they would do.
+  /// Performs a dry run on every reachable host, and returns a description of the planned changes. Fails if a host
+  /// would refuse its bundle.
   func check(_ deliveries: [Delivery], showsContents: Bool = false) throws(CommandError) -> [String] {
     do throws(CommandError) {
       var lines: [String] = []
@@ -44,7 +46,7 @@ final class Rollout {
     }
   }
 
-  /// Fails unless most of these hosts can be reached. Otherwise the others could make a change that contradicts this one.
+  /// Fails unless a majority of `peers` is reachable. Otherwise the unreachable hosts could make a conflicting change.
   func checkMajority(of peers: [Peer]) throws(CommandError) {
     let lacking = peers.map(\.name).filter(absent.contains)
     guard !lacking.isEmpty, 2 * lacking.count >= peers.count else { return }
@@ -53,7 +55,7 @@ final class Rollout {
       "this needs most of the \(peers.count) hosts, and cannot reach \(lacking.listed)\nnothing was changed")
   }
 
-  /// Delivers them in order, and says what is done.
+  /// Delivers the bundles in order, and prints the result of each.
   func send(_ deliveries: [Delivery]) throws(CommandError) {
     try UnfinishedCommand.current(on: ownName).record(in: directory)
     for delivery in deliveries where !absent.contains(delivery.peer.name) {
@@ -75,7 +77,8 @@ final class Rollout {
   /// A line for each host that was left out.
   var catchingUp: [String] { absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." } }
 
-  /// A host is down only if its node is silent too. Otherwise it is ssh that needs mending.
+  /// Performs a dry run of one delivery, and records the host as absent if it is down. A host counts as down only if
+  /// its node does not respond either; otherwise ssh is at fault, and the error is thrown.
   private func ask(_ delivery: Delivery) throws(CommandError) -> [String] {
     do throws(CommandError) { return try deliver(delivery, isDryRun: true) } catch {
       guard error.status == .unreachable, !delivery.bundle.purpose.isFirst,
@@ -87,7 +90,7 @@ final class Rollout {
     }
   }
 
-  /// Fails if a new host and another cannot connect, although the port would be served.
+  /// Fails if a new host and another host cannot connect, unless the only cause is that no node listens on the port.
   private func checkPorts(_ failures: [PortProbe], _ deliveries: [Delivery]) throws(CommandError) {
     let new = Set(deliveries.filter(\.bundle.purpose.isFirst).map(\.peer.name))
     for failure in failures
@@ -125,7 +128,8 @@ final class Rollout {
     }
   }
 
-  /// The remote command has only fixed words, and the bundle is its standard input.
+  /// Runs `kvctl join` on `peer`, and returns its output. The remote command line is constant, and the bundle is passed
+  /// on standard input.
   private static func join(
     _ bundle: Bundle, at peer: Peer, by shell: RemoteShell, _ isDryRun: Bool
   ) throws(CommandError) -> [String] {

@@ -1,12 +1,12 @@
 import KVCore
 import KVLinux
 
-/// What systemd is asked to do with the node, or with a follower.
+/// An action that systemd performs on the service of the node or of a follower.
 enum Service {
   case start, reload, stop
-  /// A node that was stopped stays so.
+  /// Reloads the node only if it is running. A stopped node stays stopped.
   case reloadIfRunning
-  /// The follower with that name.
+  /// Starts or stops the follower with the given name.
   case startFollower(String), stopFollower(String)
 
   private static let units = ["kvnode.service", "kvnode.socket", "kvnode-admin.socket"]
