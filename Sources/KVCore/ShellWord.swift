@@ -1,4 +1,4 @@
-/// A word as it is typed in a shell.
+/// A string quoted, if necessary, so that a shell reads it as one word.
 package struct ShellWord: CustomStringConvertible {
   private static let plainCharacters = Set("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%_+=:,./-")
 

@@ -1,13 +1,15 @@
 import KVHTTP
 
-/// S3 and the rules about origins must agree on which URLs are presigned.
+/// Recognises presigned URLs. The S3 gateway and the cross-origin rules must agree on which URLs are presigned.
 extension HTTPTarget {
-  /// Whether it has a signature of AWS's. Of the query of another nothing is read, as it need not be one that S3 would take.
+  /// Whether the query has an AWS signature. The query is not decoded, because an unsigned one need not be valid for
+  /// S3.
   package var isSigned: Bool {
     hasParameter("X-Amz-Signature") || hasParameter("X-Amz-Algorithm") || isSignedByVersion2
   }
 
-  /// Whether it has a signature of version 2. Pages of the web may have one of these, such as `Expires=`, and not all.
+  /// Whether the query has a version 2 signature. All three parameters are required, because ordinary URLs may have one
+  /// of them, such as `Expires=`.
   package var isSignedByVersion2: Bool { ["AWSAccessKeyId", "Signature", "Expires"].allSatisfy(hasParameter) }
 
   private func hasParameter(_ name: String) -> Bool {

@@ -1,15 +1,13 @@
-/// Where a key falls: the first two bytes, big-endian, of MD5(key + LF), 0 through 65535. The first byte is its group.
+/// The unit of placement to which a key hashes: the first two bytes of MD5(key + LF) as a big-endian number, 0 through
+/// 65535. The first byte is the slot's group.
 package struct Slot: Hashable, Comparable, Sendable {
   private static var bits: Int { Geometry.slotHalfBits }
 
-  /// How many groups there are.
   package static var groupCount: Int { 1 << bits }
-  /// How many slots a group has.
   package static var countPerGroup: Int { 1 << bits }
-  /// How many slots there are.
+  /// The total number of slots.
   package static var count: Int { groupCount * countPerGroup }
 
-  /// The slot's number.
   package let number: Int
 
   /// Reads the slot from the first two bytes of a digest.
@@ -17,10 +15,10 @@ package struct Slot: Hashable, Comparable, Sendable {
     self.init(group: Int(digestByte0) & (Self.groupCount - 1), place: Int(digestByte1) & (Self.countPerGroup - 1))
   }
 
-  /// The slot at that place in a group.
+  /// Creates the slot at position `place` within a group.
   package init(group: Int, place: Int) { self.init(number: group << Self.bits | place) }
 
-  /// The slot of that number.
+  /// Traps unless `number` is in `0..<count`.
   package init(number: Int) {
     precondition((0..<Self.count).contains(number), "slots are numbered from 0 to \(Self.count - 1)")
     self.number = number
@@ -29,11 +27,10 @@ package struct Slot: Hashable, Comparable, Sendable {
   /// The slots of a group, in order.
   package static func all(inGroup group: Int) -> [Slot] { (0..<countPerGroup).map { Slot(group: group, place: $0) } }
 
-  /// The group that it moves with, whose values share a directory.
+  /// The slot's group. The slots of a group move together, and their values share a directory.
   package var group: Int { number >> Self.bits }
-  /// Its place in that group.
+  /// The slot's position within its group.
   package var place: Int { number & (Self.countPerGroup - 1) }
 
-  /// By number.
   package static func < (left: Slot, right: Slot) -> Bool { left.number < right.number }
 }

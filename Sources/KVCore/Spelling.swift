@@ -1,6 +1,7 @@
-/// The search for the name that a misspelt word was meant to be.
+/// Suggests the intended name for a misspelled word.
 package enum Spelling {
-  /// The name that needs the fewest edits, if they are no more than `editsMax` allows for that name.
+  /// Returns the name with the smallest edit distance from `word`, among those whose distance is within `editsMax` for
+  /// that name.
   package static func nearest(to word: String, among names: [String], editsMax: (String) -> Int) -> String? {
     let letters = Array(word)
     let near = names.compactMap { name -> (edits: Int, surplus: Int, name: String)? in

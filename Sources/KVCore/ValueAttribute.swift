@@ -1,20 +1,22 @@
 import KVHTTP
 
-/// What is known of a value beyond its bytes, as the extended attribute `user.kvnode` of its file holds it.
+/// A value's metadata, as stored in the extended attribute `user.kvnode` of its file.
 ///
-/// docs/internals/formats.md specifies the layout byte by byte. It has up to 63 bytes: up to 64, ext4 keeps an attribute inside
-/// an inode of 256 bytes; above, a further block is read for every value. Only that of a key with versions is longer.
+/// docs/internals/formats.md specifies the layout byte by byte. The attribute has at most 63 bytes unless the key is
+/// versioned. Up to 64 bytes, ext4 stores an attribute inside a 256-byte inode; a longer one costs an extra block read
+/// for every value.
 package struct ValueAttribute: Equatable, Sendable {
   /// The extended attribute's name (xattr(7)).
   package static let name = "user.kvnode"
-  /// What an old version has in its place. One file may be a key's value and its old version at once, each with a ballot of its own.
+  /// The attribute's name for an old version. One file can be a key's current value and an old version at the same
+  /// time, with a separate ballot for each.
   package static let oldVersionName = "user.kvnode.old"
-  /// The size of the encoded attribute, without a token and with one.
+  /// The size of the encoded attribute, without and with a `RequestToken`.
   package static let byteCount = 55
   package static let byteCountWithToken = 63
-  /// The same with the record of a version.
+  /// The maximum size, which includes a version record.
   package static let byteCountMax = byteCountWithToken + VersionRecord.bytesMax
-  /// The size that it had before values had ballots.
+  /// The size of the first format, which had no ballot.
   package static let firstByteCount = 34
 
   /// How many bytes the value has.
@@ -23,13 +25,13 @@ package struct ValueAttribute: Equatable, Sendable {
   package var committedAtNanoseconds: Int64
   /// The value's XXH3-128 checksum in canonical (big-endian) order: 16 bytes.
   package var checksum: ValueChecksum
-  /// Which upload the bytes came with.
+  /// The ID of the upload that supplied the bytes.
   package var upload: VersionID
-  /// At which ballot the disk has accepted it.
+  /// The ballot at which this disk accepted the value.
   package var ballot: Ballot
-  /// Whether the key was deleted: then the file has no bytes, and stands for none.
+  /// Whether the file is a tombstone: an empty file that records the deletion of the key.
   package var isDeletion: Bool
-  /// By what a request is recognised that comes once more, where the client has said it.
+  /// Identifies the write so that a retry is recognised; nil if the client sent no idempotency key.
   package var request: RequestToken?
   package var versionRecord: VersionRecord?
 
@@ -40,7 +42,6 @@ package struct ValueAttribute: Equatable, Sendable {
   private static let deletionFlag: UInt8 = 1 << 0
   private static let requestFlag: UInt8 = 1 << 1
 
-  /// An attribute for a value just staged.
   package init(
     valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, upload: VersionID, ballot: Ballot,
     isDeletion: Bool = false, request: RequestToken? = nil, versionRecord: VersionRecord? = nil
@@ -71,7 +72,7 @@ package struct ValueAttribute: Equatable, Sendable {
     return writer.bytes
   }
 
-  /// Reads an attribute, refusing what no release so far has written.
+  /// Decodes an attribute. Throws for any form that no release so far has written.
   package init(decoding bytes: [UInt8]) throws(ValueAttributeError) {
     guard let version = bytes.first else { throw .wrongByteCount(0) }
     guard (Self.firstVersion...Self.recordVersion).contains(version) else { throw .unknownVersion(version) }
@@ -95,20 +96,21 @@ package struct ValueAttribute: Equatable, Sendable {
       guard !isDeletion || valueBytes == 0 else { throw .deletionOfBytes(valueBytes) }
       request = fixedCount > Self.byteCount ? RequestToken(number: Self.counter(bytes[55..<63])) : nil
     } else {
-      // The time stands for what was not recorded: the same on each disk, and above that of any earlier value.
+      // The first format has no upload ID or ballot, so both are derived from the commit time. The result is the same
+      // on each disk, and higher than that of any earlier value.
       (upload, ballot) = Self.versions(committedAtNanoseconds: committedAtNanoseconds)
       isDeletion = false
       request = nil
     }
   }
 
-  /// How many bytes an attribute has that begins like this, without a version's record.
+  /// Returns the size of the attribute that begins with `bytes`, excluding any version record.
   private static func byteCount(_ version: UInt8, _ bytes: [UInt8]) -> Int {
     guard version != firstVersion else { return firstByteCount }
     return bytes.count > 54 && bytes[54] & requestFlag != 0 ? byteCountWithToken : byteCount
   }
 
-  /// What a value without a ballot of its own counts as: no member's, at the time at which it came.
+  /// Returns the upload ID and ballot for a value that has none recorded. Both use member 0 and the commit time.
   package static func versions(committedAtNanoseconds: Int64) -> (VersionID, Ballot) {
     let nanoseconds = UInt64(max(committedAtNanoseconds, 0))
     return (
@@ -122,20 +124,20 @@ package struct ValueAttribute: Equatable, Sendable {
   private static func counter(_ bytes: ArraySlice<UInt8>) -> UInt64 { UInt64(bitPattern: BigEndian.integer(bytes)) }
 }
 
-/// Integers, most significant byte first, as they stand in attributes and in the index.
+/// Converts integers to and from big-endian bytes, as used in attributes and in the index.
 package enum BigEndian {
-  /// The eight bytes.
+  /// Encodes an integer as eight bytes.
   package static func bytes(_ value: Int64) -> [UInt8] {
     (0..<8).map { UInt8(truncatingIfNeeded: value >> (56 - 8 * $0)) }
   }
 
-  /// The integer of eight bytes.
+  /// Decodes an integer from up to eight bytes.
   package static func integer(_ bytes: ArraySlice<UInt8>) -> Int64 { bytes.reduce(0) { $0 << 8 | Int64($1) } }
 
-  /// The two bytes.
+  /// Encodes an integer as two bytes.
   package static func bytes(_ value: UInt16) -> [UInt8] { [UInt8(value >> 8), UInt8(value & 0xFF)] }
 
-  /// The integer of two bytes.
+  /// Decodes an integer from two bytes.
   package static func shortInteger(_ bytes: ArraySlice<UInt8>) -> UInt16 { bytes.reduce(0) { $0 << 8 | UInt16($1) } }
 }
 
@@ -156,7 +158,6 @@ package struct ValueChecksum: Hashable, Sendable, CustomStringConvertible {
   /// The lower 64 bits.
   package let low: UInt64
 
-  /// A checksum from its two halves.
   package init(high: UInt64, low: UInt64) {
     self.high = high
     self.low = low
@@ -173,13 +174,13 @@ package struct ValueChecksum: Hashable, Sendable, CustomStringConvertible {
   /// 32 hex digits.
   package var description: String { Hexadecimal.digits(bytes) }
 
-  /// What stands between the quotes of the value's entity tag. Bare hex digits would look like an MD5 to clients that
-  /// compare tags with what they have computed.
+  /// The value's entity tag without its quotes. The tag has a prefix, because clients that compare tags with their own
+  /// hashes would mistake bare hexadecimal digits for an MD5.
   package var entityTag: String { Self.entityTagPrefix + description }
 
-  /// Adds the entity tag to a head.
+  /// Appends the ETag field.
   package func appendEntityTag(to fields: inout HTTPFields) {
-    // With the prefix, the quotes and 32 digits.
+    // The length is that of the prefix, two quotes and 32 digits.
     fields.append("ETag", bytesMax: Self.entityTagPrefix.utf8.count + 34) { text in
       text.append(UInt8(ascii: "\""))
       writeEntityTag(to: &text)
@@ -194,7 +195,7 @@ package struct ValueChecksum: Hashable, Sendable, CustomStringConvertible {
     Hexadecimal.write(low, to: &text)
   }
 
-  /// Reads an entity tag without its quotes; bare digits, as earlier versions sent them, are taken too.
+  /// Parses an entity tag without its quotes. Also accepts bare digits, which earlier releases sent.
   package init?(entityTag: Substring) { self.init(entityTag: entityTag.utf8.span) }
 
   init?(entityTag text: Span<UInt8>) {

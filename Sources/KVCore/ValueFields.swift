@@ -1,50 +1,51 @@
 import KVHTTP
 
-/// What is kept beside a value for the client that fetches it: its type and some other fields, which are given back as they came.
+/// The header fields that are stored with a value and returned unchanged to readers: its content type and some others.
 ///
 /// docs/internals/formats.md specifies the extended attribute that holds them.
 package struct ValueFields: Equatable, Sendable {
-  /// The extended attribute; absent where there is nothing to keep.
+  /// The name of the extended attribute, which is absent if there are no fields to store.
   package static let attributeName = "user.kvnode.type"
   /// The longest Content-Type that is kept, in bytes.
   package static let contentTypeBytesMax = 255
-  /// The most bytes that the attribute can have: ext4 has 4096 for all attributes of a file, names included.
+  /// The maximum size of the attribute. ext4 allows 4096 bytes for all attributes of a file, including their names.
   package static let attributeBytesMax = 4000
-  /// What values are that nothing was said of (RFC 9110 section 8.3).
+  /// The content type of a value that was stored without one (RFC 9110 section 8.3).
   package static let standardContentType = "application/octet-stream"
-  /// How caches may use such values: after asking whether they are still the same (RFC 9111 section 5.2.2.4).
+  /// The default Cache-Control: caches must revalidate a value before they reuse it (RFC 9111 section 5.2.2.4).
   package static let standardCacheControl = "no-cache"
-  /// The fields of HTTP that are kept beside the type.
+  /// The header fields that are stored in addition to the content type.
   package static let names = [
     "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires", s3Name,
   ]
-  /// What the gateway for S3 knows of a value besides; opaque to the store.
+  /// The field that holds the S3 gateway's own metadata, which is opaque to the store.
   package static let s3Name = "Kvnode-S3"
-  /// The digests that were wanted when the value was stored: no client's word, but computed.
+  /// The field that holds the digests requested when the value was stored. They are computed, not taken from the
+  /// client.
   package static let digestName = "Repr-Digest"
-  /// What the names of a client's own fields begin with.
+  /// The name prefix of client-defined fields.
   package static let ownPrefix = "Kvnode-Meta-"
 
-  /// What the value is said to be, or nil if nothing was said.
+  /// The value's content type, or nil for the default.
   package private(set) var contentType: String?
-  /// The other fields, in the order they came in.
+  /// The other fields, in the order in which they were received.
   package private(set) var others = HTTPFields()
 
-  /// Nothing.
   package init() {}
 
-  /// Just a type; nil for one that cannot be kept.
+  /// Creates fields with only a content type. Returns nil if the type cannot be stored.
   package init?(contentType: String) {
     try? self.init(["Content-Type": contentType])
   }
 
-  /// Takes from the head of a request what is to be kept of it, beside digests by these algorithms.
+  /// Selects the fields of a request that are stored. Throws if they would not fit together with digests of the given
+  /// algorithms.
   package init(_ fields: HTTPFields, digests: [StatedDigest.Algorithm] = []) throws(HTTPSyntaxError) {
     take(fields, Self.isKept)
     try with(digests).checkSize()
   }
 
-  /// How many bytes all takes, beside digests by these algorithms.
+  /// Returns the encoded size, including digests of the given algorithms.
   package func byteCount(with digests: [StatedDigest.Algorithm]) -> Int { with(digests).encoded.count }
 
   private func with(_ digests: [StatedDigest.Algorithm]) -> ValueFields {
@@ -54,7 +55,8 @@ package struct ValueFields: Equatable, Sendable {
       })
   }
 
-  /// What is kept of a value that is stored, as a head or the attribute tells it.
+  /// Selects the fields of a value that is already stored, including its digests, from a response head or the
+  /// attribute.
   package init(ofStored fields: HTTPFields) throws(HTTPSyntaxError) {
     take(fields) { Self.isKept($0) || Self.isEqual(Self.digestName, $0) }
     if !isEmpty { try checkSize() }
@@ -62,7 +64,7 @@ package struct ValueFields: Equatable, Sendable {
 
   private mutating func take(_ fields: HTTPFields, _ isKept: (Span<UInt8>) -> Bool) {
     if let text = fields["Content-Type"], !text.isEmpty, text != Self.standardContentType { contentType = text }
-    // Every answer of another node is asked about each of its fields, so that no text is made for it.
+    // This runs for every field of every peer response, so it compares bytes without creating strings.
     others = fields.selected { name, value in isKept(name) && !Self.isStandard(name, value) }
   }
 
@@ -76,14 +78,14 @@ package struct ValueFields: Equatable, Sendable {
     }
   }
 
-  /// The same with the digests that were computed of the value.
+  /// Returns a copy that includes the digests computed for the value.
   package func with(_ digests: [StatedDigest]) -> ValueFields {
     var fields = self
     if !digests.isEmpty { fields.others.append(Self.digestName, StatedDigest.dictionary(digests)) }
     return fields
   }
 
-  /// The digests that are kept, as the field says them.
+  /// The stored digests, as a Repr-Digest field value.
   package var digests: String? { others.isEmpty ? nil : others[Self.digestName] }
 
   /// Whether a cache may keep the value (RFC 9111 section 5.2.2.5).
@@ -92,7 +94,7 @@ package struct ValueFields: Equatable, Sendable {
   /// Whether there is nothing to keep.
   package var isEmpty: Bool { contentType == nil && others.isEmpty }
 
-  /// The entity tag, without its quotes, that clients of S3 know the value by: what the gateway has said, or else its MD5.
+  /// The value's S3 entity tag without its quotes: the tag that the gateway recorded, or else the value's MD5.
   package var s3Tag: String? {
     if others.isEmpty { return nil }
     if let text = s3Property("etag") {
@@ -102,12 +104,12 @@ package struct ValueFields: Equatable, Sendable {
     return md5.map(Hexadecimal.digits)
   }
 
-  /// A member of `s3Name`, still percent-encoded.
+  /// Returns a property from the `s3Name` field, still percent-encoded.
   func s3Property(_ name: String) -> Substring? {
     others[Self.s3Name]?.split(separator: "&").first { $0.hasPrefix("\(name)=") }?.dropFirst(name.utf8.count + 1)
   }
 
-  /// The MD5 of the value, where it is kept.
+  /// The MD5 of the value, if it is stored.
   package var md5: [UInt8]? {
     guard let digests = isPartList ? others[PartListLabel.digestField] : digests,
       let stated = try? StatedDigest.parse(digests, in: Self.digestName)
@@ -117,41 +119,42 @@ package struct ValueFields: Equatable, Sendable {
 
   private static let s3TagBytesMax = 255
 
-  /// Adds the fields to a head. A type is always told.
+  /// Appends the fields to a head. Content-Type is always included.
   package func append(to fields: inout HTTPFields) {
     fields.append("Content-Type", contentType ?? Self.standardContentType)
     appendOthers(to: &fields)
   }
 
-  /// Adds to an answer's head the fields, and what caches are told.
+  /// Appends the fields to a response head, with the default Cache-Control if the value has none.
   package func appendForReader(to fields: inout HTTPFields) {
     if isEmpty { return fields.append(contentsOf: Self.standardFields) }
     append(to: &fields)
     appendStandardCacheControl(to: &fields)
   }
 
-  /// What is told of most values, put together once.
+  /// The precomputed response fields for the common case of a value without stored fields.
   private static let standardFields: HTTPFields = [
     "Content-Type": standardContentType, "Cache-Control": standardCacheControl,
   ]
 
-  /// Adds the fields to a head, less the type.
+  /// Appends all fields except Content-Type.
   package func appendOthers(to fields: inout HTTPFields) {
     fields.append(contentsOf: others)
   }
 
-  /// Adds what caches are told, where that is the standard.
+  /// Appends the default Cache-Control unless the value has its own.
   package func appendStandardCacheControl(to fields: inout HTTPFields) {
     if !others.contains("Cache-Control") { fields.append("Cache-Control", Self.standardCacheControl) }
   }
 
-  /// The attribute's bytes: the type, and where there is more, each further field on a line that CRLF precedes.
+  /// The attribute's bytes: the content type and, if there are other fields, a CRLF and one line for each.
   package var encoded: [UInt8] {
     let type = HTTPFields.bytes(contentType ?? "")
     return others.isEmpty ? type : type + [HTTPByte.carriageReturn, HTTPByte.lineFeed] + others.lines
   }
 
-  /// Reads the attribute. What this version did not write so is left out: the value is worth more than what is said of it.
+  /// Decodes the attribute. An invalid attribute yields no fields rather than an error, because the value matters more
+  /// than its metadata.
   package init(decoding bytes: [UInt8]) {
     let typeEnd = bytes.firstIndex(of: HTTPByte.carriageReturn) ?? bytes.count
     let type = Array("Content-Type: ".utf8) + bytes[..<typeEnd] + [HTTPByte.carriageReturn, HTTPByte.lineFeed]
@@ -161,7 +164,7 @@ package struct ValueFields: Equatable, Sendable {
     self = read
   }
 
-  /// What a value is sent with of which nothing was said.
+  /// Returns whether the field is the default Cache-Control, which need not be stored.
   private static func isStandard(_ name: Span<UInt8>, _ value: Span<UInt8>) -> Bool {
     isEqual("Cache-Control", name)
       && String(decoding: [UInt8](copying: value, value.indices), as: UTF8.self) == standardCacheControl
@@ -181,7 +184,7 @@ package struct ValueFields: Equatable, Sendable {
 }
 
 extension StatedDigest {
-  /// The digests in a field that a node has written; none if there is no such field, or it cannot be read.
+  /// Parses the digests in a field that a node wrote. Returns none if the field is absent or malformed.
   package static func kept(in field: String?) -> [StatedDigest] {
     (try? parse([ValueFields.digestName: field ?? ""])) ?? []
   }

@@ -1,43 +1,42 @@
 import KVHTTP
 
-/// What a client or another node asks of this one about a key, in whatever dialect it was said.
+/// A request from a client or another node to read, write or delete one key, independent of the dialect in which it
+/// arrived.
 package struct ValueRequest: Equatable, Sendable {
-  /// What is asked.
   package let operation: Operation
-  /// About which key.
   package let key: Key
-  /// Where the request's body ends; `.none` for all but PUT.
+  /// How the end of the request's body is determined; `.none` except for PUT.
   package var body = BodyFraming.none
-  /// How many bytes the value is meant to have, where that was said. A classic PUT may say so and is still
-  /// ended by the end of the stream.
+  /// The length of the value, if the request states it. A classic PUT may state a length and still be ended by the end
+  /// of the stream.
   package var valueBytes: Int?
-  /// Under which conditions the request is to be carried out.
   package var preconditions = Preconditions()
-  /// What a read may be answered from, where that was said.
+  /// The consistency that a read requires, if the request states one.
   package var consistency: ReadConsistency?
   /// Set when another node relayed the request.
   package var relayed: RelayMark?
-  /// The options that most requests do without.
+  /// The storage of `options`; nil for most requests, which have none.
   private var stated: Stated?
 
-  /// All that was said besides. It lies apart, since every request is passed from hand to hand, and each would hold all of it.
+  /// Boxes the options, which keeps requests small. Every request is passed through many functions, each of which holds
+  /// a copy.
   private indirect enum Stated: Equatable, Sendable {
     case options(RequestOptions)
   }
 
-  /// What was said besides of how to carry the request out, and of the value to be stored.
+  /// Less common options for carrying out the request, and the metadata of the value to be stored.
   package var options: RequestOptions {
     get { if case .options(let options)? = stated { options } else { RequestOptions() } }
     set { stated = newValue == RequestOptions() ? nil : .options(newValue) }
   }
 
-  /// How many bytes are to be stored, where that is known before they come.
+  /// The number of bytes to be stored, if that is known before they arrive.
   package var storedBytes: Int? { options.isComposed ? nil : valueBytes }
 
-  /// Whether it repeats a write of another store.
+  /// Whether the request is a follower's copy of a write in another store.
   package var isOfFollower: Bool { options.versionTerms.original != nil }
 
-  /// The request in words, for errors: `GET mykey`.
+  /// Describes the request in error messages: `GET mykey`.
   package var subject: String { "\(operation.rawValue) \(key)" }
 
   /// A request without any of its options.
@@ -47,69 +46,72 @@ package struct ValueRequest: Equatable, Sendable {
   }
 }
 
-/// What few requests about values say.
+/// The options of a `ValueRequest` that most requests do not use.
 package struct RequestOptions: Equatable, Sendable {
-  /// Nil if the request means what it would mean from a client.
+  /// The node-only operation, or nil if the request has the same meaning as a client's.
   package var peerOperation: PeerOperation?
-  /// What is to be kept beside a value that is stored.
+  /// The header fields to store with the value.
   package var fields = ValueFields()
-  /// The digests that a value to be stored must have, as the client's fields say it.
+  /// The digests that the client stated, which the value must match.
   package var digests: [StatedDigest] = []
-  /// By which algorithms digests of a value to be stored are computed and kept.
+  /// The algorithms whose digests are computed and stored with the value.
   package var wantedDigests: [StatedDigest.Algorithm] = []
-  /// By what a value that is stored is recognised when it comes once more.
+  /// Identifies the write, so that a retry is recognised.
   package var idempotencyKey: IdempotencyKey?
   /// The Range field as it was sent.
   package var range: String?
-  /// When the value was first stored, in nanoseconds since 1970; nil if that is now. Only nodes and followers say it.
+  /// When the value was first stored, in nanoseconds since 1970; nil to use the current time. Only nodes and followers
+  /// may set it.
   package var storedAtNanoseconds: Int64?
-  /// How much room the owners must have, if that is more than the length or the length is not known. None of it is reserved.
+  /// The free space that the owners must have, if that exceeds the value's length or the length is unknown. The space
+  /// is not reserved.
   package var roomBytes: Int?
-  /// Whether the node reads for itself: no cache answers, and the answer names the value's version.
+  /// Whether the node reads for its own purposes. Such a read bypasses the cache, and its response identifies the
+  /// value's version.
   package var isInternal = false
-  /// What a write says about versions.
+  /// The versioning options of a write.
   package var versionTerms = VersionTerms()
-  /// Whether the client counts on a lock for the new version. It stays at the node that was asked.
+  /// Whether the client expects the new version to be locked. Not relayed to other nodes.
   package var expectsLock = false
 
-  /// None of them.
   package init() {}
 }
 
-/// What a client may ask for about one key.
+/// An operation that a client can request on one key.
 package enum Operation: String, Sendable, CaseIterable {
   case put = "PUT"
   case get = "GET"
-  /// What GET would answer, without the value.
+  /// Like GET, but without the value's bytes.
   case head = "HEAD"
   case delete = "DEL"
 
-  /// Whether it leaves everything as it is.
+  /// Whether the operation changes nothing.
   package var isRead: Bool { self == .get || self == .head }
 
   /// The operation's method in HTTP.
   package var method: String { self == .delete ? "DELETE" : rawValue }
 
-  /// The operation of a method, or nil for one that kvnode does not have.
+  /// Creates the operation for an HTTP method. Returns nil for an unsupported method.
   package init?(method: String) {
     guard let operation = Self.allCases.first(where: { $0.method == method }) else { return nil }
     self = operation
   }
 }
 
-/// What a read may be answered from, where a key has several owners.
+/// The consistency of a read of a key with several owners.
 package enum ReadConsistency: String, Sendable, WordSetting {
-  /// What most of the owners agree on: nothing that was shown or acknowledged is ever taken back.
+  /// Reads the value on which a majority of the owners agrees. Nothing that was read or acknowledged is ever rolled
+  /// back.
   case majority
-  /// That too, and while too few of the owners can be asked, whatever one of them has, which may be out of date.
+  /// Like `majority`, but if too few owners are reachable, reads any one owner's copy, which may be stale.
   case any
 
-  /// The field that says what a read may be answered from, and what it was answered from where too few owners could be asked.
+  /// The header field in which a request states its consistency, and in which a response reports that it had no quorum.
   package static let fieldName = "Kvnode-Consistency"
 }
 
-/// What a node says of itself when it relays a request: by it the owner finds out disagreements and loops.
-/// Each request holds it, so it is shared.
+/// Identifies the node that relays a request, so that the owner can detect configuration mismatches and relay loops. It
+/// is a class so that all requests can share one instance.
 package final class RelayMark: Equatable, Sendable {
   /// The relaying node's name.
   package let node: String
@@ -118,10 +120,9 @@ package final class RelayMark: Equatable, Sendable {
 
   /// The layout that the relaying node uses, once there is one.
   package let layout: LayoutMark?
-  /// Which disk of the receiving host is meant.
+  /// The number of the receiving host's disk that the request is for.
   package let diskNumber: Int
 
-  /// A mark to be sent or as received.
   package init(node: String, fingerprint: String, layout: LayoutMark? = nil, diskNumber: Int = 0) {
     self.diskNumber = diskNumber
     self.node = node
@@ -129,7 +130,6 @@ package final class RelayMark: Equatable, Sendable {
     self.layout = layout
   }
 
-  /// Whether both say the same.
   package static func == (one: RelayMark, other: RelayMark) -> Bool {
     (one.node, one.fingerprint, one.layout, one.diskNumber) == (
       other.node, other.fingerprint, other.layout, other.diskNumber
@@ -137,7 +137,7 @@ package final class RelayMark: Equatable, Sendable {
   }
 }
 
-/// Which layout a node uses.
+/// Identifies the layout that a node uses.
 package struct LayoutMark: Equatable, Sendable {
   /// The cluster's name, 32 hex digits.
   package let cluster: String
@@ -161,12 +161,12 @@ package struct ValueSize {
     bytesMax = limits.valueBytesMax ?? .max
   }
 
-  /// Before the first byte.
+  /// Checks the stated length against the limit. Call this before reading the body.
   package func checkStated() throws(Failure) {
     if let stated { try check(stated) }
   }
 
-  /// After so many bytes.
+  /// Throws if the bytes received so far exceed the limit or the stated length.
   package func check(_ byteCount: Int) throws(Failure) {
     guard byteCount <= bytesMax else {
       throw Failure(
@@ -177,7 +177,7 @@ package struct ValueSize {
     }
   }
 
-  /// After the last byte.
+  /// Throws if the length of the complete body differs from the stated length.
   package func checkComplete(_ byteCount: Int) throws(Failure) {
     if let stated, byteCount != stated {
       throw Failure(

@@ -1,7 +1,7 @@
-/// An element of a document: its name without a prefix, the text in it, and the elements in it. Attributes are none of ours.
+/// An XML element: its name without a namespace prefix, its text and its children. Attributes are not kept.
 package struct XMLElement: Equatable, Sendable {
   package let name: String
-  /// All text that stands in it directly.
+  /// The text directly inside the element, excluding that of its children.
   package var text: String
   package var children: [XMLElement]
 
@@ -9,14 +9,14 @@ package struct XMLElement: Equatable, Sendable {
     (self.name, self.text, self.children) = (name, text, children)
   }
 
-  /// The elements of that name in it.
+  /// Returns all children with the given name.
   package func all(_ name: String) -> [XMLElement] { children.filter { $0.name == name } }
 
-  /// The first element of that name in it.
+  /// Returns the first child with the given name.
   package subscript(_ name: String) -> XMLElement? { children.first { $0.name == name } }
 }
 
-/// Why some bytes are no document, or none that is read here.
+/// The error for XML that is malformed or unsupported.
 package struct XMLError: Error, Equatable, CustomStringConvertible {
   package let description: String
 

@@ -1,9 +1,9 @@
 import KVCore
 import KVHTTP
 
-/// How the operations of peers are written. docs/internals/peer-protocol.md specifies it.
+/// The encoding of peer operations in header fields, which docs/internals/peer-protocol.md specifies.
 extension PeerOperation {
-  /// Nil if the fields name none.
+  /// Returns nil if the fields specify no peer operation.
   init?(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) {
     let compose = request.operation == .put ? fields[PeerProtocol.composeField] : nil
     guard compose ?? "yes" == "yes" else {
@@ -29,7 +29,7 @@ extension BlobRequest {
   private static let followField = "Kvnode-Follow"
   private static let chainField = "Kvnode-Chain"
 
-  /// Nil if the request is about its key's value.
+  /// Returns nil if the request is about its key's value rather than a blob.
   fileprivate init?(_ fields: HTTPFields, of request: ValueRequest, isComposed: Bool) throws(Failure) {
     guard let text = fields[PeerProtocol.uploadField] else { return nil }
     guard request.relayed != nil, let id = VersionID(text) else {
@@ -67,6 +67,6 @@ extension BlobRequest {
 }
 
 extension BlobRequest.Staging {
-  /// Whether the body has more than the blob's bytes.
+  /// Whether the body must be chunked, because it contains more than the blob's bytes.
   var needsChunks: Bool { hasDigestTrailer || isChained }
 }

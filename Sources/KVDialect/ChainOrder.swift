@@ -1,18 +1,19 @@
 import KVCore
 import KVHTTP
 
-/// A line at the start of a chained body, by which the sender of a blob says where an owner gets the bytes.
+/// A command line at the start of a chained body, with which the sender of a blob directs an owner to the source of the
+/// bytes.
 package enum ChainOrder: Equatable, Sendable {
-  /// Fetch them from the first of these members that has them. The last one is the sender.
+  /// Fetch the bytes from the first of these members that has them. The last member is the sender.
   case follow([String])
-  /// The rest of this body has the bytes from that offset on. Fetch what lacks before it from the sender.
+  /// The rest of this body has the bytes from the given offset on. Fetch any missing earlier bytes from the sender.
   case take(from: Int)
-  /// The blob has so many bytes, and none is in this body.
+  /// The blob has the given length, and this body contains none of its bytes.
   case end(at: Int)
 
   package static let lineBytesMax = 2048
 
-  /// Nil if the line, without its end, is no order.
+  /// Parses a line without its line ending. Returns nil if it is not a valid command.
   package init?(line: [UInt8]) {
     let words = line.split(separator: HTTPByte.space).map { String(decoding: $0, as: UTF8.self) }
     let arguments = Array(words.dropFirst())

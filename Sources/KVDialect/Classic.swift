@@ -1,12 +1,12 @@
 import KVCore
 import KVHTTP
 
-/// The classic dialect: how its requests are read and its responses written. docs/http.md specifies it.
+/// Parses requests and encodes responses in the classic, line-based dialect. docs/http.md specifies it.
 package enum ClassicDialect {
-  /// The request in a line, its LF excluded; a CR before it is dropped.
+  /// Parses a request line without its LF. A trailing CR is ignored.
   ///
-  /// A PUT's value ends with the stream, or with the last of the bytes stated: some clients cannot end theirs before they
-  /// have their answer.
+  /// A PUT's value ends at the end of the stream, or after the stated length, because some clients cannot close their
+  /// sending side before they receive the response.
   package static func request(line: ArraySlice<UInt8>) throws(Failure) -> ValueRequest {
     let line = try ClassicLine(parsing: line.last == UInt8(ascii: "\r") ? line.dropLast() : line)
     var request = ValueRequest(line.operation, line.key)
@@ -15,7 +15,7 @@ package enum ClassicDialect {
     return request
   }
 
-  /// The token in a line before the request, `AUTH token`, its LF excluded; nil if it is another line.
+  /// Parses the line `AUTH token`, without its LF, that may precede a request. Returns nil for any other line.
   package static func credential(line: ArraySlice<UInt8>) throws(Failure) -> Credential? {
     let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
     let words = line.split(separator: UInt8(ascii: " "))
@@ -26,7 +26,7 @@ package enum ClassicDialect {
     return .token(String(decoding: words[1], as: UTF8.self))
   }
 
-  /// What is sent for a response; a value's bytes follow.
+  /// Returns the bytes to send for a response. The caller sends a value's bytes after them.
   package static func encode(_ response: Response) -> [UInt8] {
     switch response {
     case .stored(let key, _, _, _, _): key.bytes + [UInt8(ascii: "\n")]
@@ -37,7 +37,7 @@ package enum ClassicDialect {
     }
   }
 
-  /// The reason in the line that tells of a failure, its LF excluded, or nil if it is another line.
+  /// Returns the reason in an error line, given without its LF, or nil for any other line.
   package static func failureReason(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     line.starts(with: failureOpening.utf8) ? line.dropFirst(failureOpening.utf8.count) : nil
   }
@@ -50,17 +50,15 @@ package struct ClassicLine: Equatable, Sendable {
   /// The longest line, its LF included.
   package static let bytesMax = 4096
 
-  /// What is asked.
   package let operation: Operation
-  /// About which key.
   package let key: Key
-  /// How many bytes the value will have, where the client said so.
+  /// The length of the value, if the client stated it.
   package let valueBytes: Int?
 
-  /// Reads a line from which the LF, and a CR before it, have been taken away.
+  /// Parses a line without its LF or CR LF.
   ///
-  /// Words are separated by one or more spaces. Further words are refused rather than ignored: a key with a
-  /// space in it would otherwise quietly become another key.
+  /// Words are separated by one or more spaces. Extra words are rejected rather than ignored, because a key that
+  /// contains a space would otherwise silently become another key.
   package init(parsing line: ArraySlice<UInt8>) throws(Failure) {
     let words = line.split(separator: UInt8(ascii: " "))
     guard let verb = words.first, let operation = Operation(rawValue: PrintableText.escape(Array(verb))),

@@ -1,31 +1,32 @@
 import KVCore
 import KVHTTP
 
-/// What browsers are told about scripts of other sites (Fetch Standard, section 3.2), and which names of this node they may
-/// use. All of it is off unless `[HTTP]` or a rule says otherwise. Every request asks for it, so it is made once.
+/// The node's policy for browsers: what scripts of other sites may do (CORS; Fetch Standard, section 3.2), and which
+/// host names requests may use. Everything is off unless `[HTTP]` or a rule enables it. Every request consults the
+/// policy, so one instance is built and shared.
 package final class CrossOrigin: Sendable {
-  /// How long a browser may remember what it was told.
+  /// How long a browser may cache a preflight response.
   private static let maxAgeSeconds = 600
   private static let sandbox = (name: "Content-Security-Policy", value: "sandbox")
-  /// What keeps all but the page itself apart from it.
+  /// The header fields that isolate all other responses from the node's web page.
   private static let apart: HTTPFields = [sandbox.name: sandbox.value, "X-Content-Type-Options": "nosniff"]
-  /// What scripts may read. The last stands for all fields, as those of a value may have any name; browsers heed it as long as no
-  /// cookies go along, and older ones only know the others.
+  /// The response headers that scripts may read. `*` covers a value's own fields, which may have any name. Browsers
+  /// honour it only for requests without cookies, and older browsers need the explicit names.
   private static let exposed =
     "ETag, Content-Range, Accept-Ranges, Content-Encoding, Content-Disposition, Retry-After, Repr-Digest, *"
 
   private let settings: HTTPSettings
-  /// Those of `AllowedOrigins=`, as browsers write them.
+  /// The origins of `AllowedOrigins=`, normalized as browsers send them.
   private let listedOrigins: [String]
-  /// Their names are known to be this cluster's.
+  /// The peers, whose names are accepted as host names of this cluster.
   private let peers: [Peer]
   private let nodeName: String
-  /// Clients of S3 write a bucket before it.
+  /// The S3 domain, whose subdomains are bucket names.
   private let domain: String?
-  /// Nil if there are none.
+  /// The cluster's origin rules; nil if there are none.
   private let rules: OriginRules?
 
-  /// What a configuration and the rules of the cluster say of it.
+  /// Builds the policy from the host's configuration and the cluster's rules.
   package init(_ configuration: Configuration, _ shared: SharedSettings = SharedSettings()) {
     (settings, peers, nodeName) = (configuration.http, configuration.peers, configuration.nodeName)
     (domain, listedOrigins) = (configuration.s3.domain, configuration.http.allowedOrigins.map(withoutDefaultPort))
@@ -35,9 +36,9 @@ package final class CrossOrigin: Sendable {
   /// Whether there is a page for browsers.
   package var servesPage: Bool { settings.servesPage }
 
-  /// The fields that a response to the request gets besides. Where there is a page, all else that a browser shows is kept
-  /// apart from it: a value may be HTML, and must not act for the user of the page, nor see the user's token. A bucket's
-  /// host name is another origin, where the page is never served.
+  /// Returns the additional header fields for the response to a request. If the web page is enabled, all other
+  /// responses are sandboxed, because a value may be HTML and must not act as the page's user or see the user's access
+  /// key. A bucket's host name needs no sandbox: it is another origin, where the page is never served.
   package func fields(for head: HTTPRequestHead, isS3: Bool = false) -> HTTPFields {
     var fields = fieldsByRules(head, isS3: isS3) ?? fieldsForScripts(head, isS3: isS3)
     guard servesPage, !isS3 || domain.flatMap(head.bucketInHost) == nil else { return fields }
@@ -46,14 +47,14 @@ package final class CrossOrigin: Sendable {
     return fields
   }
 
-  /// The fields without the sandbox, if the response must not have one. Browsers show no PDF in a sandbox, and its scripts have no
-  /// origin. After a 304 they keep what the value came with.
+  /// Removes the sandbox from the fields for a PDF or a 304 response. Browsers do not display a PDF in a sandbox, and a
+  /// PDF's scripts have no origin. After a 304, browsers keep the fields of the original response.
   static func withoutNeedlessSandbox(_ fields: HTTPFields, for response: HTTPResponseHead) -> HTTPFields {
     guard fields.contains(sandbox.name), response.status == 304 || isPDF(response.fields) else { return fields }
     return fields.selected { name, _ in !name.startsIgnoringCase(with: "content-security-policy") }
   }
 
-  /// Of several types, browsers take the last.
+  /// Returns whether the only content type is PDF. Several types do not count, because browsers use the last one.
   private static func isPDF(_ fields: HTTPFields) -> Bool {
     guard let type = fields["Content-Type"], type.utf8.span.startsIgnoringCase(with: "application/pdf") else {
       return false
@@ -63,13 +64,13 @@ package final class CrossOrigin: Sendable {
       && !rest.contains(HTTPByte.comma)
   }
 
-  /// Whether `AllowedOrigins=` allows the request's origin everything.
+  /// Returns whether the request's origin is in `AllowedOrigins=`, which allows it everything.
   private func isListed(_ head: HTTPRequestHead) -> Bool {
     guard let origin = head.fields["Origin"] else { return false }
     return listedOrigins.contains("*") || listedOrigins.contains(origin.lowercased())
   }
 
-  /// The rules that decide about a request; nil if `AllowedOrigins=` does.
+  /// Returns the origin rules that govern a request, or nil if `AllowedOrigins=` governs it.
   private func decidingRules(_ head: HTTPRequestHead, isS3: Bool) -> [AllowedOrigins]? {
     guard let found = rules?.rules(for: head, isS3: isS3), !found.isEmpty, !isListed(head) else { return nil }
     return found
@@ -78,13 +79,14 @@ package final class CrossOrigin: Sendable {
   private func fieldsByRules(_ head: HTTPRequestHead, isS3: Bool) -> HTTPFields? {
     guard let found = decidingRules(head, isS3: isS3) else { return nil }
     var fields = found.first(allowing: head)?.fields(for: head, isSigned: head.isSignedURL(isS3: isS3)) ?? [:]
-    // Also without an origin: a cache must not give that response to a script.
+    // Set even if the request has no origin, so that a cache does not serve this response to a script.
     fields.append(
       "Vary", head.isPreflight ? "Origin, Access-Control-Request-Method, Access-Control-Request-Headers" : "Origin")
     return fields
   }
 
-  /// Whether it is a preflight that a rule allows, which S3 answers with 200. Refuses one that the rules for its key do not allow.
+  /// Returns whether the request is a preflight that a rule allows, which S3 answers with 200. Throws for a preflight
+  /// that the rules for its key do not allow.
   package func checkPreflight(_ head: HTTPRequestHead) throws(Failure) -> Bool {
     guard rules != nil, head.isPreflight, let origin = head.fields["Origin"],
       let found = decidingRules(head, isS3: true)
@@ -103,7 +105,7 @@ package final class CrossOrigin: Sendable {
     fields.append("Vary", "Origin")
     fields.append("Access-Control-Expose-Headers", Self.exposed)
     guard head.isPreflight else { return fields }
-    // S3 and resumable uploads have further ones.
+    // S3 and resumable uploads also use POST and PATCH.
     fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST, PATCH")
     let wanted = head.fields.all("Access-Control-Request-Headers").filter { !$0.isEmpty }.joined(separator: ", ")
     if !wanted.isEmpty { fields.append("Access-Control-Allow-Headers", wanted) }
@@ -111,16 +113,18 @@ package final class CrossOrigin: Sendable {
     return fields
   }
 
-  /// Why the name that a request was sent to does not count as this node's; nil if it does. A site may give its own name this
-  /// node's address, and its scripts then pass for ones of the node's. An address cannot be given away so.
+  /// Returns a failure if the request's Host is not one of this node's names, or nil otherwise. This prevents DNS
+  /// rebinding, in which a site points its own name at this node so that its scripts share the node's origin. IP
+  /// addresses cannot be rebound.
   package func refusalOfHost(_ head: HTTPRequestHead) -> Failure? {
-    // A request with a key may use any name, and the browser asks first. No script can send or read that question.
+    // Preflights are exempt, because a request with an access key may use any name and the browser sends a preflight
+    // first. Scripts can neither send nor read a preflight themselves.
     guard !settings.allowedHosts.isEmpty || servesPage, !head.isPreflight else { return nil }
     return head.fields["Host"].flatMap(refusalOfHost)
   }
 
-  /// Refuses what another site's page would change. Browsers ask beforehand whether it may, but for requests as forms make them;
-  /// and there are such in the dialect of S3. A form is checked again once its key is known.
+  /// Rejects a modifying request from a site that is not allowed. Browsers send no preflight for requests that an HTML
+  /// form could make, and S3 has such requests. A form upload is checked again once its key is known.
   package func checkOrigin(_ head: HTTPRequestHead, formKey: Key? = nil) throws(Failure) {
     guard isForeignChange(head) else { return }
     let found = formKey.map { rules?.rules(for: .init(keys: $0.bytes)) } ?? rules?.rules(for: head, isS3: true)
@@ -128,7 +132,8 @@ package final class CrossOrigin: Sendable {
     throw refusal(head)
   }
 
-  /// Refuses a change in plain HTTP whose preflight was allowed only because its key is the name of a bucket.
+  /// Rejects a modifying request in plain HTTP whose preflight was allowed only because its key is the name of a
+  /// bucket.
   package func checkPlainOrigin(_ head: HTTPRequestHead) throws(Failure) {
     guard let rules, isForeignChange(head), rules.rules(for: head, isS3: true).first(allowing: head) != nil,
       rules.rules(for: head, isS3: false).first(allowing: head) == nil
@@ -136,7 +141,7 @@ package final class CrossOrigin: Sendable {
     throw refusal(head)
   }
 
-  /// Whether a page of a site that `AllowedOrigins=` does not name would change something.
+  /// Returns whether this is a modifying request from another site that `AllowedOrigins=` does not list.
   private func isForeignChange(_ head: HTTPRequestHead) -> Bool {
     guard !["GET", "HEAD", "OPTIONS"].contains(head.method), let origin = head.fields["Origin"]?.lowercased() else {
       return false
@@ -152,7 +157,7 @@ package final class CrossOrigin: Sendable {
     return Failure(.forbidden, "pages of \(quoted) may change nothing here (AllowedOrigins=)")
   }
 
-  /// The same for a name, whatever the settings say about checking it.
+  /// Returns a failure if `host` is not one of this node's names, even if the settings do not enable that check.
   package func refusalOfHost(_ host: String) -> Failure? {
     let name = Self.name(of: host)
     if Self.isNobodys(host) { return nil }
@@ -163,7 +168,8 @@ package final class CrossOrigin: Sendable {
     return Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=): \(remedy)")
   }
 
-  /// Why a request cannot be a node's: it was sent to a bucket's host name, under which stored scripts run.
+  /// Returns a failure if a peer request was sent to a bucket's host name. Stored scripts run under such names, and
+  /// must not pose as nodes.
   package func refusalOfBucketHost(_ head: HTTPRequestHead) -> Failure? {
     guard domain.flatMap(head.bucketInHost) != nil, let host = head.fields["Host"], !isOfNode(Self.name(of: host))
     else { return nil }
@@ -178,7 +184,7 @@ package final class CrossOrigin: Sendable {
       }
   }
 
-  /// Whether it is an address, or localhost: no site can have that for its name.
+  /// Returns whether the host is an IP address or localhost, which no other site can use as its name.
   package static func isNobodys(_ host: String) -> Bool {
     let name = name(of: host)
     return IPAddress(name[...]) != nil || name == "localhost"

@@ -1,14 +1,14 @@
 import KVCore
 import KVHTTP
 
-/// How a client speaks on the one port.
+/// The protocol that a client uses. Both dialects are served on the same port.
 package enum Dialect: Equatable, Sendable {
   /// One line, then the value: what `nc` sends.
   case classic
   /// HTTP/1.0 or HTTP/1.1.
   case http
 
-  /// Tells from the first line, its LF excluded: HTTP is what ends in ` HTTP/` and a version.
+  /// Detects the dialect from the first line, given without its LF. An HTTP line ends in ` HTTP/` and a version.
   package init(firstLine: ArraySlice<UInt8>) {
     let line = firstLine.last == UInt8(ascii: "\r") ? firstLine.dropLast() : firstLine
     let version = line.suffix(9)
@@ -20,8 +20,8 @@ package enum Dialect: Equatable, Sendable {
     self = isHTTP ? .http : .classic
   }
 
-  /// Whether bytes that no LF has ended yet begin as an HTTP request does: a word, a space and a slash. A classic
-  /// line may begin so too, but one that goes on past its limit is in error either way.
+  /// Returns whether an unterminated line begins like an HTTP request: a word, a space and a slash. A classic line can
+  /// begin like that too, but a line that exceeds the length limit is an error in either dialect.
   package static func beginsAsHTTP(_ bytes: ArraySlice<UInt8>) -> Bool {
     guard let space = bytes.firstIndex(of: UInt8(ascii: " ")), space > bytes.startIndex else { return false }
     return bytes.dropFirst(space - bytes.startIndex + 1).first == UInt8(ascii: "/")
@@ -29,7 +29,7 @@ package enum Dialect: Equatable, Sendable {
 }
 
 extension ListRequest {
-  /// The listing that a head asks for, or nil if it asks for something else.
+  /// Parses a listing request. Returns nil if the head is another kind of request.
   package init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.method == "GET", query.parameters.contains(where: { $0.name == "list" }) else { return nil }
     do throws(HTTPSyntaxError) { self.init(prefix: try head.target.keyBytes()) } catch { throw Failure(error) }
@@ -46,7 +46,7 @@ extension ListRequest {
     switch parameter.name {
     case "list": break
     case "start":
-      // Clients of earlier releases give a key.
+      // Clients of earlier releases send a key instead of a token.
       from = ListToken.decode(parameter.value) ?? parameter.value
     case "from": from = parameter.value
     case "limit":
@@ -84,7 +84,7 @@ extension ListRequest {
     return text == "yes"
   }
 
-  /// The head by which one node asks another for its part.
+  /// Returns the request head with which a node asks a peer for its share of the listing.
   package func head(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
     var request = self
     (request.format, request.isPartial) = (.lines, false)
@@ -93,10 +93,10 @@ extension ListRequest {
     return head
   }
 
-  /// The head by which a client asks, without any field.
+  /// Returns the request head that a client sends, without header fields.
   package func head() -> HTTPRequestHead {
     var query = "list&limit=\(limit)"
-    // The form that any key's bytes have in a query.
+    // A token can carry any key's bytes in a query.
     if !from.isEmpty { query += "&start=\(ListToken.encode(from))" }
     if !delimiter.isEmpty { query += "&delimiter=\(String(decoding: PercentCoding.encode(delimiter), as: UTF8.self))" }
     if format != .json { query += "&format=\(format.rawValue)" }
@@ -107,17 +107,18 @@ extension ListRequest {
   }
 }
 
-/// How a node is asked about itself: by the path `/` alone, which names no key; and, beside the owners of a key, by
-/// browsers.
+/// Parses node requests. Most of them use the path `/`, which names no key. The others ask about a key, such as its
+/// owners, or come from a browser that opens the web page.
 extension NodeRequest {
-  /// The page, if a browser opens a path that ends in a slash. Most queries say that something else is meant.
+  /// Creates `.page` if a browser opens a path that ends in a slash. Returns nil otherwise, and for most requests with
+  /// a query.
   package init?(page head: HTTPRequestHead) {
     guard Self.isForPage(head), Self.acceptsHTML(head) else { return nil }
     self = .page
   }
 
-  /// The folder that is probably meant if a browser opens a path under which there is no value: the path with a slash behind
-  /// it. Nil for other requests.
+  /// Returns the path with a slash appended, which is the folder that a browser probably meant if the path has no
+  /// value. Returns nil for other requests.
   package static func folder(meantBy head: HTTPRequestHead) -> String? {
     guard head.method == "GET", head.target.query == nil, acceptsHTML(head) else { return nil }
     let path = String(decoding: head.target.path, as: UTF8.self)
@@ -126,18 +127,18 @@ extension NodeRequest {
     return path + "/"
   }
 
-  /// Whether a browser opens an address. Programs, and the page's own script, do not ask for HTML.
+  /// Returns whether the request is a browser's navigation. Programs and the page's own script do not ask for HTML.
   private static func acceptsHTML(_ head: HTTPRequestHead) -> Bool {
     head.fields.all("Accept").contains { $0.lowercased().contains("text/html") }
   }
 
-  /// Whether a head is answered with the page if it accepts one.
+  /// Returns whether the request is answered with the web page if it accepts HTML.
   static func isForPage(_ head: HTTPRequestHead) -> Bool {
     (head.method == "GET" || head.method == "HEAD") && head.target.hasOnlyTracking
       && (try? head.target.keyBytes()).map { $0.isEmpty || $0.last == HTTPByte.slash } == true
   }
 
-  /// The question in a head, or nil if it is about something else.
+  /// Parses a node request. Returns nil if the head is another kind of request.
   package init?(_ head: HTTPRequestHead, _ query: HTTPQuery) {
     let isAsterisk = head.target.path == [HTTPByte.asterisk] && head.method == "OPTIONS"
     let isAboutNode = head.target.path == [HTTPByte.slash] || isAsterisk
@@ -179,7 +180,7 @@ extension NodeRequest {
 }
 
 extension SlotsRequest {
-  /// The head by which one node asks another for its part.
+  /// Returns the request head with which a node asks a peer for its share of the digests and keys.
   package func head(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
     let query = Array("\(Self.parameter)=\(text)&prefix=".utf8) + PercentCoding.encode(component: prefix)
     return HTTPRequestHead(
@@ -187,9 +188,9 @@ extension SlotsRequest {
   }
 }
 
-/// How a layout is asked for: `GET /?layout`.
+/// Builds the request for the layout: `GET /?layout`.
 package enum LayoutRequest {
-  /// The head by which a program of this source tree asks.
+  /// Returns the request head for the binary format, which kvnode's own programs use.
   package static func head(to address: PeerAddress) -> HTTPRequestHead {
     HTTPRequestHead(
       method: "GET", target: HTTPTarget(key: [], query: Array("layout&format=binary".utf8)),
@@ -197,17 +198,17 @@ package enum LayoutRequest {
   }
 }
 
-/// How one node asks another what it is and how it does: `GET /?status`.
+/// Builds the requests for a node's status (`GET /?status`) and its recent metrics.
 package enum StatusRequest {
-  /// The head by which a client asks.
+  /// Returns the head of a client's status request.
   package static func head(to address: PeerAddress) -> HTTPRequestHead { head(["Host": "\(address)"]) }
 
-  /// The head by which another node asks. Those that disagree about the peer list answer it too.
+  /// Returns the head of a node's status request. Peers answer it even if they disagree about the peer list.
   package static func head(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
     head(PeerProtocol.fields(to: peer, mark: mark))
   }
 
-  /// The head by which another node asks for the last hour.
+  /// Returns the head of a node's request for a peer's metrics of the last hour.
   package static func historyHead(to peer: Peer, mark: RelayMark) -> HTTPRequestHead {
     head(PeerProtocol.fields(to: peer, mark: mark), "history")
   }

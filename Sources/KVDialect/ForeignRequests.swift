@@ -11,7 +11,8 @@ extension HTTPTarget {
     }
   }
 
-  /// Whether the query has at most what other sites add to links, such as `utm_source=mail`. `v=` and `_=` ask for a value.
+  /// Whether the query has only tracking parameters that other sites add to links, such as `utm_source=mail`.
+  /// Parameters with one-character names, such as `v=` and `_=`, indicate a request for a value.
   var hasOnlyTracking: Bool {
     !hasKnownParameter && encodedParameters.allSatisfy { $0.dropFirst(2).contains(UInt8(ascii: "=")) }
   }
@@ -20,8 +21,8 @@ extension HTTPTarget {
 extension HTTPRequestHead {
   private static let healthPrefix = Array("/minio/health/".utf8)
 
-  /// Whether it asks for health as tools made for MinIO do. `maintenance=true` asks something else, namely whether the host can be
-  /// stopped; and kvctl means the key.
+  /// Whether this is a health probe from a tool made for MinIO. Excludes `maintenance=true`, which asks whether the
+  /// host can be stopped, and requests from kvctl, for which the path is a key.
   package var isHealthProbeOfMinIO: Bool {
     guard target.path.starts(with: Self.healthPrefix), method == "GET" || method == "HEAD" else { return false }
     return NodeRequest(probeOfMinIO: target.path.dropFirst()) != nil
@@ -31,7 +32,7 @@ extension HTTPRequestHead {
 }
 
 extension NodeRequest {
-  /// The question that a key such as `minio/health/live` stands for.
+  /// Creates the health request that corresponds to a MinIO path such as `minio/health/live`.
   package init?(probeOfMinIO key: some Collection<UInt8>) {
     switch String(decoding: key, as: UTF8.self) {
     case "minio/health/live", "minio/health/ready": self = .health
@@ -43,7 +44,8 @@ extension NodeRequest {
 }
 
 extension HTTPFields {
-  /// Why a request of S3 is refused whose body would be stored although it is only a part, or unchecked.
+  /// The reason to reject an S3 request whose body would otherwise be stored although it is partial or unverified; nil
+  /// if there is none.
   package var unsupportedUpload: String? {
     if all("Upload-Complete").contains(where: { $0.hasPrefix("?0") }) {
       return "a value cannot be uploaded in parts by Upload-Complete; nothing was done"
@@ -54,8 +56,8 @@ extension HTTPFields {
     return foreignPiece ?? uncheckedTrailer
   }
 
-  /// Why a request is refused that belongs to a kind of upload that is not served: its body would be stored although it is only a
-  /// piece, or unchecked.
+  /// The reason to reject a request of an unsupported upload protocol, whose body would otherwise be stored although it
+  /// is partial or unverified; nil if there is none.
   var foreignPiece: String? {
     guard contains(prefix: "upload-") else { return nil }
     var reason: String?
@@ -77,7 +79,8 @@ extension HTTPFields {
     return all("Upload-Offset").contains { $0 != "0" } || whole != nil && content != nil && whole != content
   }
 
-  /// Why a request is refused whose body would be stored without its digest being checked.
+  /// The reason to reject a request that announces a digest in a trailer, which would not be verified; nil if there is
+  /// none.
   var uncheckedTrailer: String? {
     if all("Trailer").contains(where: { ["digest", "content-md5"].contains(where: $0.lowercased().contains) }) {
       return "a digest behind the value is not checked: send it in the head; nothing was done"

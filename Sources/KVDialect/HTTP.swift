@@ -1,16 +1,16 @@
 import KVCore
 import KVHTTP
 
-/// The HTTP dialect: how its requests are read. docs/http.md specifies it.
+/// Parses requests in the HTTP dialect, which docs/http.md specifies.
 package enum HTTPDialect {
-  /// What 100 (Continue) looks like: the owner has agreed to take the value.
+  /// The encoded 100 (Continue) response, which reports that the owner is ready to accept the value.
   package static let continueHead = HTTPResponseHead(status: 100).encoded()
 
-  /// What tells a client that its answer will take a while (102, RFC 2518 section 10.1).
+  /// The encoded 102 response (RFC 2518 section 10.1), which reports that the final response will take a while.
   package static let progressHead = HTTPResponseHead(status: 102).encoded()
 
-  /// Whether the client takes interim answers other than 100. HTTP/1.0 has none (RFC 9110 section 15.2), and a proxy that would take
-  /// them for the final answer, as nginx does, says so.
+  /// Returns whether the client accepts interim responses other than 100. HTTP/1.0 has none (RFC 9110 section 15.2). A
+  /// proxy that would mistake them for the final response, as nginx does, sends `Kvnode-Interim: no`.
   package static func takesInterimAnswers(_ head: HTTPRequestHead) -> Bool {
     head.version == .http11 && head.fields["Kvnode-Interim"] != "no"
   }
@@ -18,7 +18,8 @@ package enum HTTPDialect {
   /// The methods that are served.
   package static let methods = (Operation.allCases.map(\.method) + ["OPTIONS"]).joined(separator: ", ")
 
-  /// The request in a head. Where there is a page for browsers, they mean that by a path that ends in a slash.
+  /// Parses a request head. If `servesPage` is true, a browser's request for a path that ends in a slash is for the web
+  /// page.
   package static func request(
     _ head: HTTPRequestHead, now: HTTPDate, servesPage: Bool = false
   ) throws(Failure) -> Request {
@@ -50,7 +51,7 @@ package enum HTTPDialect {
     return request
   }
 
-  /// The request about a key in a head.
+  /// Parses the head of a request for a key's value.
   static func valueRequest(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) -> ValueRequest {
     guard let operation = Operation(method: head.method) else {
       throw Failure(.methodNotAllowed, "\(head.method) is not supported (only \(methods))")
@@ -61,11 +62,11 @@ package enum HTTPDialect {
     request.valueBytes = try PeerProtocol.statedValueBytes(head.fields)
     if case .length(let byteCount) = request.body { request.valueBytes = byteCount }
     if operation == .put, request.valueBytes == nil, !head.fields.contains(ResumableRequest.Field.complete) {
-      // Otherwise a piece in chunks would become the value.
+      // Enforces Upload-Length, because a partial body in chunks would otherwise be stored as the whole value.
       request.valueBytes = head.fields[ResumableRequest.Field.length].flatMap { Int(decimalDigits: $0) }
     }
     request.relayed = try PeerProtocol.mark(head.fields)
-    // Most requests have no options, and it takes a while to find out that there are none.
+    // Assigns options only if they are present: most requests have none, and the setter's check for that is slow.
     if let asked = try PeerOperation(head.fields, of: request) { request.options.peerOperation = asked }
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
@@ -88,7 +89,8 @@ package enum HTTPDialect {
     }
   }
 
-  /// A body of chunks may turn out to be empty, as those of some proxies do.
+  /// Checks that the request has a body exactly if it needs one. A chunked body is always allowed, because it may turn
+  /// out to be empty, as with some proxies.
   private static func checkBody(_ request: Request, _ body: BodyFraming) throws(Failure) {
     switch (request.hasBody, body) {
     case (true, .none): throw Failure(.lengthRequired, "\(request.subject): neither Content-Length nor chunked")
@@ -104,7 +106,7 @@ package enum HTTPDialect {
   }
 
   static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
-    // A part must not be taken for the whole value (RFC 9110 section 14.5).
+    // A partial body must not be stored as the whole value (RFC 9110 section 14.5).
     guard !fields.contains("Content-Range") else {
       throw .bad("a part of a value (Content-Range) cannot be stored, only a whole one")
     }
@@ -118,8 +120,8 @@ package enum HTTPDialect {
     request.options = options
   }
 
-  /// Refuses what the clients of other stores say in fields: here it would be done to the whole value, or their wrapping
-  /// would be stored with it.
+  /// Rejects header fields that clients of other stores send and that would be misinterpreted here: the request would
+  /// affect the whole value, or the body's framing would be stored as data.
   private static func checkNothingElseIsMeant(_ fields: HTTPFields) throws(Failure) {
     if let reason = fields.uncheckedTrailer { throw Failure(.notImplemented, reason) }
     if fields.contains(prefix: "x-amz-") {
@@ -150,7 +152,7 @@ package enum HTTPDialect {
 }
 
 extension Failure {
-  /// What is told to a client that sent malformed HTTP.
+  /// Creates the failure that is returned to a client that sent malformed HTTP.
   package init(_ error: HTTPSyntaxError) {
     self.init(Kind(rawValue: error.status) ?? .badRequest, error.reason)
   }

@@ -1,10 +1,11 @@
 import KVCore
 import KVHTTP
 
-/// How the responses of the HTTP dialect are written.
+/// Encodes responses in the HTTP dialect.
 extension HTTPDialect {
-  /// The head, or the whole, of a response; a value's bytes follow unless they are given. `headOnly` answers HEAD, and
-  /// `crossOrigin` is for scripts of other sites. A client that `isOfPublic` has only what a public rule allows.
+  /// Returns the encoded response. The caller sends a value's bytes afterwards unless it passes them in `value`.
+  /// `headOnly` is set for HEAD, `crossOrigin` has the fields for browsers, and `isOfPublic` is set if only a public
+  /// rule authorizes the client.
   package static func encode(
     _ response: Response, keepAlive: Bool, headOnly: Bool, now: HTTPDate, crossOrigin: HTTPFields = [:],
     withBareTags: Bool = false, isOfPublic: Bool = false, value: [UInt8] = []
@@ -33,7 +34,7 @@ extension HTTPDialect {
     "Accept-Patch": "application/partial-upload",
   ]
 
-  /// How the headers begin that tell of a version's locks and its writer.
+  /// The name prefixes of the headers that reveal a version's locks and writer, which public clients do not receive.
   private static let privateFields = [VersionRecord.recordField.lowercased(), "x-amz-object-lock-"]
 
   private static let serverField: HTTPFields = ["Server": "kvnode"]
@@ -99,7 +100,7 @@ extension HTTPDialect {
     if let outcome = failure.outcome { fields.append(PeerProtocol.outcomeField, outcome.rawValue) }
     if let algorithm = failure.wrongDigest { fields.append(PeerProtocol.wrongDigestField, algorithm.rawValue) }
     if failure.kind == .unauthorized {
-      // One challenge a field, as not every browser reads two in one (RFC 9110 section 11.6.1).
+      // One challenge per field, because not every browser parses two in one (RFC 9110 section 11.6.1).
       for challenge in Credential.challenges { fields.append("WWW-Authenticate", challenge) }
     }
     if failure.kind == .methodNotAllowed { fields.append("Allow", methods) }

@@ -1,12 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// `GET` or `DELETE /?leftovers[&below=PREFIX][&idle=SECONDS]`. The path is `/`, since version 0.1.0 would delete any other.
+/// The HTTP form of the request: `GET` or `DELETE /?leftovers[&below=PREFIX][&idle=SECONDS]`. The path is `/`, because
+/// version 0.1.0 would delete the key that any other path names.
 extension LeftoversRequest {
-  /// What a DELETE without `idle=` spares: uploads that are most likely still under way.
+  /// The default of `idle=` for DELETE. It spares uploads that are probably still in progress.
   package static let idleSecondsDefault = 3600
 
-  /// The request in a head, or nil if it is about something else.
+  /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.target.path == [HTTPByte.slash], query.parameters.first?.name == Self.parameter,
       head.method == "GET" || head.method == "DELETE"
@@ -27,7 +28,7 @@ extension LeftoversRequest {
     self.init(below: prefix, frees: frees, idleSeconds: idleSeconds)
   }
 
-  /// The head by which a client asks, without any field.
+  /// The request head that a client sends, without header fields.
   package var head: HTTPRequestHead {
     let query = Array("\(Self.parameter)&idle=\(idleSeconds)&below=".utf8) + PercentCoding.encode(component: prefix)
     return HTTPRequestHead(method: frees ? "DELETE" : "GET", target: HTTPTarget(key: [], query: query))

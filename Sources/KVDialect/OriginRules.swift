@@ -1,21 +1,21 @@
 import KVCore
 import KVHTTP
 
-/// The rules about origins, and which of them apply to a request.
+/// The cluster's CORS rules, with the lookup of those that apply to a request.
 struct OriginRules: Sendable {
   /// The keys that a request is about.
   struct Subject {
-    /// The key, or how the keys begin.
+    /// The key or the prefix.
     let keys: [UInt8]
-    /// Whether it is a form, whose key comes in its body and may be any that begins so.
+    /// Whether the request is a form upload, whose key arrives in the body and may be any key with the prefix.
     var isForm = false
   }
 
   private let rules: [(prefix: [UInt8], allowed: AllowedOrigins)]
-  /// Clients of S3 write a bucket before it.
+  /// The S3 domain, whose subdomains are bucket names.
   private let domain: String?
 
-  /// Nil if there are no such rules.
+  /// Returns nil if the settings have no origin rules.
   init?(_ settings: SharedSettings, domain: String?) {
     rules = settings.rules.compactMap { rule in
       guard var allowed = rule.origins else { return nil }
@@ -26,7 +26,7 @@ struct OriginRules: Sendable {
     if rules.isEmpty { return nil }
   }
 
-  /// The rules for the keys of a request, in their order. A preflight does not show its dialect, so it counts as one of S3.
+  /// Returns the rules for a request's keys, in order. A preflight does not reveal its dialect, so it is treated as S3.
   func rules(for head: HTTPRequestHead, isS3: Bool) -> [AllowedOrigins] {
     subject(of: head, isS3: isS3 || head.method == "OPTIONS").map(rules(for:)) ?? []
   }
@@ -36,7 +36,8 @@ struct OriginRules: Sendable {
       .map(\.allowed)
   }
 
-  /// In S3 `/photos` is the bucket. In plain HTTP it is another key, and a prefix of other buckets.
+  /// Returns the keys that a request is about. In S3, `/photos` is the bucket. In plain HTTP it is a key outside that
+  /// bucket, and a prefix of other buckets' names.
   func subject(of head: HTTPRequestHead, isS3: Bool) -> Subject? {
     guard var keys = try? head.target.keyBytes() else { return nil }
     guard isS3 else { return Subject(keys: keys) }
@@ -53,13 +54,14 @@ struct OriginRules: Sendable {
 }
 
 extension HTTPRequestHead {
-  /// Whether a browser asks if it may send a request.
+  /// Whether this is a CORS preflight, in which a browser asks whether it may send a request.
   var isPreflight: Bool { method == "OPTIONS" && fields.contains("Access-Control-Request-Method") }
 
   /// The method of the request, or of the one that a preflight asks about.
   var intendedMethod: String { method == "OPTIONS" ? fields["Access-Control-Request-Method"] ?? method : method }
 
-  /// Whether the signature in its URL alone says who sends it, or the request that it asks about.
+  /// Returns whether this request, or the request that this preflight announces, is authenticated only by a signature
+  /// in its URL.
   func isSignedURL(isS3: Bool) -> Bool { (isS3 || isPreflight) && target.isSigned }
 
   /// The headers that a preflight asks about.
@@ -69,13 +71,13 @@ extension HTTPRequestHead {
 }
 
 extension [AllowedOrigins] {
-  /// The first rule that allows a request, or what a preflight asks about.
+  /// Returns the first rule that allows the request, or the request that a preflight announces.
   func first(allowing head: HTTPRequestHead) -> AllowedOrigins? {
     guard let origin = head.fields["Origin"].map({ withoutDefaultPort($0.lowercased()) }) else { return nil }
     // Resumable uploads write with PATCH, which S3's rules cannot name.
     let method = head.intendedMethod == "PATCH" ? "PUT" : head.intendedMethod
     let headers = head.isPreflight ? head.intendedHeaders.map { $0.lowercased() } : []
-    // A request that claims to be a node's is not read as the rule expects, and may be about other keys.
+    // A request that claims to come from a node is parsed differently than the rule assumes, and may affect other keys.
     guard !headers.contains(PeerProtocol.nodeField.lowercased()) else { return nil }
     return first { rule in
       rule.methods.contains(method) && fitsAny(rule.origins, origin)
@@ -84,7 +86,7 @@ extension [AllowedOrigins] {
   }
 }
 
-/// An origin as browsers write it.
+/// Returns the origin without its scheme's default port, as browsers send it.
 func withoutDefaultPort(_ origin: String) -> String {
   let lower = origin.lowercased()
   for (scheme, port) in [("https://", ":443"), ("http://", ":80")]
@@ -95,14 +97,14 @@ func withoutDefaultPort(_ origin: String) -> String {
 }
 
 extension HTTPFields {
-  /// Those that allow an origin to read a response.
+  /// Creates the header fields that allow an origin to read a response.
   init(allowing origin: String, isAny: Bool, takesCredentials: Bool) {
     self = ["Access-Control-Allow-Origin": isAny && !takesCredentials ? "*" : origin]
     if takesCredentials { append("Access-Control-Allow-Credentials", "true") }
   }
 }
 
-/// Whether a text in lower case fits one of the patterns, each of which may have one `*`.
+/// Returns whether a lower-case text matches any of the patterns, each of which may have one `*`.
 private func fitsAny(_ patterns: [String], _ text: String) -> Bool {
   patterns.contains { pattern in
     let ends = pattern.lowercased().utf8.split(
@@ -114,8 +116,8 @@ private func fitsAny(_ patterns: [String], _ text: String) -> Bool {
 }
 
 extension AllowedOrigins {
-  /// What a response says to a request that this rule allows. Cookies and the browser's stored passwords may go only with a signed
-  /// URL, where they count for nothing, and only from an origin that the rule names.
+  /// Returns the CORS response fields for a request that this rule allows. Cookies and stored passwords are permitted
+  /// only with a signed URL, where they have no effect, and only for an origin that the rule names.
   func fields(for head: HTTPRequestHead, isSigned: Bool) -> HTTPFields {
     let origin = head.fields["Origin"] ?? ""
     let isNamed = fitsAny(origins.filter { $0 != "*" }, origin.lowercased())

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// What nodes add to HTTP when they speak to each other. docs/internals/peer-protocol.md specifies it.
+/// The extensions to HTTP that nodes use between each other. docs/internals/peer-protocol.md specifies them.
 package enum PeerProtocol {
   /// The relaying node's name; its presence marks a relayed request.
   package static let nodeField = "Kvnode-Relayed-By"
@@ -9,29 +9,29 @@ package enum PeerProtocol {
   package static let fingerprintField = "Kvnode-Peers"
   /// The cluster that the relaying node belongs to, and the version of the layout that it uses.
   package static let layoutField = "Kvnode-Layout"
-  /// The number of the disk that is asked, unless that is the data directory.
+  /// The number of the disk that the request is for. Absent for the data directory.
   package static let diskField = "Kvnode-Disk"
   /// The upload whose bytes are asked for: a member's number and a counter.
   package static let uploadField = "Kvnode-Upload"
   /// The length that a classic client stated for a value sent in chunks: the owner reserves space by it.
   package static let valueBytesField = "Kvnode-Value-Length"
-  /// `yes` where the body of a PUT is the list of what the value is to be made of.
+  /// `yes` if the body of a PUT is a `Composition` rather than the value's bytes.
   package static let composeField = "Kvnode-Compose"
-  /// When a value was first stored that a node takes into the cluster, in nanoseconds since 1970.
+  /// The original storage time of a value that a node brings into the cluster, in nanoseconds since 1970.
   package static let storedAtField = "Kvnode-Stored-At"
-  /// How many bytes of room the owner must have to take a PUT.
+  /// The free space in bytes that the owner must have in order to accept a PUT.
   package static let roomField = "Kvnode-Room"
-  /// What is known of a write that failed: `none` or `unknown`.
+  /// The effect of a failed write: `none` or `unknown`.
   package static let outcomeField = "Kvnode-Outcome"
   /// The `Failure.Code` of an error response.
   package static let errorCodeField = "Kvnode-Error"
-  /// By which algorithm a value did not have the digest that was stated.
+  /// The algorithm of the stated digest that the value did not match.
   package static let wrongDigestField = "Kvnode-Wrong-Digest"
-  /// The most text that is taken over from another node's error.
+  /// The maximum length of the error text that is read from another node.
   package static let errorTextBytesMax = 8192
 
-  /// The head of a relayed request. A value always asks first (100-continue): the owner can refuse before the
-  /// bytes move, and a connection that died in the pool is found out while the request can still be repeated.
+  /// Returns the head of a relayed request. A PUT always uses 100-continue, so that the owner can refuse before any
+  /// bytes are sent, and a dead pooled connection is detected while the request can still be retried.
   package static func head(_ request: ValueRequest, to owner: Peer, mark: RelayMark) -> HTTPRequestHead {
     var fields = fields(to: owner, mark: mark)
     request.preconditions.append(to: &fields)
@@ -44,7 +44,7 @@ package enum PeerProtocol {
       method: request.operation.method, target: HTTPTarget(key: request.key.bytes), fields: fields)
   }
 
-  /// The fields that every question to another node carries.
+  /// Returns the header fields that every request to another node carries.
   package static func fields(to peer: Peer, mark: RelayMark) -> HTTPFields {
     var fields: HTTPFields = ["Host": "\(peer.address)", nodeField: mark.node, fingerprintField: mark.fingerprint]
     if let layout = mark.layout { fields.append(layoutField, "\(layout.cluster) \(layout.version)") }
@@ -52,7 +52,7 @@ package enum PeerProtocol {
     return fields
   }
 
-  /// The head of a message, whose body follows: at once, or when it is asked for.
+  /// Returns the head of a peer message. The body follows immediately or, with `asksFirst`, after 100 (Continue).
   package static func messageHead(
     to peer: Peer, mark: RelayMark, byteCount: Int, asksFirst: Bool = false
   ) -> HTTPRequestHead {
@@ -63,7 +63,7 @@ package enum PeerProtocol {
       method: "POST", target: HTTPTarget(key: [], query: Array("message".utf8)), fields: fields)
   }
 
-  /// The mark of a message, or nil if a head is that of something else.
+  /// Returns the relay mark of a peer message, or nil if the head is another kind of request.
   static func messageMark(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) -> RelayMark? {
     guard head.method == "POST", head.target.path == [HTTPByte.slash], query.parameters.map(\.name) == ["message"]
     else { return nil }
@@ -73,7 +73,7 @@ package enum PeerProtocol {
     return mark
   }
 
-  /// What a client or another node says of a read's consistency.
+  /// Returns the read consistency that the request states, if any. Throws if a write asks for `any`.
   static func consistency(_ fields: HTTPFields, of request: ValueRequest) throws(Failure) -> ReadConsistency? {
     guard let text = fields[ReadConsistency.fieldName] else { return nil }
     let consistency: ReadConsistency
@@ -87,7 +87,7 @@ package enum PeerProtocol {
     return consistency
   }
 
-  /// The number in a field of a PUT, if the field is there.
+  /// Returns the number in the named field, or nil if the field is absent.
   static func number(_ name: String, _ fields: HTTPFields) throws(HTTPSyntaxError) -> Int? {
     guard let text = fields[name] else { return nil }
     guard let number = Int(decimalDigits: text) else { throw .bad("\(name) is not a number") }
@@ -115,9 +115,9 @@ package enum PeerProtocol {
     if let storedAt = options.storedAtNanoseconds { fields.append(storedAtField, "\(storedAt)") }
   }
 
-  /// How a relayed value is framed between nodes. Never by the end of the stream: a relay that is killed must
-  /// not make its owner take half a value for a whole one. And even one of no bytes has an end of its own, which is sent
-  /// once the owner has agreed: until then nothing can have been stored, and the request may be repeated.
+  /// Returns the framing of a relayed value. The end of the stream is never used, because the owner must not store half
+  /// a value if the relay is killed. Even an empty value gets an explicit end, which is sent only after the owner has
+  /// agreed. Until then nothing can have been stored, and the request may be retried.
   package static func bodyFraming(_ request: ValueRequest) -> BodyFraming {
     switch request.body {
     case .length(let byteCount) where byteCount > 0 && request.staging?.needsChunks != true: request.body
@@ -125,7 +125,7 @@ package enum PeerProtocol {
     }
   }
 
-  /// Whether the beginning of a head, which may be too long to be read, has the mark of a relaying node.
+  /// Returns whether the beginning of a head, which may be too long to parse, has the mark of a relaying node.
   package static func isMarked(_ head: ArraySlice<UInt8>) -> Bool {
     let line = Array("\r\n\(nodeField.lowercased()):".utf8)
     let bytes = head.prefix(HTTPHeadLimits.headBytesMax).map(HTTPByte.lowercased)

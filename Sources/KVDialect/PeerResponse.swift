@@ -1,10 +1,10 @@
 import KVCore
 import KVHTTP
 
-/// Reading the owner's answer to a relayed request.
+/// Parses the owner's response to a relayed request.
 extension PeerProtocol {
-  /// The owner's answer to a request, or nil for an error: its text is not in the head, so the caller reads it
-  /// and passes it to `failure`.
+  /// Returns the owner's response, or nil if it is an error. An error's text is in the body, so the caller must read it
+  /// and pass it to `failure`.
   package static func response(
     _ head: HTTPResponseHead, to request: ValueRequest
   ) throws(HTTPSyntaxError) -> Response? {
@@ -16,7 +16,7 @@ extension PeerProtocol {
         request.key, checksum: checksum(head.fields), created: created, digests: head.fields[ValueFields.digestName],
         version: VersionRecord(head.fields))
     case (.head, 200) where request.options.range != nil:
-      // Owners heed Range of GET alone, as HTTP has it; S3 has it of HEAD too.
+      // Owners apply Range only to GET, as HTTP specifies, but S3 applies it to HEAD too.
       let now = head.fields["Date"].flatMap { HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) }
       let value = try valueHead(head)
       return ReadOutcome.response(to: request, value, now: now ?? value.modifiedAt)
@@ -34,7 +34,8 @@ extension PeerProtocol {
     }
   }
 
-  /// A part, or word that the client has the value, answers only who asked for it: no other could tell it from the whole.
+  /// Rejects a range response or a 304 that the request did not ask for, because the caller would mistake it for the
+  /// whole value.
   private static func checkAsked(_ status: Int, _ request: ValueRequest) throws(HTTPSyntaxError) {
     let isAsked =
       switch status {
@@ -47,7 +48,8 @@ extension PeerProtocol {
 
   private static func valueHead(_ head: HTTPResponseHead) throws(HTTPSyntaxError) -> ValueHead {
     let fields = head.fields
-    // Where the date is compared, the owner has done it; a two-digit year can only be a foreign server's.
+    // The current time is not needed: the owner has done all date comparisons, and only a foreign server would send a
+    // two-digit year.
     guard let modifiedAt = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: HTTPDate(secondsSince1970: 0)) })
     else {
       throw .bad("a value without Last-Modified")
@@ -75,14 +77,14 @@ extension PeerProtocol {
     return value
   }
 
-  /// An error that the owner answered with. It has escaped what it quotes, so backslashes stay: a client reads the
-  /// same line from whichever node it asked.
+  /// Converts an owner's error response to a `Failure`. The owner has already escaped any quoted text, so backslashes
+  /// are kept, and a client sees the same message whichever node it asked.
   package static func failure(
     status: Int, _ fields: HTTPFields = [:], text: ArraySlice<UInt8>, from owner: Peer
   ) -> Failure {
     let response = ErrorResponse(status: status, fields, text: text)
     let message = response.line.isEmpty ? "\(owner) answered with status \(status)" : response.line
-    // The client was admitted by this node: it is not at fault if the other node refuses this one.
+    // This node has admitted the client, so the client is not at fault if the peer refuses this node.
     let isRefused = [401, 403].contains(status)
     let kind = isRefused ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
     var failure = Failure(kind, message, code: isRefused ? nil : response.code, telling: fields)
@@ -93,7 +95,7 @@ extension PeerProtocol {
 
   private static let quote = UInt8(ascii: "\"")
 
-  /// What a weak tag says, or one that is none of ours, names no checksum.
+  /// Returns the checksum in the ETag field, or nil if the tag is weak or not one of kvnode's.
   private static func checksum(_ fields: HTTPFields) -> ValueChecksum? {
     guard let tag = fields["ETag"], tag.utf8.first == quote, tag.utf8.dropFirst().last == quote else { return nil }
     return ValueChecksum(entityTag: Substring(tag.utf8.dropFirst().dropLast()))
@@ -101,7 +103,7 @@ extension PeerProtocol {
 }
 
 extension Failure {
-  /// A failure of which an answer's fields say more.
+  /// Creates a failure with the details that an error response's header fields provide.
   package init(_ kind: Kind, _ message: String, code: Code? = nil, telling fields: HTTPFields) {
     self.init(
       kind, message, code: code, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),

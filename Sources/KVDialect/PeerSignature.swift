@@ -1,19 +1,20 @@
 import KVCore
 import KVHTTP
 
-/// How a node that knows the cluster's secret shows it with a request. docs/internals/peer-protocol.md specifies it.
+/// The signature with which a node proves in a request that it knows the cluster's secret.
+/// docs/internals/peer-protocol.md specifies it.
 package struct PeerSignature: Equatable, Sendable {
   /// A nonce and the code, each in hexadecimal, with a space between.
   package static let field = "Kvnode-Signature"
   package static let nonceByteCount = 16
 
-  /// The digest of a message's body that goes along with it, where one does (RFC 9530).
+  /// The digest of the message's body (RFC 9530), if one was sent.
   package let bodyDigest: String?
-  /// The HMAC-SHA-256 (RFC 2104) of the text that came with it.
+  /// The HMAC-SHA-256 (RFC 2104) that the sender computed over the signed text.
   package let code: [UInt8]
   private let claims: [UInt8]
 
-  /// What came with a head; nil if nothing did, or nothing of that form.
+  /// Reads the signature from a head. Returns nil if it is absent or malformed.
   package init?(_ head: HTTPRequestHead) {
     let values = head.fields.all(Self.field)
     guard values.count == 1, let value = values.first else { return nil }
@@ -25,10 +26,10 @@ package struct PeerSignature: Equatable, Sendable {
     bodyDigest = head.fields[Self.digestField]
   }
 
-  /// What must have been signed, for the node of that name.
+  /// Returns the text that must have been signed if the request is addressed to the named node.
   package func text(for node: String) -> [UInt8] { Self.text(claims, node) }
 
-  /// Signs a head that goes to the node of that name. `code` makes an HMAC-SHA-256 of a text.
+  /// Signs a head that is addressed to the named node. `code` must return the HMAC-SHA-256 of its argument.
   package static func sign(
     _ head: inout HTTPRequestHead, for node: String, nonce: [UInt8], code: ([UInt8]) -> [UInt8]
   ) {
@@ -37,12 +38,12 @@ package struct PeerSignature: Equatable, Sendable {
     head.fields.append(field, "\(nonce) \(Hexadecimal.digits(code(text)))")
   }
 
-  /// Has the signature of a message cover its body, whose SHA-256 this is.
+  /// Adds the SHA-256 of the body to the head, so that the signature covers the body. Call this before `sign`.
   package static func cover(_ digest: [UInt8], by head: inout HTTPRequestHead) {
     head.fields.append(digestField, bodyDigest(digest))
   }
 
-  /// A SHA-256 as the field says it.
+  /// Returns a SHA-256 as a Content-Digest field value.
   package static func bodyDigest(_ digest: [UInt8]) -> String {
     StatedDigest(field: digestField, algorithm: .sha256, bytes: digest).text
   }
@@ -51,7 +52,8 @@ package struct PeerSignature: Equatable, Sendable {
 
   private static func text(_ claims: [UInt8], _ node: String) -> [UInt8] { claims + Array("\n\(node)".utf8) }
 
-  /// The request line's method and target, what the node claims to be and to know, the body's digest, and the nonce.
+  /// Returns the signed data: the method and target, the sender's name, peer list and layout, the upload ID, the body's
+  /// digest, and the nonce.
   private static func claims(_ head: HTTPRequestHead, nonce: Substring) -> [UInt8] {
     var text = Array("\(head.method) ".utf8)
     head.target.encode(into: &text)
@@ -59,7 +61,7 @@ package struct PeerSignature: Equatable, Sendable {
       PeerProtocol.nodeField, PeerProtocol.fingerprintField, PeerProtocol.layoutField, PeerProtocol.uploadField,
       digestField,
     ]
-    // No value has an LF in it, so no two heads make the same text.
+    // No field value contains an LF, so the encoding is unambiguous.
     for name in names { text += "\n\(head.fields[name] ?? "")".utf8 }
     text += "\n\(nonce)".utf8
     return text

@@ -1,9 +1,9 @@
 import KVCore
 import KVHTTP
 
-/// How resumable uploads are asked for in HTTP.
+/// Parses the HTTP requests of resumable uploads.
 extension ResumableRequest {
-  /// The request in a head; nil if the head is about something else.
+  /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) {
     if head.method == "PUT" || head.method == "POST" || head.method == "PATCH" { try Self.checkProtocol(head) }
     let isCreation = (head.method == "PUT" || head.method == "POST") && head.fields.contains(Field.complete)
@@ -26,7 +26,7 @@ extension ResumableRequest {
     if isCreation { try checkCreation(head.fields) }
   }
 
-  /// Refuses the uploads of other protocols, of which a piece would become the value.
+  /// Rejects uploads in other protocols, because one piece would otherwise be stored as the whole value.
   private static func checkProtocol(_ head: HTTPRequestHead) throws(Failure) {
     if let reason = head.fields.foreignPiece { throw Failure(.badRequest, reason) }
     if head.method == "PUT", !head.fields.contains(Field.complete), head.fields.describePiece {
@@ -67,7 +67,7 @@ extension ResumableRequest {
     }
   }
 
-  /// The PUT that a creation comes to, with the framing of its first content.
+  /// Returns the PUT that the new upload will be completed as, with the framing of the first request's content.
   private static func put(_ head: HTTPRequestHead, now: HTTPDate) throws(Failure) -> ValueRequest {
     var head = head
     head.method = "PUT"
@@ -91,7 +91,7 @@ extension ResumableRequest {
     if case .append(_, let start) = action {
       (offset, unchecked) = (start, ["Content-Digest", "Content-MD5", "Repr-Digest"])
     }
-    // Content that breaks off is kept, so its own digest could not be checked.
+    // Interrupted content is kept, so a digest of this request's content could not be verified.
     if let name = unchecked.first(where: { head.fields.contains($0) }) {
       throw refusal("\(name) is not checked here: state Repr-Digest when the upload is created")
     }
@@ -114,7 +114,7 @@ extension ResumableRequest {
     }
   }
 
-  /// A Boolean of RFC 9651, whose parameters mean nothing here.
+  /// Parses a structured-field Boolean (RFC 9651), ignoring its parameters. Returns nil if the field is absent.
   private func truth(_ name: String, _ fields: HTTPFields) throws(Failure) -> Bool? {
     switch fields.all(name).map({ String($0.prefix { $0 != ";" }) }) {
     case []: return nil
@@ -136,9 +136,9 @@ extension ResumableRequest {
   private func refusal(_ reason: String) -> Failure { Failure(.badRequest, "\(subject): \(reason); nothing was done") }
 }
 
-/// How an upload's record keeps the PUT that the upload comes to.
+/// Stores an upload's PUT in the upload's record, and restores it from there.
 extension ValueRequest {
-  /// All that it says of the value and of when to store it, as lines of a head.
+  /// The request's metadata, digests and preconditions, as header lines.
   package var terms: [UInt8] {
     var fields: HTTPFields = [:]
     PeerProtocol.appendWhatIsStored(options, to: &fields)
@@ -146,7 +146,7 @@ extension ValueRequest {
     return fields.lines
   }
 
-  /// A PUT on those terms, without a body yet.
+  /// Creates a PUT without a body from the format of `terms`.
   package init(_ key: Key, terms: [UInt8], now: HTTPDate) throws(Failure) {
     self.init(.put, key)
     do throws(HTTPSyntaxError) {
@@ -159,13 +159,15 @@ extension ValueRequest {
   }
 }
 
-/// The token that an upload belongs to. It is one more line of the terms, which earlier releases keep and ignore.
+/// Records the access key that owns an upload. The name is an extra line in `terms`, which earlier releases keep and
+/// ignore.
 extension UploadRecord {
   private static let tokenField = "Kvnode-Token-Name"
 
   package mutating func bind(toToken name: String) { terms += ([Self.tokenField: name] as HTTPFields).lines }
 
-  /// Whether a client with that token may use the upload. One that an anonymous client or an earlier release began admits all.
+  /// Returns whether a client with the named access key may use the upload. Any client may use an upload that an
+  /// anonymous client or an earlier release began.
   package func admits(token name: String?) -> Bool {
     guard let fields = try? HTTPFields.parse(section: terms) else { return false }
     return fields[Self.tokenField].map { $0 == name } ?? true

@@ -1,12 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// `/?tokens` and `/?rules`. The path is `/`, since earlier releases would store or delete any other.
+/// The HTTP form of settings requests: `/?tokens`, `/?rules` and `/?changes`. The path is `/`, because earlier releases
+/// would store or delete the key that any other path names.
 extension SettingsRequest {
-  /// The longest line of a token.
+  /// The maximum size of a request body, which is the line of one access key.
   package static let bodyBytesMax = 256 << 10
 
-  /// The request in a head, or nil if it is about something else.
+  /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
     guard head.target.path == [HTTPByte.slash], let topic = query.parameters.first?.name,
       ["tokens", "rules"].contains(topic) || topic == "changes" && head.method == "GET" && query.parameters.count == 1,
@@ -47,7 +48,8 @@ extension SettingsRequest {
     }
   }
 
-  /// What an unset variable leaves must not expire or publish all keys.
+  /// Validates a rule's prefix. An empty prefix is rejected, so that an unset shell variable cannot expire or publish
+  /// all keys.
   package static func prefix(_ bytes: [UInt8]) throws(SettingError) -> [UInt8] {
     guard (1...Key.bytesMax).contains(bytes.count), !Key.isReserved(bytes) else {
       throw SettingError(expected: "a prefix of 1 to \(Key.bytesMax) bytes, such as photos/")
@@ -77,7 +79,7 @@ extension SettingsRequest {
     "\(choices.dropLast().joined(separator: ", ")) or \(choices.last ?? "")"
   }
 
-  /// The head by which a client asks, without any field.
+  /// The request head that a client sends, without header fields.
   package var head: HTTPRequestHead {
     let (method, query): (String, [String]) =
       switch self {

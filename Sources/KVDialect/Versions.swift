@@ -1,16 +1,17 @@
 import KVCore
 import KVHTTP
 
-/// `?versions`, `?version=` and `?restore=`.
+/// The HTTP form of version requests: `?versions`, `?version=` and `?restore=`.
 extension VersionRequest {
-  /// Whether a parameter of a GET asks about versions. Links have `version=3` for other programs, so only an id counts.
+  /// Returns whether a query parameter of a GET asks about versions. `version=` counts only with a valid ID, because
+  /// links often have `version=3` for other programs.
   static func isAsked(by parameter: ArraySlice<UInt8>) -> Bool {
     let name = "version=".utf8
     return parameter.spells("versions") || parameter.spells("versions=yes")
       || parameter.starts(with: name) && VersionName(parameter.dropFirst(name.count)) != nil
   }
 
-  /// The request in a head, or nil if it is about something else.
+  /// Parses the request. Returns nil if the head is another kind of request.
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery, now: HTTPDate) throws(Failure) {
     let parameters = query.parameters
     if head.method == "GET",
@@ -52,7 +53,7 @@ extension VersionRequest {
     return name
   }
 
-  /// The head by which a client asks, without any field.
+  /// The request head that a client sends, without header fields.
   package var head: HTTPRequestHead {
     let (method, query): (String, String) =
       switch self {
@@ -96,7 +97,8 @@ extension VersionListRequest {
 
   private static func bad(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }
 
-  /// After a key without a slash, a bare `?versions` would be S3's listing of a bucket.
+  /// The query string. It uses `versions=yes`, because a bare `?versions` after a key without a slash would be S3's
+  /// listing of a bucket.
   fileprivate var query: String {
     var query = "\(isOfOneKey ? "" : "list&")versions=yes&limit=\(limit)"
     if from != .start(of: []) { query += "&start=\(from.token)" }

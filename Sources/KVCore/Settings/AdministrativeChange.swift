@@ -1,14 +1,15 @@
 import KVHTTP
 
-/// A change of who may do what, or of what is protected: what it is about, both states, and its author.
+/// One change to access keys, rules or locks, for the log and the history: its subject, and the states before and
+/// after.
 package struct AdministrativeChange: Equatable, Sendable {
-  /// The client that has asked for a change. What is not known is empty.
+  /// The client that requested a change. Unknown fields are empty.
   package struct Author: Equatable, Sendable {
     package static let unknown = Author(tokenName: nil, address: nil, host: "")
 
     package let tokenName: String
     package let address: String
-    /// The host that was asked.
+    /// The host that received the request.
     package let host: String
 
     package init(tokenName: String?, address: String?, host: String) {
@@ -18,9 +19,10 @@ package struct AdministrativeChange: Equatable, Sendable {
 
   package static let absent = "none"
 
-  /// Such as `key app` or `keep rule of photos/`. Bytes that clients choose are percent-encoded.
+  /// The object that changed, such as `key app` or `keep rule of photos/`. Bytes that clients choose are
+  /// percent-encoded.
   package let subject: String
-  /// Safe for a terminal.
+  /// The states before and after the change, in characters that are safe for a terminal.
   package let before: String
   package let after: String
 
@@ -28,19 +30,19 @@ package struct AdministrativeChange: Equatable, Sendable {
     (self.subject, self.before, self.after) = (subject, before, after)
   }
 
-  /// A change of something under a key or a prefix.
+  /// Creates a change whose subject is `what` of a key or a prefix.
   package init(_ what: String, of keys: [UInt8], before: String, after: String) {
     self.init("\(what) of \(String(decoding: PercentCoding.encode(keys), as: UTF8.self))", before: before, after: after)
   }
 
-  /// The message for the log. A text cannot end its quotes.
+  /// The log message. Quotes within the states are escaped, so that they cannot end the quoted text.
   package var line: String {
     "changed \(subject) from \"\(before.replacing("\"", with: "\\x22"))\" to \"\(after.replacing("\"", with: "\\x22"))\""
   }
 }
 
 extension TokenList {
-  /// Which tokens are new, gone or different. No text has a secret or a hash.
+  /// Returns a change for each access key that was added, removed or modified. No text contains a secret or a hash.
   package func changes(since earlier: TokenList) -> [AdministrativeChange] {
     let byName = { (list: TokenList) in Dictionary(list.tokens.map { ($0.name, $0) }) { first, _ in first } }
     let (old, new) = (byName(earlier), byName(self))
@@ -60,7 +62,8 @@ extension TokenList {
 }
 
 extension SharedSettings {
-  /// What differs: a change for each key, and for the rules of each kind and prefix.
+  /// Returns the differences from `earlier`: one change per access key, one per kind of rule and prefix, and one if
+  /// expiry was paused or resumed.
   package func changes(since earlier: SharedSettings) -> [AdministrativeChange] {
     struct Place: Hashable {
       let prefix: [UInt8]

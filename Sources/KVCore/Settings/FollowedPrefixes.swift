@@ -6,7 +6,7 @@ package struct FollowedPrefixes: Equatable, Sendable {
 
   package init(_ rules: [PrefixRule]) { self.rules = rules.filter { $0.following != nil } }
 
-  /// The prefixes that follow for good.
+  /// The prefixes that follow another store permanently, rather than for an import.
   package var secondSites: [(prefix: [UInt8], source: String, sinceMilliseconds: Int64)] {
     rules.compactMap { rule in
       rule.following.flatMap { following in following.sinceMilliseconds.map { (rule.prefix, following.source, $0) } }
@@ -15,7 +15,8 @@ package struct FollowedPrefixes: Equatable, Sendable {
 
   package func contains(_ key: [UInt8]) -> Bool { rules.contains { key.starts(with: $0.prefix) } }
 
-  /// Why a client may not change a key; nil if it may. A follower is known by its access key, and by `Original.field`.
+  /// Returns the reason why a client may not change a key, or nil if it may. A follower is recognised by its access key
+  /// and by `Original.field`.
   package func refusal(
     ofChanging key: [UInt8], by tokenName: String?, isFollower: Bool, about subject: @autoclosure () -> String
   ) -> Failure? {

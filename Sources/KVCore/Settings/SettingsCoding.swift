@@ -1,15 +1,16 @@
 import KVHTTP
 
-/// How shared settings are written. docs/internals/formats.md specifies it.
+/// The stored form of the shared settings, which docs/internals/formats.md specifies.
 extension SharedSettings {
   private static let textBytesMax = 1 << 20
-  /// What 0.2.0 does not know stands among the policies, under names that no bucket can have. That release passes it on unchanged.
+  /// Fields that 0.2.0 does not know are stored among the policies, under names that no bucket can have. That release
+  /// preserves them unchanged.
   private static let releasedName = "/released"
   private static let pendingName = "/pending"
   private static let pausedName = "/paused"
   private static let historyName = "/history"
 
-  /// How much of the record the rules and policies take.
+  /// The number of bytes that the rules and policies occupy in the record.
   var rulesByteCount: Int {
     var writer = ByteWriter()
     writer.write(rules) { $1.write(to: &$0) }
@@ -53,7 +54,7 @@ extension SharedSettings {
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     let recorded = texts.removeValue(forKey: Self.historyName)
     self.init(tokens: tokens, rules: rules, policyTexts: texts)
-    // Keys and rules must not fail for the sake of their history.
+    // An unreadable history is dropped, so that it cannot make the access keys and rules unusable.
     history = recorded.flatMap { try? SettingsHistory($0) } ?? SettingsHistory()
     (isExpiryPaused, releasedPrefixes, pendingPrefixes) = (isPaused, released, pending)
   }

@@ -1,13 +1,13 @@
 import KVHTTP
 
-/// The latest changes of keys and rules, and who made each key. It is part of the record that they change, so no change is
-/// stored without its entry.
+/// The most recent changes to access keys and rules, and the creator of each access key. The history is stored in the
+/// same record as the settings, so no change is stored without its entry.
 package struct SettingsHistory: Equatable, Sendable {
-  /// Who did something, and when.
+  /// The author and time of a change.
   package struct Origin: Equatable, Sendable {
     package let author: AdministrativeChange.Author
     package let time: HTTPDate
-    /// That of the settings which came of it.
+    /// The revision of the settings that the change produced.
     package let revision: UInt64
 
     package init(_ author: AdministrativeChange.Author, time: HTTPDate, revision: UInt64) {
@@ -15,6 +15,7 @@ package struct SettingsHistory: Equatable, Sendable {
     }
   }
 
+  /// One change, with its author and time.
   package struct Entry: Equatable, Sendable {
     package let change: AdministrativeChange
     package let origin: Origin
@@ -24,9 +25,10 @@ package struct SettingsHistory: Equatable, Sendable {
   static let entriesBytesMax = 64 << 10
   private static let textCharactersMax = 1000
 
-  /// The oldest comes first.
+  /// The changes, oldest first.
   package private(set) var entries: [Entry] = []
-  /// By the beginning of a key's hash: an earlier release may give its name to another key.
+  /// The creator of each access key, indexed by a prefix of the key's hash. Names cannot be the index, because an
+  /// earlier release may reuse a name for another access key.
   private var makers: [[UInt8]: Origin] = [:]
 
   package init() {}
@@ -49,7 +51,7 @@ package struct SettingsHistory: Equatable, Sendable {
     trim(toBytes: Self.entriesBytesMax)
   }
 
-  /// Forgets the oldest entries until the others fit.
+  /// Drops the oldest entries until the rest fit in `byteCount`.
   mutating func trim(toBytes byteCount: Int) {
     var room = byteCount
     let fitting = entries.reversed().prefix { entry in
@@ -92,7 +94,7 @@ package struct SettingsHistory: Equatable, Sendable {
 }
 
 extension SettingsHistory.Entry {
-  /// An entry of the answer to `GET /?changes`.
+  /// The entry as it appears in the response to `GET /?changes`.
   package var json: JSONObject {
     var object = JSONObject()
     object.add("time", origin.time.timestamp)
@@ -129,17 +131,18 @@ extension SettingsHistory.Origin {
 }
 
 extension ByteReader {
-  /// It goes into the log.
+  /// Reads a string and sanitizes it, because it is written to the log.
   fileprivate mutating func line() throws(Malformed) -> String { PrintableText.sanitize(try bytes(max: 16 << 10)) }
 }
 
-/// How the record's room is shared.
+/// Divides the record's capacity among access keys, rules and the history.
 extension SharedSettings {
-  /// Rules leave a quarter of the record to access keys. A key that manages only some prefixes leaves room for other rules too.
+  /// Rules leave a quarter of the record for access keys. The lower limit applies to an access key that manages only
+  /// some prefixes, and leaves space for other rules.
   private static let rulesBytesMax = (all: 640 << 10, confined: 512 << 10)
   private static let confinedRulesMax = 3072
 
-  /// Fails if rules have grown beyond their share. Removals always succeed.
+  /// Throws if the rules have grown and now exceed their share of the record. Removals always succeed.
   package func checkRoom(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
     let countMax = isConfined ? Self.confinedRulesMax : Self.rulesMax
     let bytesMax = isConfined ? Self.rulesBytesMax.confined : Self.rulesBytesMax.all
@@ -152,7 +155,8 @@ extension SharedSettings {
     throw Failure(.badRequest, "\(subject): \(whose) at most \(limit); remove some first")
   }
 
-  /// Notes in the history how these differ from the earlier ones. The history gives way if all would exceed `bytesMax`.
+  /// Records the differences from `earlier` in the history. Old entries are dropped if the whole record would exceed
+  /// `bytesMax`.
   package mutating func recordChanges(since earlier: SharedSettings, _ origin: SettingsHistory.Origin, bytesMax: Int) {
     var history = history
     history.record(from: earlier, to: self, origin)

@@ -1,27 +1,27 @@
 import KVHTTP
 
-/// What must be the same on all hosts and changes often: access keys, and rules by prefix. The cluster keeps it in one record, of
-/// which each host has a copy.
+/// The settings that must be identical on all hosts and that change often: access keys, and rules by prefix. The
+/// cluster stores them in one record, of which each host keeps a copy.
 package struct SharedSettings: Equatable, Sendable {
-  /// The most rules. Each request without a token is compared with those for public access.
+  /// The maximum number of rules. Each request without an access key is checked against the public-access rules.
   package static let rulesMax = 4096
-  /// The most removals that are remembered, and the bytes of their prefixes. The oldest are forgotten first.
+  /// Limits the number and total size of `releasedPrefixes`. The oldest are dropped first.
   static let releasedMax = (count: 1024, bytes: 64 << 10)
 
-  /// In the order in which they were made.
+  /// The access keys, in order of creation.
   package var tokens = TokenList([])
-  /// In the order in which they were made. Of those about origins, the first that fits a request decides.
+  /// The rules, in order of creation. Among origin rules, the first that matches a request applies.
   package private(set) var rules: [PrefixRule] = []
   /// The policies of buckets as their clients wrote them, by the bucket's name. Only `rules` have an effect.
   package private(set) var policyTexts: [String: [UInt8]] = [:]
 
-  /// The prefixes whose rules for versions were removed. Only such a decision lets versions go: a rule that is merely absent may have
-  /// been lost.
+  /// The prefixes whose version rules were explicitly removed. Only such a recorded removal allows old versions to be
+  /// deleted, because a rule that is merely absent may have been lost.
   package internal(set) var releasedPrefixes: [[UInt8]] = []
 
   /// The prefixes whose rules for versions or for following have changed, and may not have reached every host yet.
   package internal(set) var pendingPrefixes: [[UInt8]] = []
-  /// Set after a restore, so that the administrator can look at the rules before they delete anything.
+  /// Set after a restore, so that the administrator can review the rules before they delete anything.
   package var isExpiryPaused = false
 
   package internal(set) var history = SettingsHistory()
@@ -34,12 +34,13 @@ package struct SharedSettings: Equatable, Sendable {
 
   package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty && releasedPrefixes.isEmpty }
 
-  /// Whether values or versions go when their time has come.
+  /// Whether any values or old versions are removed by expiry.
   package var removesByTime: Bool {
     !releasedPrefixes.isEmpty || rules.contains { [.expiry, .keep].contains($0.kind) }
   }
 
-  /// Removes some rules and adds others at the end. A policy's text goes once the rules of its bucket no longer are what it says.
+  /// Removes the matching rules and appends `added`. A bucket's policy text is discarded if the rules that it describes
+  /// change.
   package mutating func replaceRules(where isReplaced: (PrefixRule) -> Bool, by added: [PrefixRule]) {
     let removed = rules.filter(isReplaced)
     guard removed != added else { return }
@@ -54,7 +55,7 @@ package struct SharedSettings: Equatable, Sendable {
     for rule in added where rule.keepSeconds != nil { releasedPrefixes.removeAll { $0.starts(with: rule.prefix) } }
     for rule in removed where [.keep, .versioning].contains(rule.kind) {
       let isReplaced = added.contains { $0.kind == rule.kind && $0.prefix == rule.prefix }
-      // What was superseded while versioning was suspended may still be there.
+      // Suspended versioning releases the prefix too, because superseded versions may still be stored.
       guard !isReplaced || rule.versioning?.isEnabled == false else { continue }
       releasedPrefixes = releasedPrefixes.filter { !$0.starts(with: rule.prefix) } + [rule.prefix]
     }
@@ -63,9 +64,9 @@ package struct SharedSettings: Equatable, Sendable {
     }
   }
 
-  /// Marks a prefix as pending if a host with the earlier rules could destroy a version there, store one with another lock, or let clients
-  /// write beside a follower. How long a rule keeps versions does not matter: only a host with the latest rules lets them expire.
-  /// Returns whether it was marked.
+  /// Marks a prefix as pending if a host that still has the earlier rules could destroy a version there, store one with
+  /// a different lock, or let clients write alongside a follower. A changed keep time does not count, because only a
+  /// host with the latest rules expires versions. Returns whether the prefix was marked.
   package mutating func notePending(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
     let (old, new) = (earlier.writeRules(of: prefix), writeRules(of: prefix))
     let keeps = { (rules: [PrefixRule]) in rules.contains { $0.keepSeconds != nil } }
@@ -75,27 +76,27 @@ package struct SharedSettings: Equatable, Sendable {
     return true
   }
 
-  /// Notes that every host has the rules of `spread`. A prefix whose rules have changed since stays pending.
+  /// Records that every host has the rules of `spread`. The prefix stays pending if its rules have changed since then.
   package mutating func endPending(_ prefix: [UInt8], of spread: SharedSettings) {
     if writeRules(of: prefix) == spread.writeRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
   }
 
-  /// The rules of a prefix that decide what a write does.
+  /// Returns the rules of a prefix that affect writes.
   private func writeRules(of prefix: [UInt8]) -> [PrefixRule] {
     (versionRules + FollowedPrefixes(rules).rules).filter { $0.prefix == prefix }
   }
 
-  /// What a host needs to read the rules.
+  /// The features that a host needs in order to read the rules.
   package var neededFeatures: Set<ProtocolLevel.Feature> { Set(rules.compactMap(\.neededFeature)) }
 
-  /// Replaces what a bucket gives to all clients, apart from its ACL. `rules` must be what the text says.
+  /// Replaces a bucket's policy, leaving its ACL unchanged. `rules` must be equivalent to `text`.
   package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
     let prefix = Array("\(bucket)/".utf8)
     replaceRules(where: { $0.prefix.starts(with: prefix) && $0.isOfPolicy }, by: rules)
     policyTexts[bucket] = rules.isEmpty ? nil : text
   }
 
-  /// Whether no key and no public access of earlier settings has been taken back.
+  /// Returns whether every access key and all public access of `earlier` are still in effect.
   package func allowsAll(of earlier: SharedSettings) -> Bool {
     self == earlier
       || earlier.tokens.tokens.allSatisfy(tokens.tokens.contains)
@@ -103,7 +104,7 @@ package struct SharedSettings: Equatable, Sendable {
         && rules.allSatisfy { $0.denial == nil || earlier.rules.contains($0) }
   }
 
-  /// The first few public prefixes in words; nil if there are none.
+  /// A description of the first few public prefixes; nil if there are none.
   package var publicSummary: String? {
     let all = rules.compactMap { rule in
       rule.publicAccess.map {
@@ -113,7 +114,8 @@ package struct SharedSettings: Equatable, Sendable {
     return all.isEmpty ? nil : (all.prefix(8) + (all.count > 8 ? ["\(all.count - 8) more"] : [])).listed
   }
 
-  /// What the rules allow every client to do with values, or with old versions. What is denied of a value is denied of its versions too.
+  /// Returns the permissions that the rules grant every client for current values, or for old versions. A denial for a
+  /// value also applies to its versions.
   package func publicGrants(ofVersions: Bool = false) -> Grants {
     let denials = rules.compactMap { rule in
       rule.denial.flatMap { ofVersions || !$0.isOfVersions ? Grant($0, prefix: rule.prefix) : nil }

@@ -1,6 +1,6 @@
-/// The bytes that one stored file adds to the use of the prefixes of a client's key.
+/// The number of bytes that one stored file counts against the quotas of a client key's prefixes.
 package struct Charge: Equatable, Sendable {
-  /// The least charge, so that a size limits the number of values too.
+  /// The minimum charge, which makes a quota limit the number of values too.
   package static let bytesMin = 4096
 
   package let key: [UInt8]
@@ -10,25 +10,27 @@ package struct Charge: Equatable, Sendable {
     (self.key, self.bytes) = (key, min(max(bytes, Self.bytesMin), PrefixSize.byteCounts.upperBound))
   }
 
-  /// That of a value, an old version, a marker or the record of a multipart upload. A list of parts has its value's length.
+  /// Creates the charge for a value, an old version, a delete marker or the record of a multipart upload. A part list
+  /// is charged the length of its whole value.
   package init?(_ listed: ListedValue) {
     guard let key = Self.clientKey(in: listed.key) else { return nil }
     self.init(key: key, bytes: listed.whole.byteCount)
   }
 
-  /// That of a part of a multipart upload; nil if it does not name its key.
+  /// Creates the charge for a part of a multipart upload. Returns nil if the part does not record its value's key.
   package init?(part head: ValueHead) {
     guard let key = head.fields.valueKey else { return nil }
     self.init(key: key.bytes, bytes: (head.whole ?? head).byteCount)
   }
 
-  /// That of a resumable upload. Its parts have none, since they cannot tell whether a list stands for them by now.
+  /// Creates the charge for an unfinished resumable upload. Its parts are not charged individually, because a part does
+  /// not show whether a part list already accounts for it.
   package init?(_ record: UploadRecord) {
     guard record.isUnfinished else { return nil }
     self.init(key: record.key.bytes, bytes: record.parts.reduce(Self.bytesMin) { $0 &+ $1.offsets.count })
   }
 
-  /// The client's key that a stored key stands for, if its name shows that.
+  /// Returns the client's key that a stored key belongs to, or nil if the stored key does not reveal it.
   package static func clientKey(in name: [UInt8]) -> [UInt8]? {
     guard Key.isReserved(name) else { return name }
     if name.starts(with: Key.oldVersionsPrefix) { return Key.unescaped(oldVersionsName: name) }
@@ -37,16 +39,17 @@ package struct Charge: Equatable, Sendable {
     return rest.lastIndex(of: 0).map { Array(rest[..<$0]) }
   }
 
-  /// The beginnings of all stored keys that may be charged to a prefix.
+  /// Returns the prefixes of all stored keys that may be charged to `prefix`.
   package static func storedPrefixes(of prefix: [UInt8]) -> [[UInt8]] {
     [prefix, Key.oldVersionsPrefix(below: prefix), Key.multipartPrefix + prefix, Key.placedPrefix]
   }
 }
 
 extension ValueRequest {
-  /// The client's key to which this write is charged; nil if no size can refuse it. The host that the client has asked decides.
+  /// The client's key to which this write is charged; nil if no quota can refuse the write. Quotas are enforced by the
+  /// host that receives the request from the client.
   package var chargedKey: [UInt8]? {
-    // Only changed tags, and the values that a joining host brings, keep their time without a follower.
+    // Except for a follower's writes, only tag changes and the values of a joining host state their time.
     let isStoredAlready = options.storedAtNanoseconds != nil && !isOfFollower
     guard operation == .put, relayed == nil, !isStoredAlready else { return nil }
     return key.namedSlot == nil ? Charge.clientKey(in: key.bytes) : options.fields.valueKey?.bytes

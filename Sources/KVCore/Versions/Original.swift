@@ -1,15 +1,15 @@
 import KVHTTP
 
-/// What a follower's write was in the store that it comes from.
+/// The properties that a follower's write had in the source store.
 package struct Original: Hashable, Sendable {
-  /// The field that has it, with the version's lock and writer. docs/http.md specifies it.
+  /// The header field that carries these properties, with the version's lock and writer. docs/http.md specifies it.
   package static let field = "Kvnode-Original"
-  /// Files count nanoseconds, which end in the year 2262.
+  /// The latest time that can be stored. Files record times in 64-bit nanoseconds, which end in the year 2262.
   package static let millisecondsMax = Int64.max / 1_000_000
 
-  /// Since 1970.
+  /// When the source stored the version, in milliseconds since 1970.
   package let storedAtMilliseconds: Int64
-  /// Whether S3 called it `null`.
+  /// Whether the version's S3 ID at the source was `null`.
   package let isNull: Bool
 
   package init(storedAtMilliseconds: Int64, isNull: Bool = false) {
@@ -28,7 +28,8 @@ extension VersionTerms {
     return words.compactMap(\.self).joined(separator: "&")
   }
 
-  /// Reads that. An unknown word is refused, since the version would be stored without what it stands for.
+  /// Parses the format of `originalText`. An unknown word is rejected, because the version would otherwise be stored
+  /// without the property that the word stands for.
   mutating func readOriginal(_ text: String) throws(HTTPSyntaxError) {
     let malformed = HTTPSyntaxError.bad(
       "\(Original.field): expected time=MILLISECONDS, and at most null, writer=, governance= or compliance=, and hold")

@@ -1,21 +1,24 @@
 import KVHTTP
 
-/// What a PUT or DELETE says about versions.
+/// The versioning options and conditions of a PUT or DELETE.
 package struct VersionTerms: Hashable, Sendable {
-  /// The field with `expected`, which any client may send; and the one with all terms, which only nodes may.
+  /// The header field for `expected`, which any client may send, and the field for all terms, which only nodes may
+  /// send.
   package static let expectedField = "Kvnode-If-Current"
   package static let nodesField = "Kvnode-Version-Terms"
 
   package var writer: VersionWriter?
-  /// The lock that a new version gets. Without a retention it gets its bucket's default.
+  /// The lock of the new version. If it has no retention, the bucket's default retention applies.
   package var lock = VersionLock()
   /// The write is made only while this version, which may be a marker, is the current one.
   package var expected: VersionNumber?
-  /// Whether only the fields of the version under the key change, such as its tags. It stays the same version.
+  /// Whether the write changes only the fields of the current version, such as its tags, instead of creating a new
+  /// version.
   package var amends = false
-  /// Whether a DELETE adds a marker also if the key has no value, as in S3.
+  /// Whether a DELETE adds a marker even if the key has no value, as in S3.
   package var marksAbsent = false
-  /// Set if a follower writes. The version then gets that time, and exactly the lock above.
+  /// Set for a follower's write. The version then gets the original time, and exactly `lock` without any default
+  /// retention.
   package var original: Original?
 
   package init() {}
@@ -23,24 +26,25 @@ package struct VersionTerms: Hashable, Sendable {
   /// Whether the write must see the key's history even if no rule keeps versions.
   package var needsHistory: Bool { expected != nil || !lock.isEmpty }
 
-  /// Whether a write may follow that current version. A follower that names none has seen none, so its retry adds no second version.
+  /// Returns whether the write may follow the given current version. A follower that states no expected version has
+  /// seen none, so its retry does not add a second version.
   package func allow(after current: VersionRecord?) -> Bool {
     if let expected { return expected == current?.number }
     return original == nil || current.map { $0.isNull && !$0.isMarker } ?? true
   }
 }
 
-/// The removal of one version for good.
+/// A request to remove one version permanently.
 package struct VersionRemoval: Hashable, Sendable {
-  /// What must be true of the version's place in the history.
+  /// The position in the key's history that the version must still have.
   package enum Place: Hashable, Sendable {
-    /// It is an old version; if a time is given, since exactly then.
+    /// The version is old. If a time is given, the version must have been replaced at exactly that time.
     case old(replacedAtMilliseconds: Int64?)
-    /// It is the current version, and this is the newest one before it that S3 shows.
+    /// The version is current, and `predecessor` is the newest earlier version that is visible to S3.
     case current(predecessor: VersionNumber?)
   }
 
-  /// Nil for a current value without a record.
+  /// The version to remove; nil for a current value without a version record.
   package let number: VersionNumber?
   package let place: Place
   package let bypassesGovernance: Bool
@@ -50,7 +54,7 @@ package struct VersionRemoval: Hashable, Sendable {
   }
 }
 
-/// A change of a key's history, which one owner has the others decide.
+/// A change to a key's version history, which one owner proposes and the owners vote on.
 package enum VersionChange: Hashable, Sendable {
   case write(VersionTerms)
   case remove(VersionRemoval)
@@ -58,15 +62,15 @@ package enum VersionChange: Hashable, Sendable {
   case lock(VersionNumber?, VersionLock.Change, bypassesGovernance: Bool)
 }
 
-/// Why a history was not changed.
+/// The reason why a change to a key's version history was refused.
 package enum VersionRefusal: UInt8, Error, Hashable, Sendable {
   /// There is no such version.
   case absent = 1
   case locked
-  /// The version is not in the place where the sender has seen it.
+  /// The version's position in the history has changed since the sender saw it.
   case outdated
   case keyTooLong
-  /// The current value has so many bytes of fields that no record fits beside them.
+  /// The current value's fields are so large that no version record fits beside them.
   case fieldsTooLarge
 }
 
@@ -91,7 +95,7 @@ extension VersionTerms {
     if hasOriginal { original = Original(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool()) }
   }
 
-  /// Adds them to the head of a request to another node.
+  /// Appends the terms to the head of a request to another node.
   package func append(to fields: inout HTTPFields) {
     guard self != VersionTerms() else { return }
     var writer = ByteWriter()
@@ -99,7 +103,7 @@ extension VersionTerms {
     fields.append(Self.nodesField, Hexadecimal.digits(writer.bytes))
   }
 
-  /// Reads a request's fields.
+  /// Reads the terms from a request's header fields. `nodesField` is honoured only if the request is relayed.
   package init(_ fields: HTTPFields, isRelayed: Bool) throws(HTTPSyntaxError) {
     if isRelayed, let digits = fields[Self.nodesField] {
       var reader = ByteReader(Hexadecimal.bytes(ArraySlice(digits.utf8)) ?? [])

@@ -1,17 +1,19 @@
 import KVHTTP
 
-/// What keeps a version from being removed: S3's Object Lock.
+/// The retention and legal hold that protect a version from removal: S3's Object Lock.
 package struct VersionLock: Hashable, Sendable {
+  /// Determines who can override a retention.
   package enum Mode: UInt8, Hashable, Sendable {
-    /// Yields to a client that has `purge` and asks for that.
+    /// A client with the `purge` permission can bypass the retention on request.
     case governance = 1
-    /// Yields to no client.
+    /// No client can bypass the retention.
     case compliance = 2
   }
 
+  /// Protection from removal until a given time.
   package struct Retention: Hashable, Sendable {
     package let mode: Mode
-    /// Since 1970, up to `HTTPDate.millisecondsMax`.
+    /// The end of the retention in milliseconds since 1970, at most `HTTPDate.millisecondsMax`.
     package let untilMilliseconds: Int64
 
     package init(_ mode: Mode, untilMilliseconds: Int64) {
@@ -19,7 +21,7 @@ package struct VersionLock: Hashable, Sendable {
     }
   }
 
-  /// What a client wants of a lock.
+  /// A change to a lock that a client requests.
   package enum Change: Hashable, Sendable {
     case retention(Retention?)
     case legalHold(Bool)
@@ -34,12 +36,13 @@ package struct VersionLock: Hashable, Sendable {
 
   package var isEmpty: Bool { self == VersionLock() }
 
-  /// `now` is a time that has certainly come. If none is known, every retention still holds.
+  /// Returns whether the lock prevents removal. `now` must be a time that has certainly been reached. If it is nil,
+  /// every retention is considered active.
   package func forbidsRemoval(at now: HTTPDate?, bypassesGovernance: Bool) -> Bool {
     hasLegalHold || binding(at: now, bypassesGovernance) != nil
   }
 
-  /// The lock after a change; nil if that would shorten a retention that holds, or change its mode.
+  /// Returns the lock after a change, or nil if the change would shorten an active retention or alter its mode.
   package func changed(by change: Change, at now: HTTPDate?, bypassesGovernance: Bool) -> VersionLock? {
     switch change {
     case .legalHold(let isOn): return VersionLock(retention, hasLegalHold: isOn)

@@ -1,7 +1,7 @@
 import KVHTTP
 
-/// The place of a version in its key's history: the ballot at which it was proposed. Ballots rise along a history, which clocks and
-/// upload ids do not.
+/// Identifies a version and orders it within its key's history. It is the ballot at which the version was proposed,
+/// because ballots always increase along a history, unlike clock times and upload IDs.
 package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
   static let digitCount = 20
 
@@ -12,10 +12,11 @@ package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConver
   /// Bounds that no version has.
   package static let lowest = VersionNumber(.none)
   package static let highest = VersionNumber(.last(of: .max))
-  /// Where a value without a number is listed. It is always its key's current version.
+  /// The position at which a value without a version record is listed. Such a value is always its key's current
+  /// version.
   package static let unnumbered = VersionNumber(.last(of: .max - 1))
 
-  /// Reads `description`.
+  /// Parses the format of `description`.
   package init?(_ digits: some Collection<UInt8>) {
     guard digits.count == Self.digitCount, let bytes = Hexadecimal.bytes(ArraySlice(digits)),
       Hexadecimal.digits(bytes).utf8.elementsEqual(digits)
@@ -32,13 +33,13 @@ package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConver
   package static func < (left: VersionNumber, right: VersionNumber) -> Bool { left.ballot < right.ballot }
 }
 
-/// What a client calls a version.
+/// The ID by which a client refers to a version.
 package enum VersionName: Hashable, Sendable, CustomStringConvertible {
-  /// The version that was stored without S3's versioning. A key has one at most.
+  /// The version that was stored while S3 versioning was not enabled. A key has at most one.
   case null
   case number(VersionNumber)
 
-  /// Reads `description`.
+  /// Parses the format of `description`.
   package init?(_ text: some Collection<UInt8>) {
     guard let name = text.elementsEqual("null".utf8) ? .null : VersionNumber(text).map(Self.number) else { return nil }
     self = name
@@ -47,20 +48,21 @@ package enum VersionName: Hashable, Sendable, CustomStringConvertible {
   package var description: String { if case .number(let number) = self { number.description } else { "null" } }
 }
 
-/// The reserved keys of old versions: a prefix, the key, a zero byte, and the version's id. They sort by key and then newest first,
-/// and lie in the key's slot. A listing names a key's current delete marker in the same way, without an id.
+/// The reserved keys of old versions, which consist of a prefix, the key, a zero byte and the version's ID. They sort
+/// by key and then newest first, and belong to the key's slot. A listing names a key's current delete marker in the
+/// same way, but without an ID.
 extension Key {
   package static let oldVersionsPrefix = reservedPrefix + Array("old/".utf8)
-  /// The longest key that can have versions. Its bytes 0 and 1 count twice.
+  /// The maximum length of a key that can have versions. The bytes 0 and 1 count twice, because they are escaped.
   package static let versionedBytesMax = bytesMax - oldVersionsPrefix.count - 1 - VersionNumber.digitCount
 
-  /// What the keys of old versions begin with, for all keys that begin with these bytes.
+  /// Returns the prefix of the old-version keys of all keys that begin with `prefix`.
   package static func oldVersionsPrefix(below prefix: [UInt8]) -> [UInt8] {
-    // The escapes keep the order, and leave 0 for the end of the key.
+    // The escapes preserve the sort order, and leave 0 free to terminate the key.
     oldVersionsPrefix + (prefix.contains { $0 < 2 } ? prefix.flatMap { $0 < 2 ? [1, $0 + 1] : [$0] } : prefix)
   }
 
-  /// The bytes that such a name stands for, up to the end of its key.
+  /// Returns the client's key, or key prefix, that is encoded in an old-version name.
   package static func unescaped(oldVersionsName name: [UInt8]) -> [UInt8] {
     var (bytes, isEscaped) = ([UInt8](), false)
     for byte in name.dropFirst(oldVersionsPrefix.count).prefix(while: { $0 != 0 }) {
@@ -70,15 +72,16 @@ extension Key {
     return bytes
   }
 
-  /// What the keys of this key's old versions begin with. It is also the name of its current marker.
+  /// The prefix of this key's old-version keys. It is also the listing name of the key's current delete marker.
   package var oldVersionsStem: [UInt8] { Self.oldVersionsPrefix(below: bytes) + [0] }
 
-  /// Nil if this key is too long for versions.
+  /// Returns the reserved key of one old version, or nil if this key is too long to have versions.
   package func oldVersion(_ number: VersionNumber) -> Key? { try? Key(oldVersionsStem + number.description.utf8) }
 
   package var isOldVersion: Bool { bytes[0] == 0 && bytes.starts(with: Self.oldVersionsPrefix) }
 
-  /// Whose old version this is, and which. The number is nil in the name of a current marker.
+  /// For an old-version key, the client's key and the version's number. The number is nil in the name of a current
+  /// delete marker.
   package var versionOf: (key: Key, number: VersionNumber?)? {
     guard isOldVersion, let key = try? Key(Self.unescaped(oldVersionsName: bytes)), !key.isReserved else { return nil }
     let stem = key.oldVersionsStem
@@ -86,6 +89,7 @@ extension Key {
     return bytes.count == stem.count ? (key, nil) : VersionNumber(bytes[stem.count...]).map { (key, $0) }
   }
 
-  /// The other key under which a version may lie: its old-version key, or for such a key the client's.
+  /// Returns the other key under which the version may be stored: the old-version key for a client's key, and vice
+  /// versa.
   package func twin(for record: VersionRecord) -> Key? { isOldVersion ? versionOf?.key : oldVersion(record.number) }
 }

@@ -1,12 +1,12 @@
 import KVHTTP
 
-/// What the rules say about the versions of one key.
+/// The combined effect of all rules on the versions of one key.
 package struct VersionPolicy: Equatable, Sendable {
-  /// For how long a replaced version stays at least: the longest time of the rules that fit.
+  /// The minimum time for which a replaced version is kept: the longest time among the matching keep rules.
   package private(set) var keepSeconds: Int?
   package private(set) var versioning: BucketVersioning?
 
-  /// The nodes' own keys have none, whatever the rules' prefixes.
+  /// Combines the rules that match `key`. Reserved keys are never versioned, whatever the rules' prefixes.
   package init(of key: [UInt8], _ rules: [PrefixRule]) {
     for rule in rules where key.starts(with: rule.prefix) && !Key.isReserved(key) {
       if let seconds = rule.keepSeconds { keepSeconds = max(keepSeconds ?? 0, seconds) }
@@ -16,12 +16,13 @@ package struct VersionPolicy: Equatable, Sendable {
 
   package var isOff: Bool { keepSeconds == nil && versioning == nil }
 
-  /// Whether a current version is kept when it is replaced. What S3 has named or locked is kept whatever the rules say.
+  /// Returns whether the current version is kept when it is replaced. A version that has an S3 version ID or a lock is
+  /// kept regardless of the rules.
   package func keeps(_ current: VersionRecord?) -> Bool {
     keepSeconds != nil || versioning?.isEnabled == true || current.map { !$0.isNull || !$0.lock.isEmpty } == true
   }
 
-  /// The record of a write that follows `previous`; nil if the key is to have no versions any more.
+  /// Returns the record for a write that follows `previous`, or nil if the key is no longer versioned.
   package func record(
     _ number: VersionNumber, after previous: VersionRecord?, isMarker: Bool, atMilliseconds now: Int64,
     _ terms: VersionTerms
@@ -31,11 +32,11 @@ package struct VersionPolicy: Equatable, Sendable {
     let storedAt = min(
       following - VersionRecord.leadMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
     var record = VersionRecord(number: number, storedAtMilliseconds: terms.original?.storedAtMilliseconds ?? storedAt)
-    // While versioning is enabled no write supersedes a version, so a follower's second `null` gets an id.
+    // While versioning is enabled, no write supersedes a version, so a follower's second `null` version gets an ID.
     let mayBeNull = versioning?.isEnabled != true || terms.original?.isNull == true && previous?.nullNumber == nil
     let isNull = mayBeNull && (versioning == nil || terms.original?.isNull != false)
     (record.isMarker, record.isNull, record.writer) = (isMarker, isNull, terms.writer)
-    // A bucket without versioning has no markers for S3.
+    // In a bucket without versioning, delete markers are not visible to S3.
     record.nullNumber = !record.isNull ? previous?.nullNumber : isMarker && versioning == nil ? nil : number
     guard !isMarker else { return record }
     record.lock = terms.lock

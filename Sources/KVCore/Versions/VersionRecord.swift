@@ -1,58 +1,61 @@
 import KVHTTP
 
-/// What is recorded of a value or a deletion whose key keeps versions. It is part of what the owners decide, so it changes atomically
-/// with the key. docs/internals/formats.md specifies its bytes.
+/// The version metadata of a value or deletion whose key is versioned. The record is part of the state that the owners
+/// vote on, so it changes atomically with the key. docs/internals/formats.md specifies its encoding.
 package struct VersionRecord: Hashable, Sendable {
   package static let bytesMax = 54
-  /// The most bytes of fields beside such a value: ext4's block for attributes must hold two records besides.
+  /// The maximum size of a versioned value's fields. ext4's attribute block must also have space for two records.
   package static let fieldsBytesMax = 3700
-  /// A date that is further ahead comes from a wrong clock.
+  /// A time that is further in the future than this is assumed to come from a wrong clock.
   package static let leadMillisecondsMax: Int64 = 10_000
-  /// The id for clients, and the whole record for nodes.
+  /// The header fields that carry the version's ID for clients, and the whole record for nodes.
   package static let numberField = "Kvnode-Version"
   package static let recordField = "Kvnode-Version-Record"
 
   package let number: VersionNumber
-  /// Since 1970. It rises along a key's history, unless a clock was wrong or a follower has stated it. A change of tags or locks keeps it.
+  /// When the version was stored, in milliseconds since 1970. The time increases along a key's history, unless a clock
+  /// was wrong or a follower supplied it. Changing tags or locks does not alter it.
   package let storedAtMilliseconds: Int64
-  /// Whether it was stored while S3's versioning was not enabled.
+  /// Whether the version was stored while S3 versioning was not enabled.
   package var isNull = false
-  /// Whether it stands for a deletion.
+  /// Whether the version is a delete marker.
   package var isMarker = false
-  /// Whether the key had no value before it.
+  /// Whether the key had no value before this version.
   package var isCreation = false
-  /// Of a current version: the one that S3 calls `null`. Other versions with `isNull` are hidden from S3.
+  /// In the current version's record: the version that S3 calls `null`. Other versions with `isNull` are hidden from
+  /// S3.
   package var nullNumber: VersionNumber?
-  /// Nil for a client without an access key.
+  /// The access key that wrote the version; nil for a client without one.
   package var writer: VersionWriter?
   package var lock = VersionLock()
-  /// Of an old version: since when it is one.
+  /// In an old version's record: when the version was replaced.
   package var replacedAtMilliseconds: Int64?
 
   package init(number: VersionNumber, storedAtMilliseconds: Int64) {
     (self.number, self.storedAtMilliseconds) = (number, storedAtMilliseconds)
   }
 
-  /// The id that clients of S3 know it by.
+  /// The version's ID as S3 clients see it.
   package var s3Name: VersionName { isNull ? .null : .number(number) }
 
-  /// Whether S3 shows it among the versions of a key with that current version.
+  /// Returns whether S3 lists this version, given the key's current version.
   package func isShownToS3(current: VersionRecord?) -> Bool { !isNull || number == current?.nullNumber }
 
-  /// Adds the fields that name it.
+  /// Appends the header fields that carry the version's ID and record.
   package func append(to fields: inout HTTPFields) {
     fields.append(Self.numberField, number.description)
     fields.append(Self.recordField, digits)
   }
 
-  /// Reads them.
+  /// Reads the record from header fields. Returns nil if it is absent or malformed.
   package init?(_ fields: HTTPFields) {
     guard let digits = fields[Self.recordField] else { return nil }
     self.init(digits: ArraySlice(digits.utf8))
   }
 }
 
-/// Stands for the name of an access key in eight bytes (FNV-1a). Administrators choose the names, so no client can contrive a collision.
+/// Identifies the writer of a version by the 8-byte FNV-1a hash of its access key's name. Administrators choose the
+/// names, so a client cannot construct a collision.
 package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
   let hash: UInt64
 
@@ -60,14 +63,14 @@ package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
 
   package init(tokenName: String) { hash = FNV1a.hash(tokenName.utf8) }
 
-  /// The writers of a second site's versions; no access key has such a name. The second marks a version whose time does not say when it
-  /// became the current one, as after a restore of the first site.
+  /// The writers of a second site's versions; no access key can have these names. `followerOfMisdated` marks a version
+  /// whose time is not when it became current, for example after a restore of the first site.
   package static let follower = VersionWriter(tokenName: "kvctl follow")
   package static let followerOfMisdated = VersionWriter(tokenName: "kvctl follow, misdated")
 
   package var isFollower: Bool { self == .follower || self == .followerOfMisdated }
 
-  /// Reads `description`.
+  /// Parses the format of `description`.
   package init?(digits: ArraySlice<UInt8>) {
     guard let bytes = Hexadecimal.bytes(digits), bytes.count == 8 else { return nil }
     hash = UInt64(bitPattern: BigEndian.integer(bytes[...]))
@@ -115,7 +118,7 @@ extension VersionRecord {
     self = record
   }
 
-  /// The bytes in hexadecimal.
+  /// The encoded record in hexadecimal.
   var digits: String { Hexadecimal.digits(encoded) }
 
   init?(digits: ArraySlice<UInt8>) {
@@ -125,7 +128,7 @@ extension VersionRecord {
 }
 
 extension ByteReader {
-  /// A time between 1970 and the end of the year 9999.
+  /// Reads a time in milliseconds, which must be between 1970 and the end of the year 9999.
   mutating func milliseconds() throws(Malformed) -> Int64 {
     let time = try signed64()
     guard (0...HTTPDate.millisecondsMax).contains(time) else { throw Malformed("the time \(time)") }

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What a client asks about versions. docs/http.md specifies it.
+/// A client's request to list, read, remove or restore versions. docs/http.md specifies it.
 package enum VersionRequest: Equatable, Sendable {
   case list(VersionListRequest)
   /// A GET or HEAD of one version.
@@ -9,7 +9,7 @@ package enum VersionRequest: Equatable, Sendable {
   /// A PUT whose value is a copy of one of its key's versions.
   case restore(ValueRequest, VersionName)
 
-  /// The request in one word.
+  /// The name of the request, as one word.
   package var name: String {
     switch self {
     case .list: "VERSIONS"
@@ -19,7 +19,7 @@ package enum VersionRequest: Equatable, Sendable {
     }
   }
 
-  /// The request in words, for errors.
+  /// Describes the request in error messages.
   package var subject: String {
     switch self {
     case .list: name
@@ -30,7 +30,7 @@ package enum VersionRequest: Equatable, Sendable {
 
   package var isRestore: Bool { if case .restore = self { true } else { false } }
 
-  /// The key, or how the keys begin.
+  /// The key, or the prefix of a listing.
   package var keys: [UInt8] {
     switch self {
     case .list(let request): request.prefix
@@ -39,7 +39,7 @@ package enum VersionRequest: Equatable, Sendable {
     }
   }
 
-  /// All that it takes.
+  /// All permissions that the request requires.
   package var needs: [Need] {
     let permissions: [Permission] =
       switch self {
@@ -52,21 +52,21 @@ package enum VersionRequest: Equatable, Sendable {
   }
 }
 
-/// A place in a listing of versions, which is sorted by key and then newest first.
+/// A position in a listing of versions, which is sorted by key and then newest first.
 package struct VersionPlace: Equatable, Sendable {
-  /// Any bytes, as in a prefix.
+  /// Arbitrary bytes, which need not be a valid key.
   package let key: [UInt8]
-  /// Only the key's versions before this one follow.
+  /// The listing continues with the key's versions that are older than this one.
   package let after: VersionNumber
 
   package init(_ key: [UInt8], after: VersionNumber) { (self.key, self.after) = (key, after) }
 
-  /// Before all versions of a key.
+  /// Returns the position before all versions of a key.
   package static func start(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .highest) }
-  /// After all versions of a key; or after all of a group, if the bytes belong to one.
+  /// Returns the position after all versions of a key or, if the key belongs to a group, after the whole group.
   package static func end(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .lowest) }
 
-  /// The word for `next` and `start=`.
+  /// The continuation token, as used in `next` and `start=`.
   package var token: String { "\(after)-\(ListToken.encode(key))" }
 
   package init?(token: [UInt8]) {
@@ -78,26 +78,26 @@ package struct VersionPlace: Equatable, Sendable {
   }
 }
 
-/// Which versions are to be listed.
+/// The parameters of a listing of versions.
 package struct VersionListRequest: Equatable, Sendable {
   package static let entriesMax = 1000
 
   package var prefix: [UInt8]
-  /// Whether the prefix is a whole key, and longer keys are not meant.
+  /// Whether to list only the key that equals `prefix`, and not longer keys.
   package var isOfOneKey: Bool
   package var from = VersionPlace.start(of: [])
   package var limit = entriesMax
-  /// As in `ListRequest`, but without the bytes 0 to 2.
+  /// Groups keys like `ListRequest.delimiter`, but must not contain the bytes 0 to 2.
   package var delimiter: [UInt8] = []
-  /// Whether the versions are left out that are hidden from S3.
+  /// Whether to omit the versions that are hidden from S3.
   package var isForS3 = false
 
   package init(prefix: [UInt8], isOfOneKey: Bool = false) { (self.prefix, self.isOfOneKey) = (prefix, isOfOneKey) }
 }
 
-/// What a listing tells of a version.
+/// The metadata of one version in a listing.
 package struct ListedVersion: Equatable, Sendable {
-  /// Under the client's key. A marker has no bytes.
+  /// The version's entry, under the client's key. A delete marker has no bytes.
   package let value: ListedValue
   package let isCurrent: Bool
 
@@ -107,9 +107,9 @@ package struct ListedVersion: Equatable, Sendable {
   package var record: VersionRecord? { value.versionRecord }
   package var isMarker: Bool { record?.isMarker == true }
   package var storedAtMilliseconds: Int64 { record?.storedAtMilliseconds ?? value.modifiedAtMilliseconds }
-  /// The id outside of S3.
+  /// The version's ID in all interfaces except S3.
   package var name: VersionName { record.map { .number($0.number) } ?? .null }
-  /// Where the listing goes on after it.
+  /// The position at which the listing continues after this version.
   package var place: VersionPlace { VersionPlace(value.key, after: record?.number ?? .unnumbered) }
 
   fileprivate var json: JSONObject {
@@ -140,10 +140,10 @@ package struct ListedVersion: Equatable, Sendable {
   }
 }
 
-/// A page of a listing of versions. It may be short, or empty, although more follow.
+/// A page of a listing of versions. It may be short or empty even though more pages follow.
 package struct VersionPage: Equatable, Sendable {
   package var versions: [ListedVersion] = []
-  /// As in `ListPage`. They count towards the limit.
+  /// The common prefixes (see `ListEntry.group`). They count towards the limit.
   package var groups: [[UInt8]] = []
   /// Nil after the last page.
   package var next: VersionPlace?
@@ -166,9 +166,9 @@ extension VersionPlace: Comparable {
     left.key == right.key ? left.after > right.after : left.key.lexicographicallyPrecedes(right.key)
   }
 
-  /// The place before the old version with that name, which need not be a whole key.
+  /// Creates the position just before the old version with the given name, which may be truncated.
   package init(oldVersionsName name: [UInt8]) {
-    // The index may cut a long name inside its id.
+    // The index may truncate a long name within its ID.
     let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionNumber.digitCount
     let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionNumber.digitCount - digitCount, 0))
     guard let (key, number) = (try? Key(whole))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
