@@ -4,10 +4,11 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Values that are made of other values.
+/// Copies and compositions of stored values.
 extension LargeValues {
-  /// The owners make a value of files that they have. One that is too large for that, or whose sources are in parts, elsewhere or
-  /// damaged, is streamed through this node.
+  /// Serves a compose request. Normally the owners compose the value from their own files. The bytes are streamed
+  /// through this node instead if the result is too large for one file, or if a source is in parts, on other hosts or
+  /// damaged.
   func compose(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -29,7 +30,8 @@ extension LargeValues {
     }
   }
 
-  /// The files that hold some bytes of a key's value. Fails with 409 unless the value has that checksum.
+  /// Returns the files that hold the range `offsets` of a key's value. Fails with 409 unless the value has the given
+  /// checksum.
   func sources(
     _ offsets: Range<Int>, of key: Key, _ checksum: ValueChecksum?, for request: ValueRequest
   ) async throws(ExchangeError) -> [SourceFile] {
@@ -48,7 +50,7 @@ extension LargeValues {
     }
   }
 
-  /// Stores the bytes of those files as a value.
+  /// Stores the concatenated bytes of `sources` as a value.
   func copy(_ sources: [SourceFile], as request: ValueRequest) async throws(ExchangeError) -> Response {
     let isAdmitted = request.options.isComposed
     let request = request.streaming(sources.reduce(0) { $0 + $1.offsets.count })
@@ -65,9 +67,10 @@ extension LargeValues {
     return Answer(try await copy(Array(sources.joined()), as: request))
   }
 
-  /// Keeps other fields with a value in parts, if it is that one: the same list is stored again. Nil if it is another.
+  /// Replaces the fields of a value in parts by storing the same part list again. Returns nil if the key does not hold
+  /// the value in parts that `whole` describes.
   private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
-    // Only the answer to a HEAD always names the version.
+    // Only the response to a HEAD always includes the blob ID.
     guard let head = try await singleFiles.head(request.key, consistency: .majority), let present = head.whole,
       let (list, listHead) = try await partList(of: request.key), listHead.checksum == head.checksum,
       present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
@@ -77,7 +80,7 @@ extension LargeValues {
     }
     let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
     var put = ValueRequest(.put, request.key)
-    // Only while this very list is in force are its parts certain to be there.
+    // The parts are certain to exist only while this exact list is the current value.
     put.preconditions = Preconditions(holding: head.checksum, version: head.upload)
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.versionTerms = request.options.versionTerms

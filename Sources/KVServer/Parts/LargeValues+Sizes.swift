@@ -1,9 +1,9 @@
 import KVCore
 import KVReplica
 
-/// Writes below a prefix that has a size.
+/// Writes below a prefix that has a quota.
 extension LargeValues {
-  /// Nil if no size can refuse the request.
+  /// Returns the quota claim for a request, or nil if no quota applies to it.
   func claim(for request: ValueRequest) -> SizeClaim? {
     guard let key = request.chargedKey else { return nil }
     let credit = SizeClaim.Credit(name: request.key.bytes) { () async throws(ExchangeError) in
@@ -12,21 +12,22 @@ extension LargeValues {
     return SizeClaim(of: key, in: sizes, current, credit: credit)
   }
 
-  /// Stores a value if there is room.
+  /// Stores a value if its quotas allow it.
   func put(_ request: ValueRequest, within claim: SizeClaim, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer
   {
     defer { claim.end() }
     try await claim.grow(to: max(request.valueBytes ?? 0, Charge.bytesMin))
     var request = Self.limitingRoom(of: request, to: claim)
-    // A retry is recognised despite its condition, and must store nothing otherwise.
+    // A retry is recognised despite this failing precondition, which prevents any other request from storing a value.
     let isRetry = claim.allowance?.isOfRetry == true
     if isRetry { request.preconditions = .never }
     let isSettled = request.valueBytes != nil && (isRetry || claim.allowance == nil)
     return isSettled ? try await answerAdmitted(request, &body) : try await putMetered(request, within: claim, &body)
   }
 
-  /// A client could have any value split by asking for room, and the parts of a replaced value stay uncounted.
+  /// Limits the free space that a request may ask for. Otherwise a client could force any value to be split, and the
+  /// parts of a replaced value do not count toward the quota.
   private static func limitingRoom(of request: ValueRequest, to claim: SizeClaim) -> ValueRequest {
     var request = request
     if !request.key.isReserved { request.options.roomBytes = nil }
@@ -34,7 +35,8 @@ extension LargeValues {
     return request
   }
 
-  /// A body without a length gets its room piece by piece, and a replacement ends only if its credit still holds.
+  /// Stores a value while growing its claim piece by piece, as a body of unknown length requires. A replacement
+  /// completes only if its credit for the replaced value still holds.
   private func putMetered(
     _ request: ValueRequest, within claim: SizeClaim, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -55,7 +57,8 @@ extension LargeValues {
     }
   }
 
-  /// The charge of the key's value, if the write replaces that for good, or is a retry of the write that has stored it.
+  /// Returns the quota charge of the key's current value, if the write replaces that value permanently or is a retry of
+  /// the write that stored it.
   private func allowance(for request: ValueRequest) async throws(ExchangeError) -> SizeClaim.Allowance {
     let key = request.key
     guard let head = try await singleFiles.state(of: key).value else { return .nothing }

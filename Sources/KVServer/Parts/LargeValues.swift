@@ -4,10 +4,10 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// Values as clients see them. `ValueService` knows one file a key; a value that is too large for that is stored in parts, and its
-/// key holds their list. Requests about all other values pass through unchanged.
+/// Values as clients see them. `ValueService` stores one file per key; this layer stores a value that is too large for
+/// one file in parts, and stores the part list under its key. Requests about all other values pass through unchanged.
 ///
-/// Every connection passes through it, so it is shared.
+/// It is a class because every connection shares it.
 final class LargeValues: ValueAnswering {
   let singleFiles: ValueService
   let hosts: ClusterStatus
@@ -19,12 +19,12 @@ final class LargeValues: ValueAnswering {
 
   var current: CurrentCluster { singleFiles.current }
 
-  /// Carries out a request about a value. `isAdmitted` says that the sizes of its prefixes must not refuse it.
+  /// Executes a request about a value. If `isAdmitted` is true, quotas are not checked.
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody,
     isAdmitted: Bool = false
   ) async throws(ExchangeError) -> Answer {
-    // The parts of a composed value have had their room.
+    // The parts of a composed value have already been charged to the quota.
     if !cluster.sizes.isEmpty, !isAdmitted, !request.options.isComposed, let claim = claim(for: request) {
       return try await put(request, within: claim, &body)
     }
@@ -45,13 +45,14 @@ final class LargeValues: ValueAnswering {
     return try await answer(request, cluster.route(request), cluster, &body, isAdmitted: true)
   }
 
-  /// A page of a listing.
+  /// Returns a page of a listing. For a client, a value in parts is listed as the whole value, not as its part list.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     let page = try await singleFiles.list(request, cluster)
     return request.relayed == nil ? page.withWholeValues : page
   }
 
-  /// Whether a write has to be looked at more closely. Of one that another node has relayed only the length can be in doubt.
+  /// Returns whether a write may involve parts and so needs the slow path. A relayed write needs it only if its length
+  /// is unknown.
   private static func mayInvolveParts(_ request: ValueRequest, _ cluster: Cluster) -> Bool {
     guard request.operation == .put else {
       return request.operation == .delete && request.relayed == nil && !request.preconditions.isEmpty
@@ -64,7 +65,7 @@ final class LargeValues: ValueAnswering {
       || options.fields.hasReservedType
   }
 
-  /// Answers a GET or HEAD of a key whose value is labelled as a list.
+  /// Serves a GET or HEAD of a key whose value is labelled as a part list.
   private func read(_ request: ValueRequest, listedIn answer: Answer) async throws(ExchangeError) -> Answer {
     guard case .value(let head) = answer.response, let whole = head.whole else { throw Self.damaged(request) }
     let content =
@@ -81,7 +82,8 @@ final class LargeValues: ValueAnswering {
     return Answer(response, .parts(reading))
   }
 
-  /// The list that a key holds, and its head; nil if it holds none. Fails if that is not certain.
+  /// Returns the part list that a key holds and its head, or nil if the key holds no list. Fails if that cannot be
+  /// determined.
   func partList(of key: Key) async throws(ExchangeError) -> (list: PartList, head: ValueHead)? {
     var request = ValueRequest(.get, key)
     (request.consistency, request.options.isInternal) = (.majority, true)
@@ -102,7 +104,7 @@ final class LargeValues: ValueAnswering {
     case plain([UInt8])
   }
 
-  /// The content that belongs to the answer to a HEAD; nil if the key has been written since.
+  /// Fetches the content of the value that `head` describes. Returns nil if the key has been written since.
   private func content(of head: ValueHead, _ request: ValueRequest) async throws(ExchangeError) -> Content? {
     var get = ValueRequest(.get, request.key)
     (get.consistency, get.options.range) = (request.consistency, "bytes=0-0")

@@ -3,12 +3,12 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// The checksum and the digests of a value whose parts no single owner sees.
+/// Computes the checksum and digests of a whole value in parts, which no single owner sees completely.
 final class WholeDigests {
-  /// What they come to.
+  /// The computed checksum and digests.
   struct Sums: Sendable {
     let checksum: ValueChecksum
-    /// The wanted digests, as a field says them.
+    /// The requested digests, formatted as a header field.
     let digests: String?
   }
 
@@ -26,7 +26,7 @@ final class WholeDigests {
     piece.withBytes { digests.update($0) }
   }
 
-  /// Fails if a stated digest is wrong. To be called once, last.
+  /// Returns the results, or fails if a stated digest is wrong. Must be called once, after the last `update`.
   func finish() throws(ExchangeError) -> Sums {
     let kept = try mappingFailures { () throws(Failure) in try digests.finish(request) }
     return Sums(checksum: checksum.value, digests: kept.isEmpty ? nil : StatedDigest.dictionary(kept))
@@ -34,7 +34,8 @@ final class WholeDigests {
 }
 
 extension ValueService {
-  /// Reads the files, and computes what a request wants of their bytes together. Fails if a digest that it states is wrong.
+  /// Reads the files and computes the checksum and the requested digests of their concatenation. Fails if a digest that
+  /// the request states is wrong.
   func sums(of files: [SourceFile], for request: ValueRequest) async throws(ExchangeError) -> WholeDigests.Sums {
     try await relay.lanes.run { () async throws(ExchangeError) in
       try await self.withBody(of: files, about: request.subject) { body throws(ExchangeError) in
@@ -51,9 +52,10 @@ extension ValueService {
   }
 }
 
-/// How parts become a value.
+/// Commits uploaded parts as a value.
 extension PartUpload {
-  /// Stores the list of the parts under the key: that one write is the commit. Without `sums`, all parts are read to compute them.
+  /// Stores the part list under the key; this single write is the commit. If `sums` is nil, all parts are read to
+  /// compute them.
   mutating func commitList(_ request: ValueRequest, _ sums: WholeDigests.Sums?) async throws(ExchangeError) -> Response
   {
     let list = PartList(record.handle, record.parts)
@@ -65,7 +67,8 @@ extension PartUpload {
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.versionTerms = request.options.versionTerms
     put.options.fields = try request.listFields(byteCount: list.byteCount, sums)
-    // Only an upload that has neither expired nor been cancelled gets past this, and from now on both leave its parts alone.
+    // This fails if the upload has expired or been cancelled. Afterwards, neither expiry nor cancellation removes its
+    // parts.
     try await change { $0.phase = .listing }
     var (created, version) = (Bool?.none, VersionRecord?.none)
     do throws(ExchangeError) {
@@ -73,7 +76,7 @@ extension PartUpload {
         (created, version) = (isNew, made)
       }
     } catch {
-      // A client's repeated PUT has the same bytes in other parts.
+      // A client's retried PUT has the same bytes in different parts, and so a different list.
       guard error.kind == .repeatedOtherwise else { throw error }
       let present = try await values.head(record.key, consistency: .majority)
       guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
@@ -82,7 +85,7 @@ extension PartUpload {
     return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests, version: version)
   }
 
-  /// Has the key's owners make one file of the parts, which lie beside it.
+  /// Asks the key's owners to compose one file from the parts, which are stored in the key's slot.
   func commitFile(_ request: ValueRequest) async throws(ExchangeError) -> Response {
     var composed = request
     composed.options.peerOperation = .compose
@@ -99,7 +102,7 @@ extension PartUpload {
 }
 
 extension ValueRequest {
-  /// The fields of the list that stands for this PUT's value.
+  /// Returns the fields of the part list that represents this PUT's value.
   func listFields(byteCount: Int, _ sums: WholeDigests.Sums) throws(ExchangeError) -> ValueFields {
     do throws(HTTPSyntaxError) {
       return try options.fields.ofList(byteCount: byteCount, checksum: sums.checksum, digests: sums.digests)

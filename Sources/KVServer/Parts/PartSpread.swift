@@ -3,12 +3,12 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// The choice of hosts for the parts of one upload: each gets a share by its free space. A part is placed by its name, like any key,
-/// so hosts are chosen by drawing names.
+/// Chooses the hosts for the parts of one upload, in proportion to their free space. A part is placed by its name, like
+/// any key, so hosts are chosen by drawing random names.
 struct PartSpread: Sendable {
   private static let drawCount = 64
 
-  /// Of the hosts that have answered.
+  /// The free space of each store whose host has responded.
   private let freeBytes: [String: Int]
   private var assignedCounts: [String: Int] = [:]
   private var refusers: Set<[String]> = []
@@ -20,7 +20,8 @@ struct PartSpread: Sendable {
     cluster.topology.layout?.members.count(where: \.storesValues) ?? 0 > 1
   }
 
-  /// Asks all hosts. Fails if one would serve a list as if it were the value, or if they lack the room together.
+  /// Queries the free space of all hosts. Fails if a host is so old that it would serve a part list as the value, or if
+  /// the hosts together lack the space.
   init(for request: ValueRequest, _ hosts: ClusterStatus, _ cluster: Cluster) async throws(ExchangeError) {
     let statuses = await hosts.statuses(cluster)
     if let old = statuses.first(where: { !$0.level.has(.parts) }) {
@@ -34,7 +35,8 @@ struct PartSpread: Sendable {
     throw .refused(Failure(.diskFull, message))
   }
 
-  /// A name for the next part, and its owners; nil if all that were drawn have refused. `near` is a host to prefer.
+  /// Returns a name for the next part and its owners, or nil if the owners of all drawn names have refused a part.
+  /// `near` is a host to prefer.
   mutating func draw(
     for upload: UploadHandle, near: String?, _ owners: (Slot) -> [String]
   ) -> (name: PartName, owners: [String])? {
@@ -47,28 +49,28 @@ struct PartSpread: Sendable {
     return best
   }
 
-  /// Has no further part go to these owners.
+  /// Excludes this set of owners from further draws.
   mutating func refused(by owners: [String]) { refusers.insert(owners) }
 
   private func load(of owners: [String]) -> Double {
     owners.reduce(0) { $0 + Double(assignedCounts[$1, default: 0] + 1) / Double(max(freeBytes[$1] ?? 0, 1)) }
   }
 
-  /// Whether a host has at least half as much room as the average.
+  /// Returns whether a host has at least half of the average free space.
   private func hasFairRoom(_ host: String) -> Bool {
     freeBytes[host, default: 0] >= freeBytes.values.reduce(0, +) / max(2 * freeBytes.count, 1)
   }
 }
 
 extension PartName {
-  /// A new name whose key has that slot. One in 65,536 has, which takes some 20 ms to find.
+  /// Finds a new part name whose key falls into `slot`. One name in 65,536 does, so the search takes about 20 ms.
   static func search(at slot: Slot, for upload: UploadHandle) async -> PartName {
     let digits = Array("0123456789abcdef".utf8)
     var number = UInt64.random(in: .min ... .max)
     var bytes = PartName(upload, number: number).key.bytes
     while (try? Key(bytes))?.slot != slot {
       number &+= 1
-      // Only the digits that have changed are written anew.
+      // Only the digits that have changed are rewritten.
       for place in 0..<12 {
         let digit = Int(number >> UInt64(4 * place) & 15)
         bytes[bytes.count - 1 - place] = digits[digit]

@@ -3,23 +3,23 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// What a request comes to. Nothing of it has been sent: that is the connection's affair (`AnswerSender`).
+/// The result of handling a request. Handlers only return it; the connection sends it through `AnswerSender`.
 struct Answer: Sendable {
   let response: Response
-  /// The bytes that follow it, where it is a value.
+  /// The source of the bytes that follow the response, if the response carries a value.
   let value: ValueSource
-  /// How many bytes of a value came with the request.
+  /// The number of value bytes that were received with the request.
   let receivedBytes: Int
 
   init(_ response: Response, _ value: ValueSource = .bytes([]), receivedBytes: Int = 0) {
     (self.response, self.value, self.receivedBytes) = (response, value, receivedBytes)
   }
 
-  /// About how much memory it holds until the client has read it. Small values are left out: reads must go on whatever other
-  /// clients hold.
+  /// The approximate memory that the answer occupies until the client has read it. Small values are not counted,
+  /// because reads must continue however much memory other clients hold.
   var heldBytes: Int {
     if case .parts(let reading) = value { return reading.listBytes }
-    // A text is held a second time behind its head.
+    // A text is held twice, because it is copied behind the response head.
     return switch response {
     case .json(let bytes), .message(let bytes), .written(_, let bytes): 2 * bytes.count
     case .document(let bytes, _): bytes.count
@@ -31,18 +31,18 @@ struct Answer: Sendable {
 
 /// Where the bytes of a value come from.
 enum ValueSource: Sendable {
-  /// Memory, as few as there are.
+  /// A small value in memory.
   case bytes([UInt8])
-  /// Those of a file here.
+  /// A range of a local file.
   case file(Handoff<StoredValue>, Range<Int>)
-  /// Those of a file on another disk of this host.
+  /// A range of a file on another disk of this host.
   case disk(DiskValue)
-  /// A blob that is still arriving here, in chunks.
+  /// A blob that is still being received here. It is sent in chunked encoding.
   case growing(Handoff<GrowingBlob>, from: Int)
-  /// Another node, which has begun to send them.
+  /// A value that another node has begun to send.
   case peer(RelayedValue)
-  /// The cache, which may still be getting them.
+  /// A cached value, which may still be being filled.
   case cache(CacheReading)
-  /// The parts of a value, wherever they lie.
+  /// The parts of a large value, on whichever hosts store them.
   case parts(PartsReading)
 }

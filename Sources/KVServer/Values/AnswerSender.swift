@@ -4,12 +4,12 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Sends answers. Only failures go to clients in another way (`RequestLog`).
+/// Sends answers to clients. Only failures take another path, through `RequestLog`.
 struct AnswerSender: Sendable {
   let own: LocalValues
   let relay: Relay
 
-  /// Sends an answer whole.
+  /// Sends a complete answer: the response and the bytes of its value.
   nonisolated(nonsending) func send(
     _ answer: Answer, to client: inout Client
   ) async throws(ExchangeError) -> Traffic {

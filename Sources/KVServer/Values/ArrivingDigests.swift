@@ -6,15 +6,16 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// The digests of a value that is being received. Each is computed once in the cluster, by the owner that has the client's bytes.
+/// The digests of a value that is being received. Each is computed once in the cluster, by the owner that receives the
+/// client's bytes.
 ///
-/// The other owners take its word. They compute the checksum themselves, and accept the value only if it is the coordinator's: so
-/// they have the bytes that the digests are of.
+/// The other owners trust these digests. They compute the checksum themselves and accept the value only if it matches
+/// the coordinator's, which shows that they hold the bytes that the digests describe.
 struct ArrivingDigests: ~Copyable {
   private let request: ValueRequest
-  /// For a small value, on the thread that receives it.
+  /// The digests of a small value, computed on the receiving thread.
   private var inline: BodyDigests?
-  /// For a large one, on other threads.
+  /// The digests of a large value, computed from its file on the digest threads.
   private var beside: FileDigests?
 
   /// `file` is where the bytes are written; nil if they stay in memory.
@@ -29,13 +30,14 @@ struct ArrivingDigests: ~Copyable {
     }
   }
 
-  /// Takes further bytes in.
+  /// Adds the next bytes of the value to the inline digests.
   func update(_ bytes: RawSpan) { inline?.update(bytes) }
 
-  /// Says how many have been written, and waits if the digests are far behind.
+  /// Reports how many bytes have been written to the file, and waits if the digest threads are far behind.
   nonisolated(nonsending) func advance(to byteCount: Int) async { await beside?.advance(to: byteCount) }
 
-  /// Checks a value that has been received, and returns what is to be kept beside it. Of a first file nothing can be said yet.
+  /// Checks the size and digests of a received value, and returns the fields to store with it. A paused body (see
+  /// `FirstFile`) cannot be checked yet and yields no fields.
   nonisolated(nonsending) func fields(
     after byteCount: Int, of body: BodyReader, _ size: ValueSize
   ) async -> Result<ValueFields, ExchangeError> {
@@ -53,7 +55,7 @@ struct ArrivingDigests: ~Copyable {
     }
   }
 
-  /// What cannot be read counts as missing, and fails the check.
+  /// Returns the digests in the body's trailer. Malformed digests count as missing, and so fail the check.
   private func trailer(of body: BodyReader) -> [StatedDigest] {
     guard request.staging?.hasDigestTrailer == true else { return [] }
     return (try? StatedDigest.parse(HTTPFields.parse(section: body.trailerLines))) ?? []

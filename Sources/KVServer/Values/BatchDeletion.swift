@@ -3,13 +3,13 @@ import KVCore
 import KVReplica
 
 extension Failure {
-  /// A listing would be short.
+  /// Returns the failure for a listing that would be incomplete because `hosts` cannot list all their values.
   static func unlisted(by hosts: [String]) -> Failure {
     Failure(.unavailable, "LIST: \(hosts.joined(separator: ", ")) cannot read all values (kvctl status)")
   }
 }
 
-/// Work on many of the nodes' own keys, such as the parts of an upload.
+/// Bulk operations on the nodes' internal keys, such as the parts of an upload.
 extension ValueService {
   /// Deletes all keys with a prefix. Fails unless all are gone.
   func deleteAll(below prefix: [UInt8]) async throws(ExchangeError) {
@@ -23,14 +23,15 @@ extension ValueService {
     if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
   }
 
-  /// Goes through the values whose keys begin so, on this host or in the cluster. Fails unless all can be listed.
+  /// Visits the values whose keys start with `prefix`. With `isOwnOnly`, only local values are visited; otherwise the
+  /// whole cluster is listed, and the call fails if the listing is incomplete.
   func forEach(
     below prefix: [UInt8], isOwnOnly: Bool, _ visit: (ListedValue) async -> Void
   ) async throws(ExchangeError) {
     try await forEachPage(below: prefix, isOwnOnly: isOwnOnly) { for value in $0 { await visit(value) } }
   }
 
-  /// Goes through this host's values and old versions that may be lists of parts, without a look at the others.
+  /// Visits the local values and old versions that may be part lists, without reading any other entries.
   func forEachPartList(_ visit: (ListedValue) async -> Void) async throws(ExchangeError) {
     for prefix in [[], Key.oldVersionsPrefix] {
       try await forEachPage(below: prefix, isOwnOnly: true, isOfPartLists: true) {
@@ -56,7 +57,7 @@ extension ValueService {
     guard missing.isEmpty || isOwnOnly else { throw .refused(.unlisted(by: missing.sorted())) }
   }
 
-  /// The owner of a slot to ask first; nil if this host is an owner.
+  /// Returns the owner of a slot to contact first, or nil if this host is an owner.
   func preferredOwner(of slot: Slot, _ cluster: Cluster) -> Peer? {
     guard case .peer(let first, let others) = cluster.topology.route(slot, relayedBy: nil, about: "") else {
       return nil
@@ -64,7 +65,7 @@ extension ValueService {
     return relay.peers.health.order([first] + others).first
   }
 
-  /// Deletes keys of one slot. Their first owner is sent them in batches.
+  /// Deletes keys that all belong to one slot, by sending them to the preferred owner in batches.
   private func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
     while let slot = rest.first?.slot {
@@ -74,7 +75,7 @@ extension ValueService {
       else { break }
       rest = rest.dropFirst(batch.count)
     }
-    // This node is an owner; or the first one is down, or of a release without the message.
+    // Keys remain if this node is an owner, or if the preferred owner is down or too old to know the message.
     try await deleteEach(Array(rest))
   }
 

@@ -7,18 +7,19 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// How a value is made of others that lie beside it, without a byte over the network.
+/// Composes a value from other values in the same slot, without sending their bytes over the network.
 extension LocalValues {
-  /// Finds a source that is not here.
+  /// Finds a source value that the local store does not have under its key.
   typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue>?
 
-  /// Makes a value of what the client lists, and keeps it ready for what the owners decide. Inside `Store.receiving`.
+  /// Composes a value from the sources listed in the request body, and seals it for the owners' vote. Must be called
+  /// inside `Store.receiving`.
   func composeToSeal(
     _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ find: PartFinder?,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let composition = try await receiveComposition(request, limits, &body)
-    // Few bytes go along with the question.
+    // A small value travels with the vote request, so the other owners need not compose it.
     let isLarge = composition.byteCount > SmallContent.bytesMax
     var copies = isLarge ? push?.compose(composition, request) : nil
     do throws(ExchangeError) {
@@ -56,7 +57,8 @@ extension LocalValues {
     return try await seal(&value, fields, request, as: upload)
   }
 
-  /// Makes a value of what the client lists. Inside `Store.receiving`.
+  /// Composes a value from the sources listed in the request body, and commits it if this node decides alone. Must be
+  /// called inside `Store.receiving`.
   func putComposed(
     _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
     _ body: inout RequestBody
@@ -68,7 +70,8 @@ extension LocalValues {
     return try await finishPut(&value, fields, condition, request, epoch)
   }
 
-  /// Changes the fields alone of a value that is to be made of all of itself. Nil if its bytes have to be written for that.
+  /// Changes only the fields of a value that is composed of its own complete contents. Returns nil if the bytes must be
+  /// rewritten instead.
   private func changeFields(
     _ request: ValueRequest, _ composition: Composition, _ condition: WriteCondition, _ epoch: UInt64
   ) async throws(ExchangeError) -> Answer? {
@@ -77,7 +80,7 @@ extension LocalValues {
     do throws(StoreError) {
       changed = try await store.writer.change(change, of: request.key, if: condition, epoch: epoch)
     } catch {
-      // The others will decide about a value that is made the long way.
+      // The key needs a vote, so the caller composes a full copy for the owners to decide on.
       if error == .shared || error == .versioned { return nil }
       throw .refused(error.failure(request.operation, request.key))
     }
@@ -102,7 +105,7 @@ extension LocalValues {
     return composition
   }
 
-  /// Copies the parts, and tells the client that waits that this goes on.
+  /// Copies the parts into `value` while sending progress reports to the waiting client. Returns the fields to store.
   private func compose(
     _ composition: Composition, _ request: ValueRequest, into value: inout StagedValue, _ find: PartFinder?,
     _ body: borrowing RequestBody
@@ -139,7 +142,8 @@ extension LocalValues {
 }
 
 extension ExchangeError {
-  /// Whether an owner could not make a value of its own files, which other owners may have intact. Nothing was stored.
+  /// Whether an owner failed to compose a value from its own files, which other owners may hold intact. Nothing was
+  /// stored.
   var isOfDamagedSource: Bool {
     guard case .refused(let failure) = self else { return false }
     return failure.kind == .storeFailed && failure.outcome == WriteOutcome.none
@@ -147,7 +151,7 @@ extension ExchangeError {
 }
 
 extension ValueRequest {
-  /// The same PUT with the bytes themselves as its body, in place of the list of what they are made of.
+  /// Returns this PUT with the value's bytes as its body, instead of the list of sources.
   func streaming(_ byteCount: Int) -> ValueRequest {
     var request = self
     (request.options.peerOperation, request.body, request.valueBytes) = (nil, .length(byteCount), byteCount)
@@ -156,13 +160,13 @@ extension ValueRequest {
 }
 
 extension Failure {
-  /// The disk fails before a value is complete.
+  /// Creates the failure for a store error that occurred before the composed value was complete.
   fileprivate init(composing request: ValueRequest, _ error: StoreError) {
     let failure = error.failure(request.operation, request.key)
     self = failure.withNothingWritten
   }
 
-  /// A value cannot be made of what was listed.
+  /// Returns the failure for a listed source that is missing or has another checksum or size.
   static func lacking(_ part: Composition.Part, of request: ValueRequest) -> Failure {
     let wanted = "\(part.checksum.entityTag) with so many bytes"
     return Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)")
@@ -170,7 +174,7 @@ extension Failure {
 }
 
 extension FieldsChange {
-  /// Nil unless the value is to be made of itself alone.
+  /// Creates the change if the value is composed only of itself; otherwise returns nil.
   fileprivate init?(_ composition: Composition, _ request: ValueRequest) {
     let options = request.options
     guard let part = composition.parts.first, composition.parts.count == 1, part.key == request.key,
@@ -182,14 +186,14 @@ extension FieldsChange {
   }
 }
 
-/// Tells a client that waits long for its answer every few seconds that something is being done.
+/// Sends a progress report every few seconds to a client that is waiting for a slow request.
 struct ProgressNotes {
   private let interval: Duration
   private var last = Instant.now
 
   init(every interval: Duration = .seconds(5)) { self.interval = interval }
 
-  /// Tells it where it is time.
+  /// Sends a progress report if the interval has elapsed.
   mutating func tell(_ body: borrowing RequestBody) async throws(ExchangeError) {
     guard Instant.now.since(last) >= interval else { return }
     last = .now

@@ -5,15 +5,16 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// Where the rest of a value is to be had whose source fails or crawls amid it: from other owners of the key that hold the very same.
+/// Finds another source for the rest of a value whose source fails or becomes too slow during a transfer. The
+/// candidates are the key's other owners that hold the same blob.
 struct Failover: Sendable {
   private let peers: PeerClient
   private let cluster: Cluster
   private let key: Key
   private var owners: [Peer]
-  /// Owners that were left because they crawled. They are better than none.
+  /// Owners that were abandoned for being too slow. They are used as a last resort.
   private var crawlers: [Peer] = []
-  /// Which value it is; nil if no owner can tell it from another.
+  /// The ID of the blob being read. If it is nil, no owner can identify the value, and failover is impossible.
   var upload: VersionID?
 
   init(_ peers: PeerClient, _ cluster: Cluster, _ key: Key, _ owners: [Peer]) {
@@ -23,14 +24,15 @@ struct Failover: Sendable {
   /// Whether another owner can be asked for the same value.
   var isToBeHad: Bool { upload != nil && !(owners.isEmpty && crawlers.isEmpty) }
 
-  /// A connection on which those bytes of the value come next, and to whom; nil if no owner has them. If the present source is a
-  /// `crawler`, it still sends, and no owner is waited for long.
+  /// Opens a connection that delivers `offsets` from another owner, or returns nil if no owner has them. `crawler` is
+  /// the current source if it is slow but still sending; in that case only healthy owners are tried, with a short
+  /// timeout.
   mutating func next(_ offsets: Range<Int>, crawler: Peer? = nil) async -> (
     connection: Handoff<PeerConnection>, link: PeerLink
   )? {
     guard upload != nil, !offsets.isEmpty else { return nil }
     let isNeeded = crawler == nil
-    // An owner that is only slow is waited for when all have been asked.
+    // The long timeout, for an owner that is merely slow, applies only after all owners have been tried.
     for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
       for owner in isNeeded ? owners + crawlers : owners.filter({ peers.health.state(of: $0) == .healthy }) {
         do throws(ExchangeError) {
@@ -44,15 +46,15 @@ struct Failover: Sendable {
     return nil
   }
 
-  /// The same as a value to pass on.
+  /// Like `next`, but returns the bytes as a `RelayedValue` and leaves this instance unchanged.
   func relayed(_ offsets: Range<Int>, crawler: Peer? = nil) async -> RelayedValue? {
     var rest = self
     guard let (connection, link) = await rest.next(offsets, crawler: crawler) else { return nil }
     return RelayedValue(connection.take(), offsets, rest, link, peers.slow.meter(.download, of: link.peer))
   }
 
-  /// Whether the rest should come from another owner, after this piece from the present one. A host that is not known to be slow
-  /// gets some time first: its disk may have to seek.
+  /// Returns whether `piece` arrived so slowly from `source` that the rest should come from another owner. A host that
+  /// is not known to be slow gets a grace period, because its disk may have to seek.
   func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
     isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
       && peers.slow.isCrawling(.download, piece, beside: owners)
@@ -62,7 +64,8 @@ struct Failover: Sendable {
     PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: "GET \(key)")
   }
 
-  /// A connection to that host on which those bytes come next, if `accepts` takes what it tells of the value.
+  /// Requests `offsets` from `owner`, and returns the connection on which these bytes follow. Throws if the owner does
+  /// not have them or `accepts` rejects the value's head.
   func connection(
     to owner: Peer, _ offsets: Range<Int>, within timeout: Duration, if accepts: (ValueHead) -> Bool = { _ in true }
   ) async throws(ExchangeError) -> PeerConnection {

@@ -5,7 +5,7 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Sends those plain bytes of a value. Inside `Store.using`.
+  /// Sends a range of a value's uncompressed bytes. Must be called inside `Store.using`.
   func send(
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {
@@ -32,8 +32,8 @@ extension LocalValues {
     }
   }
 
-  /// Sends those bytes of a file: on a lane as far as the page cache has them, and from there on, on the disk threads, which it
-  /// is called on. Returns up to which offset: the file may end early.
+  /// Sends a range of a file: on a transfer lane as far as it is in the page cache, and the rest on the disk threads,
+  /// on which this function must be called. Returns the offset reached, which is short if the file ends early.
   func send(
     _ file: borrowing File, of key: Key? = nil, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) -> Int {
@@ -47,7 +47,7 @@ extension LocalValues {
         while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }
       }
     }
-    // Each look for what is cached can begin a read of its own, so nothing looks again once something was not.
+    // Probing the page cache can itself start a read, so there are no more probes after the first miss.
     var readAhead = ReadAhead()
     while !sending.isComplete {
       readAhead.advance(in: file, to: sending.offset..<offsets.upperBound)
@@ -57,15 +57,15 @@ extension LocalValues {
   }
 }
 
-/// How far the bytes of a value have been sent.
+/// The progress of sending a range of a file with sendfile(2).
 struct ValueSending {
-  /// How much sendfile(2) is asked to move at a time: a call that reads cold pages holds its thread so long.
+  /// The maximum size of one sendfile(2) call. A call that reads cold pages blocks its thread until it has read them.
   private static let bytesMax = 2 << 20
 
   private var offsets: Range<Int>
   private(set) var offset: Int
   private(set) var failure: StreamError?
-  /// Up to where the page cache was found to have the value.
+  /// The offset up to which the value was found in the page cache.
   private var cachedTo: Int
   private var readBehind: ReadBehind
   private var turn = TimeSlice()
@@ -77,7 +77,7 @@ struct ValueSending {
 
   var isComplete: Bool { offset >= offsets.upperBound }
 
-  /// Whether the page cache has what comes next.
+  /// Returns whether the next bytes are in the page cache.
   mutating func findsNextCached(in file: borrowing File) -> Bool {
     if isComplete { return false }
     if offset < cachedTo { return true }
@@ -87,7 +87,8 @@ struct ValueSending {
     return true
   }
 
-  /// Sends as much as the kernel takes, or waits until it takes more: of what is cached, where anything is known to be.
+  /// Sends as many bytes as the kernel accepts, and waits if the socket is full. If the next bytes are known to be
+  /// cached, sends only those.
   mutating func sendNext(of file: borrowing File, to stream: borrowing Stream) async throws(ExchangeError) {
     let end = cachedTo > offset ? cachedTo : offsets.upperBound
     let byteCount = min(end - offset, Self.bytesMax)

@@ -15,7 +15,7 @@ struct FirstFile: Sendable {
 /// The result of a request to store or read one file.
 enum FileOutcome: Sendable {
   case done(Answer)
-  /// Only for `putFirstFile`.
+  /// The value is too large for one file. Only `putFirstFile` returns this case.
   case outgrown(FirstFile)
 }
 
@@ -32,7 +32,8 @@ extension ValueService {
 }
 
 extension LocalValues {
-  /// Pauses the body after as many bytes as one file may have here, if the caller can store the rest in parts. Returns their size.
+  /// Makes the body pause at the size limit of one file, if the caller can store the rest in parts. Returns the part
+  /// size, or nil if no limit was set.
   func limitToOneFile(_ body: inout RequestBody) -> Int? {
     guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.reserve.space() else { return nil }
     let (bytes, partBytes) = PartSize.firstFile(

@@ -4,12 +4,12 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// Carries out the node's own requests, such as a gateway's. They are neither counted nor asked for their permission, since what the
-/// client sent was.
+/// Executes the node's internal requests, such as those of the S3 gateway. They are neither counted nor authorized,
+/// because the client's original request already was.
 protocol ValueAnswering: Sendable {
   var current: CurrentCluster { get }
 
-  /// Carries out a request by the layout in force.
+  /// Executes a request under the current layout.
   func answer(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer
 }
 
@@ -21,7 +21,8 @@ extension ValueService: ValueAnswering {
 }
 
 extension ValueAnswering {
-  /// What there is under a key, with its version and less its bytes; nil if there is nothing. Without a consistency the node's setting holds.
+  /// Returns the head of a key's value, including its blob ID, or nil if the key has no value. If `consistency` is nil,
+  /// the node's setting applies.
   func head(_ key: Key, consistency: ReadConsistency? = nil) async throws(ExchangeError) -> ValueHead? {
     var request = ValueRequest(.head, key)
     (request.consistency, request.options.isInternal) = (consistency, true)
@@ -29,7 +30,7 @@ extension ValueAnswering {
     return head
   }
 
-  /// Deletes a value. False if there was none.
+  /// Deletes a value. Returns false if the key had no value.
   @discardableResult
   func delete(_ key: Key, if preconditions: Preconditions = Preconditions()) async throws(ExchangeError) -> Bool {
     var request = ValueRequest(.delete, key)
@@ -39,7 +40,7 @@ extension ValueAnswering {
     return existed
   }
 
-  /// Carries out a request without a body; nil if the key has no value.
+  /// Executes a request without a body. Returns nil if the key has no value.
   func answerIfPresent(_ request: ValueRequest) async throws(ExchangeError) -> Answer? {
     do throws(ExchangeError) { return try await answer(request) } catch {
       guard error.kind == .notFound else { throw error }
@@ -47,7 +48,7 @@ extension ValueAnswering {
     }
   }
 
-  /// Carries out a request whose body is here.
+  /// Executes a request whose body is in memory.
   func answer(_ request: ValueRequest, bytes: [UInt8] = []) async throws(ExchangeError) -> Answer {
     var request = request
     if request.operation == .put { (request.body, request.valueBytes) = (.length(bytes.count), bytes.count) }
@@ -55,17 +56,18 @@ extension ValueAnswering {
     return try await answer(request, &body)
   }
 
-  /// Stores the value that `next` supplies, once the owners want it. Nothing is stored if it fails.
+  /// Stores the value that `next` supplies. `next` is called only once the owners are ready for the bytes, and nothing
+  /// is stored if it fails.
   func put(_ request: ValueRequest, from next: RequestBody.Supplier) async throws(ExchangeError) -> Response {
     try await RequestBody.supplied(by: next) { body throws(ExchangeError) in try await answer(request, &body).response }
   }
 }
 
 extension Array where Element: Sendable {
-  /// How many requests are under way at a time: each of them mostly waits for a disk.
+  /// The number of requests in flight at a time. Each spends most of its time waiting for a disk.
   private static var requestsAtOnce: Int { 8 }
 
-  /// Makes a request about each of them, a few at a time.
+  /// Runs `request` for each element, a few at a time, and returns all results.
   func requestEach<Outcome: Sendable>(
     _ request: @escaping @Sendable (Element) async throws(ExchangeError) -> Outcome
   ) async -> [Result<Outcome, ExchangeError>] {
@@ -76,7 +78,7 @@ extension Array where Element: Sendable {
 }
 
 extension ExchangeError {
-  /// What the client is told; nil if nothing can be said to it any more.
+  /// The kind of failure to report to the client, or nil if the error is not a refusal.
   var kind: Failure.Kind? { if case .refused(let failure) = self { failure.kind } else { nil } }
 
   var reason: String {

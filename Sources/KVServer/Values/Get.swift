@@ -6,20 +6,20 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Up to which size a value is read whole, where the page cache has it.
+  /// The maximum number of bytes that are read into memory at once instead of being streamed from the file.
   private static let cachedBytesMax = 64 << 10
 
-  /// What a value must be to be the answer.
+  /// The condition that the locally stored value must meet to be served.
   enum Claim: Sendable {
-    /// Whatever lies here: this node alone decides about the key.
+    /// Any stored value, because this node decides about the key alone.
     case own
-    /// A copy, the one that came with the upload; or without one any, as too few owners could be asked.
+    /// The copy with the given blob ID. Without an ID, any copy is accepted, because too few owners could be reached.
     case copy(VersionID?)
 
-    /// What the answer says of where it comes from.
+    /// The consistency that the response reports.
     fileprivate var consistency: ReadConsistency { if case .copy(nil) = self { .any } else { .majority } }
 
-    /// Whether it may have to wait until the disk has it: what most owners hold is durable.
+    /// Whether the read may have to wait until the value is durable. A value that a majority of owners hold already is.
     fileprivate var mayBePending: Bool { if case .copy(_?) = self { false } else { true } }
 
     fileprivate func admits(_ value: borrowing StoredValue) -> Bool {
@@ -28,7 +28,7 @@ extension LocalValues {
     }
   }
 
-  /// Answers a GET or HEAD.
+  /// Serves a GET or HEAD of a key that this node decides about alone.
   nonisolated(nonsending) func get(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
     guard let answer = try await answer(request, with: .own) else {
       throw .refused(.absent(request.operation, request.key))
@@ -36,11 +36,11 @@ extension LocalValues {
     return answer
   }
 
-  /// Answers a GET or HEAD with what lies here; nil if that is nothing, or not what it must be. A value is opened, and what
-  /// is known of it read, once.
+  /// Serves a GET or HEAD from the local store. Returns nil if there is no value or it does not satisfy `claim`. The
+  /// value is opened, and its metadata read, only once.
   ///
-  /// A small value that was read before, and that the page cache has, is read on the connection's thread: a change would cost
-  /// more than the rest. All else is for the disk threads.
+  /// A small value that was read before and is in the page cache is read on the connection's thread, because switching
+  /// threads would cost more than the read. All other reads run on the disk threads.
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, with claim: Claim
   ) async throws(ExchangeError) -> Answer? {
@@ -51,7 +51,7 @@ extension LocalValues {
     }
     guard let answer = try Self.answerAtOnce(to: request, opened, nil, claim) else {
       if claim.admits(opened), request.options.range == nil, opened.head.byteCount > Self.cachedBytesMax {
-        // Nothing is read before it is sent.
+        // No bytes are read until the answer is sent, so the disk threads are not needed yet.
         return try self.answer(opened, to: request, claim)
       }
       return try await answerFromDisk(opened, to: request, claim)
@@ -60,14 +60,14 @@ extension LocalValues {
     return answer
   }
 
-  /// The answer with a value that was read again and again. Nothing of it is held when this returns: the last to close a file
-  /// that was deleted waits for the disk, and a client may take long.
+  /// Serves a frequently read value whose file is kept open. The answer holds no reference to the file, because the
+  /// last close of a deleted file waits for the disk, and a client may be slow.
   private func answerAgain(_ request: ValueRequest, _ claim: Claim) throws(ExchangeError) -> Answer? {
     guard let kept = store.files.openAgain(request.key) else { return nil }
     return try Self.answerAtOnce(to: request, kept.value, kept.prepared, claim)
   }
 
-  /// The answer, if it needs no disk.
+  /// Returns the answer if it can be made without disk I/O, and nil otherwise.
   private static func answerAtOnce(
     to request: ValueRequest, _ value: borrowing StoredValue, _ prepared: PreparedValue?, _ claim: Claim
   ) throws(ExchangeError) -> Answer? {
@@ -80,7 +80,8 @@ extension LocalValues {
     return Answer(response, .bytes(bytes))
   }
 
-  /// The value goes along, to be closed there: the last to close one that was deleted meanwhile frees its space.
+  /// Serves the request on the disk threads. An already opened value is closed there too, because the last close of a
+  /// deleted file blocks while its space is freed.
   private func answerFromDisk(
     _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: Claim
   ) async throws(ExchangeError) -> Answer? {
@@ -102,7 +103,8 @@ extension LocalValues {
     }
   }
 
-  /// The answer with a value, as far as it is asked for. Inside `Store.using`, if that may be few bytes.
+  /// Returns the answer with the requested range of `value`. A small range is read at once, so the call must be inside
+  /// `Store.using` if the range may be small.
   func answer(
     _ value: consuming StoredValue, to request: ValueRequest, _ claim: Claim = .own
   ) throws(ExchangeError) -> Answer {
@@ -115,8 +117,9 @@ extension LocalValues {
     return Answer(response, .bytes(bytes))
   }
 
-  /// The response, and which bytes of the value follow it. Only nodes are told the version: one that passes on a copy can have
-  /// the rest from another owner, and one that has asked for the head can make a write depend on it.
+  /// Returns the response and the range of the value that follows it. Only nodes receive the blob ID: a node that
+  /// relays a copy needs it to fetch the rest from another owner, and a node that requested the head can make a write
+  /// conditional on it.
   private static func response(
     to request: ValueRequest, _ value: borrowing StoredValue, _ head: ValueHead, _ claim: Claim
   ) throws(ExchangeError) -> (Response, Range<Int>?) {
@@ -134,7 +137,7 @@ extension ValueRequest {
 }
 
 extension ReadOutcome {
-  /// What a GET or HEAD of a value that is there is answered with, and which of its bytes follow.
+  /// Returns the response to a GET or HEAD of an existing value, and the range of bytes that follows the response.
   static func answer(to request: ValueRequest, _ head: ValueHead) throws(ExchangeError) -> (Response, Range<Int>?) {
     let response = response(to: request, head, now: .now)
     if case .failure(let failure) = response { throw .refused(failure) }

@@ -6,17 +6,17 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// A value whose bytes are here, and wait for what is decided about them.
+/// A value that has been received completely and is waiting for the owners' vote.
 struct ReceivedValue: Sendable {
   let descriptor: ValueVersion
-  /// The digests that are kept beside it, as a field says them.
+  /// The digests that are stored with the value, formatted as a header field.
   let digests: String?
 }
 
-/// What came of a request that this node wanted to serve on its own.
+/// The outcome of a request that this node tried to serve without a vote.
 enum LocalOutcome {
   case done(Answer)
-  /// The value is here, but its key has versions, or has got other owners meanwhile.
+  /// The value was received but needs a vote, because its key has versions or has gained other owners meanwhile.
   case shared(ReceivedValue)
   case outgrown(FirstFile)
   /// The key has versions, so a round must delete it.
@@ -26,23 +26,24 @@ enum LocalOutcome {
 /// Serves requests about the keys that this node owns, from its own store.
 struct LocalValues: Sendable {
   let store: Store
-  /// For large values that take no disk.
+  /// The threads that send large values from the page cache.
   let transfers: Lanes
   let digestThreads: DigestThreads
-  /// Waits while the hosts agree on the owners of keys; false if that takes too long.
+  /// Waits until the hosts have agreed on the first layout. Returns false on timeout.
   let awaitFirstLayout: @Sendable () async -> Bool
-  /// The host's rules that keep versions, as they are now.
+  /// Returns the host's current rules that keep versions.
   let versionRules: @Sendable () -> [PrefixRule]
   let growing = GrowingBlobs()
 
-  /// Does what is asked, if this node has decided about the key alone since the layout of that version.
+  /// Serves a request without a vote, provided that this node has decided about the key alone since layout version
+  /// `epoch`.
   nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ limits: Limits, since epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
     switch request.operation {
     case .get, .head:
       do throws(ExchangeError) { return .done(try await get(request)) } catch {
-        // It may have gone to another node meanwhile.
+        // The value may have moved to another node meanwhile.
         guard case .refused(let failure) = error, failure.kind == .notFound, !store.isAlone(request.key, since: epoch)
         else { throw error }
         throw .staleLayout(about: request.subject)

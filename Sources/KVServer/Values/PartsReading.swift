@@ -3,17 +3,18 @@ import KVHTTP
 import KVReplica
 import KVWire
 
-/// Some bytes of a value in parts, which are fetched one after the other as they are sent.
+/// A byte range of a value that is stored in parts. The parts are fetched one at a time as they are sent.
 final class PartsReading: Sendable {
   let offsets: Range<Int>
   private let values: ValueService
   private let subject: String
-  /// The key that holds the list.
+  /// The key that holds the part list.
   private let key: Key
   private let parts: [ValuePart]
   private let first: ValueSource
 
-  /// Fails if the first part cannot be had: then the client can still be told why. The offsets are not empty.
+  /// Opens the first part, so that a failure can still be reported to the client in the response. `offsets` must not be
+  /// empty.
   init(
     _ offsets: Range<Int>, of list: PartList, listedAt key: Key, about subject: String, _ values: ValueService
   )
@@ -28,7 +29,7 @@ final class PartsReading: Sendable {
   /// How much memory the list of the parts takes.
   var listBytes: Int { parts.capacity * MemoryLayout<ValuePart>.stride }
 
-  /// Sends them, once.
+  /// Sends the range. May be called only once.
   func send(to stream: borrowing Stream, by sender: AnswerSender) async throws(ExchangeError) {
     _ = try await sender.send(first, to: stream)
     for part in parts.dropFirst() {
@@ -47,7 +48,7 @@ final class PartsReading: Sendable {
     let (wanted, start) = (part.offsets.clamped(to: offsets), part.offsets.lowerBound)
     let inPart = wanted.lowerBound - start..<wanted.upperBound - start
     var request = ValueRequest(.get, part.name.key)
-    // The checksum tells whether a copy is the right one.
+    // Any copy will do, because the checksum in the list shows whether it is the right one.
     request.consistency = .any
     request.options.range = "bytes=\(inPart.lowerBound)-\(inPart.upperBound - 1)"
     let what = "\(subject): its part at byte \(start)"
@@ -67,6 +68,6 @@ final class PartsReading: Sendable {
 }
 
 extension ValueService {
-  /// Sends what this service answers with.
+  /// The sender for this service's answers.
   var sender: AnswerSender { AnswerSender(own: own, relay: relay) }
 }

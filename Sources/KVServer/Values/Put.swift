@@ -7,14 +7,14 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Receives a value and commits it. Inside `Store.receiving`.
+  /// Receives a value and commits it. Must be called inside `Store.receiving`.
   func put(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
     let size = try checkHead(of: request, limits)
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
     do throws(StoreError) { try await store.writer.check(condition, request.key) } catch {
-      // What is here may be out of date, and nothing has been received yet.
+      // The local value may be stale. No bytes have been received yet, so the request can be retried.
       if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) {
         throw .staleLayout(about: request.subject)
       }
@@ -30,7 +30,8 @@ extension LocalValues {
       try await takeFirstFile(try await seal(&value, fields, request), of: request, partBytes: partBytes))
   }
 
-  /// Begins a value. This node may commit it alone if it has decided about the key since that epoch.
+  /// Creates a staged value. This node may commit it without a vote if it has decided about the key alone since
+  /// `epoch`.
   func stage(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> StagedValue {
     var value = try await mappingStoreErrors(request) { () async throws(StoreError) in
       if let roomBytes = request.options.roomBytes { try await store.freeSpace.checkRoom(for: roomBytes) }
@@ -41,7 +42,7 @@ extension LocalValues {
     return value
   }
 
-  /// Commits a value whose bytes are here; or leaves it to the key's owners.
+  /// Commits a fully received value, or seals it if the key's owners must vote on it.
   func finishPut(
     _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
     _ epoch: UInt64
@@ -54,7 +55,8 @@ extension LocalValues {
     return .done(Answer(response, receivedBytes: value.byteCount))
   }
 
-  /// The one way in which this node commits a value alone. Nil if the key has versions, or other nodes own it too by now.
+  /// Commits a value without a vote; all such commits go through this function. Returns nil if the key has versions or
+  /// has gained other owners.
   func commit(
     _ value: inout StagedValue, _ fields: ValueFields, _ condition: WriteCondition, _ request: ValueRequest,
     _ epoch: UInt64
@@ -70,8 +72,8 @@ extension LocalValues {
     }
   }
 
-  /// Receives a value that has other owners too, and keeps it ready for them; `push` brings it to them meanwhile. Inside
-  /// `Store.receiving`.
+  /// Receives a value that has other owners too, and seals it for their vote. `push` streams it to them meanwhile. Must
+  /// be called inside `Store.receiving`.
   func receiveToSeal(
     _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
@@ -112,12 +114,14 @@ extension LocalValues {
     } catch {
       received = .failure(error)
     }
-    // Also where no round wants the bytes: an owner that was told so before it has kept them would keep them for long.
+    // Waits even if no round will use the bytes: an owner that was told to drop them before it had stored them would
+    // keep them for a long time.
     await transfer.finish(byteCount: value.byteCount)
     return try received.get()
   }
 
-  /// Receives a value that is so small that it goes along with the question to all owners, this disk among them.
+  /// Receives into memory a value that is small enough to travel with the vote request to all owners, including this
+  /// disk.
   func receiveToSend(
     _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> (ReceivedValue, SmallContent) {
@@ -150,7 +154,8 @@ extension LocalValues {
     return size
   }
 
-  /// Small values are made durable when they are accepted, which is soon.
+  /// Seals a staged value for a vote. A large value is made durable now, and a small one shortly afterwards, when it is
+  /// accepted.
   func seal(
     _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as upload: VersionID? = nil
   ) async throws(ExchangeError) -> ReceivedValue {
@@ -174,8 +179,8 @@ extension LocalValues {
     }
   }
 
-  /// Receives a value to its end and checks it; `store` gets each piece, and says why it does not go on. Returns what is to
-  /// be kept beside it.
+  /// Receives the rest of a value and checks it. `store` is called with each piece and returns a failure to abort.
+  /// Returns the fields to store with the value.
   private func receive(
     _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, into file: SharedFile? = nil,
     from offset: Int = 0, _ blob: GrowingBlob? = nil, store: (RawSpan) -> Failure?
@@ -211,10 +216,10 @@ extension LocalValues {
 }
 
 extension Failure {
-  /// Whether it is known that nothing was written, nor will be.
+  /// Whether it is certain that nothing was written and that nothing will be.
   var isFinal: Bool { outcome == nil ? !isOurs || kind == .diskFull : outcome == WriteOutcome.none }
 
-  /// What is said of a request that has waited in vain for the first layout.
+  /// Returns the failure for a request that timed out waiting for the first layout.
   static func foundingLasts(_ subject: String) -> Failure {
     Failure(
       .unavailable, "\(subject): the hosts are agreeing on who answers for it, so nothing was done; try again",
@@ -223,6 +228,6 @@ extension Failure {
 }
 
 extension ValueRequest {
-  /// By what it is recognised when it comes once more.
+  /// The token that identifies a retry of this request, derived from its idempotency key.
   var token: RequestToken? { options.idempotencyKey.map { RequestToken($0) } }
 }

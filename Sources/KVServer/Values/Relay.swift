@@ -11,10 +11,10 @@ struct Relay: Sendable {
   let peers: PeerClient
   let local: LocalDisks
   let pipes: PipePool
-  /// The threads for large values, on which no small request waits.
+  /// The threads for large values, which keep small requests from waiting behind them.
   let lanes: Lanes
 
-  /// Asks an owner what the client asks, and others if it fails.
+  /// Forwards the client's request to the owner `first`, and fails over to `others`.
   func serve(
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -33,7 +33,7 @@ struct Relay: Sendable {
     }
   }
 
-  /// The answer with a small value that was fetched along with others; nil if it is to be asked for alone.
+  /// Fetches a small value in a batch with other reads. Returns nil if the value must be requested on its own.
   private func answerFromBatch(
     _ request: ValueRequest, at owner: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
@@ -44,7 +44,7 @@ struct Relay: Sendable {
     return Answer(response, .bytes(offsets.map { Array(value.content.bytes[$0]) } ?? []))
   }
 
-  /// Asks the owner whose turn it is.
+  /// Makes one attempt at `attempts.owner`, and records in `progress` how far the attempt got.
   private func serve(
     _ request: ValueRequest, _ size: ValueSize, _ attempts: RelayAttempts, _ cluster: Cluster,
     _ body: inout RequestBody, _ progress: inout RelayAttempts.Progress
@@ -59,7 +59,7 @@ struct Relay: Sendable {
     let meter = meter(for: request, at: owner)
     var answer = try await meter.timing { () async throws(ExchangeError) in try await link.ask(head, &connection) }
     progress = max(progress, .answered)
-    // How much of the client's value has gone, once all of it has.
+    // The size of the request body, or nil until all of it has been sent.
     var sentBytes = request.operation == .put ? nil : 0
     if request.operation == .put && answer.status == 100 {
       progress = .begun
@@ -67,7 +67,7 @@ struct Relay: Sendable {
       connection.bePatient()
       connection.answerTimeout = nil
       sentBytes = try await forward(request, size, &body, to: &connection, link, meter)
-      // An owner takes half a value for none.
+      // An owner discards an incomplete value, so only a complete one can have been written.
       if sentBytes != nil { progress = .ordered }
       answer = try await meter.timing { () async throws(ExchangeError) in
         try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
@@ -86,13 +86,12 @@ struct Relay: Sendable {
     return self.answer(response, to: request, from: connection, rest, link, meter, receivedBytes: sentBytes ?? 0)
   }
 
-  /// Nil if the owner's time depends on more than the bytes that pass here.
+  /// Returns a meter for the owner's speed, or nil if the owner's time depends on more than the bytes that are relayed.
   func meter(for request: ValueRequest, at owner: Peer) -> WaitMeter? {
     request.options.isComposed ? nil : peers.slow.meter(request.speedMeasure, of: owner)
   }
 
-  /// Moves the client's value to the owner, and returns how many bytes that were; nil if the owner has an answer
-  /// before the end.
+  /// Forwards the client's value to the owner and returns its size, or nil if the owner responds before the end.
   private func forward(
     _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, to connection: inout PeerConnection,
     _ link: PeerLink, _ meter: WaitMeter?
@@ -117,7 +116,8 @@ struct Relay: Sendable {
     }
   }
 
-  /// The owner's answer as this node gives it. The bytes of a large value are still to come.
+  /// Converts the owner's response into this node's answer. The bytes of a large value remain to be read from the
+  /// connection.
   private func answer(
     _ response: Response, to request: ValueRequest, from connection: consuming PeerConnection, _ rest: Failover,
     _ link: PeerLink, _ meter: WaitMeter?, receivedBytes: Int
@@ -140,7 +140,7 @@ struct Relay: Sendable {
       isStreaming = true
       return Answer(.value(head), .peer(RelayedValue(connection, head.offsets, rest, link, meter)))
     }
-    // A small value came along with its head, and goes on with it too.
+    // A small value arrived together with its head, and is forwarded together with it.
     let value = Array(connection.stream.takeUnread(head.offsets.count))
     link.release(connection)
     return Answer(.value(head), .bytes(value))
@@ -148,9 +148,10 @@ struct Relay: Sendable {
 }
 
 extension ValueRequest {
-  /// Some clients of HTTP/1.1 take an answer of 102 for the last one; nodes expect it, and clients that have a value composed.
+  /// Whether the sender accepts interim 102 responses. Nodes do, and so do clients that request a composed value; some
+  /// other HTTP/1.1 clients mistake a 102 for the final response.
   var expectsProgress: Bool { relayed != nil || options.isComposed }
 
-  /// What its time at an owner says of that host.
+  /// The speed measure to which this request's duration at an owner contributes.
   var speedMeasure: SpeedMeasure { operation.isRead ? .download : .relayedWrite }
 }

@@ -2,23 +2,23 @@ import KVCluster
 import KVCore
 import KVReplica
 
-/// Which owner a relayed request goes to next, and how long that one may take. Another owner is asked only as long as nothing
-/// can have been done.
+/// Decides which owner a relayed request goes to next, and with which timeout. Another owner is tried only if the
+/// previous attempt cannot have had any effect.
 struct RelayAttempts {
-  /// How far a request has come with an owner.
+  /// How far an attempt at one owner has progressed.
   enum Progress: Comparable {
     case connecting
     /// The head has been sent.
     case asked
-    /// The owner has answered the head. Nothing has been done.
+    /// The owner has responded to the head. Nothing has been changed.
     case answered
-    /// The client has begun to send.
+    /// The client has begun to send the body.
     case begun
-    /// The owner may do what it was asked to.
+    /// The owner has the whole request and may execute it.
     case ordered
   }
 
-  /// How long an owner may be silent before or amid a value that another owner can send.
+  /// How long an owner may be silent, before or during a value, if another owner can send that value.
   static let stallMax = Duration.seconds(1)
 
   private(set) var owner: Peer
@@ -29,28 +29,29 @@ struct RelayAttempts {
   /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
   private var passedOver: Peer?
   private var isSecondChance = false
-  /// The last owner, if that was silent too. It gets all the time once the other has had its second chance.
+  /// The last owner, if it was silent too. It gets the full timeout after `passedOver` has had its second chance.
   private var waitedFor: Peer?
   /// The owners that have not answered.
   private var silent: Set<String> = []
-  /// Why an owner that is up could not read. It has asked the others, and so knows more than their silence says.
+  /// The error message of a reachable owner that could not read the key. That owner has contacted the others, so its
+  /// message says more than their silence does.
   private var explanation: String?
 
   init(_ request: ValueRequest, at first: Peer, or others: [Peer], _ limits: Limits) {
     (self.request, owner, self.others, connectTimeout) = (request, first, others, limits.connectTimeout)
   }
 
-  /// How long the owner has for its first answer; nil for all of `IdleTimeout=`.
+  /// The timeout for the owner's first response, or nil for the full `IdleTimeout=`.
   var answerTimeout: Duration? {
     guard request.operation != .delete, isSecondChance || !others.isEmpty || passedOver != nil else { return nil }
     // An owner asks the others itself, and gives each of them `ConnectTimeout=`.
     return others.isEmpty || request.operation == .put ? connectTimeout * 2 : Self.stallMax
   }
 
-  /// Turns to the next owner, or throws what the client is told.
+  /// Advances to the next owner after a failure, or throws the failure to report to the client.
   mutating func goOn(after failure: Failure, _ progress: Progress) throws(Failure) {
-    // A node that is not the owner says so before anything is done.
-    // So does a host about a disk that is out of service.
+    // A node that is not the owner declines before it changes anything, and so does a host whose disk is out of
+    // service.
     let isDeclined = failure.kind == .misdirected || owner.diskNumber > 0 && failure.outcome == WriteOutcome.none
     let isUndone = progress <= .answered || isDeclined && request.operation == .delete
     guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
@@ -62,7 +63,7 @@ struct RelayAttempts {
       if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
       owner = others.removeFirst()
     } else if progress < .answered || isDeclined, let slow = passedOver.take() {
-      // A last owner that does answer has waited for the slow ones itself, unless its disk is gone.
+      // If the last owner responded, it has already waited for the slow owners, unless its disk is gone.
       (waitedFor, owner, isSecondChance) = (progress == .asked ? owner : nil, slow, true)
     } else if progress < .answered, let last = waitedFor.take() {
       (owner, isSecondChance) = (last, false)
@@ -75,18 +76,18 @@ struct RelayAttempts {
     }
   }
 
-  /// Whether others may be able to do what one could not.
+  /// Returns whether another owner may succeed after a failure of this kind.
   private func mayOthersDo(_ kind: Failure.Kind) -> Bool {
     switch kind {
     case .unavailable, .storeFailed, .diskFull: true
-    // A host that has lost its disk is another until it has its values again, under the same name.
+    // A host that has lost its disk keeps its name, but counts as a different member until it has been rebuilt.
     case .misdirected: true
     case .notFound: request.options.blob != nil
     default: false
     }
   }
 
-  /// What is known of a write that an owner did not confirm, where it has said nothing itself.
+  /// Adds the write outcome (none or unknown) to the failure of an unconfirmed write, unless the owner stated one.
   private func telling(_ failure: Failure, _ progress: Progress) -> Failure {
     guard request.operation == .put || request.operation == .delete, failure.outcome == nil,
       failure.kind == .unavailable

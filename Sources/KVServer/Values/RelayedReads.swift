@@ -6,10 +6,12 @@ import Synchronization
 ///
 /// A lone reader always goes to the first owner, whose page cache then has the value.
 final class RelayedReads: Sendable {
-  /// For each key, how many reads go to each owner. Each has a connection, of which there are only so many.
+  /// The number of reads in flight for each key and owner. Each read uses a connection, so the connection limit bounds
+  /// this table.
   private let reads = Mutex<[Key: [String: Int]]>([:])
 
-  /// Of the owners with the fewest reads of the key, the first. `end` must follow.
+  /// Chooses the first of the owners with the fewest reads of the key, and counts the read. The caller must call `end`
+  /// afterwards.
   func begin(_ key: Key, at first: Peer, or others: [Peer]) -> Peer {
     reads.withLock { reads in
       let owner = others.reduce(first) { (reads[key]?[$1.name] ?? 0) < (reads[key]?[$0.name] ?? 0) ? $1 : $0 }

@@ -6,12 +6,12 @@ import Synchronization
 
 /// A value that another node has begun to send.
 final class RelayedValue: Sendable {
-  /// What is sent of it.
+  /// The range of the value to send.
   let offsets: Range<Int>
   let connection: Handoff<PeerConnection>
   let rest: Failover
   let link: PeerLink
-  /// Has the wait for the head already.
+  /// Measures the source's speed. The wait for the response head is already included.
   let meter: WaitMeter?
   private let ending = Mutex<(@Sendable () -> Void)?>(nil)
 
@@ -26,12 +26,13 @@ final class RelayedValue: Sendable {
 
   deinit { ending.withLock { $0 }?() }
 
-  /// Has something done once the value has been passed on, or will not be.
+  /// Registers an action that runs when the value has been relayed or abandoned.
   func whenOver(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
 }
 
 extension Relay {
-  /// Passes a value on. If its source fails, falls silent or crawls, the rest comes from another owner that has the same.
+  /// Relays a value to `sink`. If its source fails, stalls or is too slow, the rest comes from another owner that has
+  /// the same blob.
   func pass(_ value: RelayedValue, to sink: borrowing Stream) async throws(ExchangeError) {
     var connection = value.connection.take()
     var (rest, offsets, link, meter) = (value.rest, value.offsets, value.link, value.meter)
@@ -55,7 +56,7 @@ extension Relay {
         guard case .source = error else { throw Self.failure(error, link) }
         failure = Self.failure(error, link)
       }
-      // What was taken from the source has been sent on.
+      // All bytes that were read from the source have been sent to the sink.
       offsets = offsets.upperBound - body.announcedBytes..<offsets.upperBound
       guard let next = await rest.next(offsets, crawler: failure == nil ? link.peer : nil) else {
         if let failure { throw failure }

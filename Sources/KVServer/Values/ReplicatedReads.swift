@@ -8,19 +8,19 @@ import KVWire
 
 /// GET and HEAD of keys with several copies.
 extension ReplicatedValues {
-  /// How often a GET begins anew because the value was replaced before it could be read.
+  /// The maximum number of attempts of a GET whose value is replaced before it can be read.
   private static let attemptsMax = 100
-  /// How often of these it does so at once: what was decided on is mostly gone because something else has been by then.
+  /// The number of retries without a pause. If the chosen value is gone, a newer one has usually been chosen already.
   private static let promptAttemptsMax = 10
   private static let attemptPause = Duration.milliseconds(20)
 
-  /// Answers with the local copy although no other owner can be asked, or else with another owner's; nil if
-  /// that is nothing: too few know whether there is a value.
+  /// Serves the local copy without a quorum, or else another owner's copy. Returns nil if none is found, because
+  /// without a quorum it is unknown whether the key has a value.
   func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer?
   {
     if let answer = try await own.answer(request, with: .copy(nil)) { return answer }
-    // The node that relayed it goes to the next owner by itself.
+    // The node that relayed the request tries the next owner itself.
     guard request.relayed == nil else { return nil }
     do throws(ExchangeError) {
       return try await ask(otherOwners(of: request, cluster), request, cluster, &body)
@@ -33,7 +33,7 @@ extension ReplicatedValues {
   nonisolated(nonsending) func get(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    // A part never changes, so a copy here needs no vote.
+    // A part never changes, so a local copy needs no quorum read.
     if request.key.isPart, request.consistency == .any,
       let answer = try? await own.answer(request, with: .copy(nil))
     {
@@ -47,12 +47,12 @@ extension ReplicatedValues {
         do throws(ExchangeError) {
           if let answer = try await self.own.answer(request, with: .copy(held.descriptor.upload)) { return answer }
         } catch {
-          // What this disk does not give may lie on another.
+          // Another owner may have the copy that this disk cannot read.
           guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }
         }
       }
       if let answer = try await relay(held, of: holders, request, cluster, &body) { return answer }
-      // A client has written since.
+      // A client has replaced the value since the quorum read.
       if attempt < Self.promptAttemptsMax { continue }
       guard await IOExecutor.current.wait(until: .after(Self.attemptPause), interruptible: true) == .timedOut else {
         break
@@ -61,7 +61,7 @@ extension ReplicatedValues {
     throw .refused(Failure(.unavailable, "\(request.subject): too many concurrent writes; try again"))
   }
 
-  /// Answers from another owner what was agreed on; nil if none has it any more.
+  /// Serves the chosen value from another owner. Returns nil if no owner has it any more.
   private func relay(
     _ held: AcceptedVersion, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster,
     _ body: inout RequestBody
@@ -77,7 +77,7 @@ extension ReplicatedValues {
     }
   }
 
-  /// Has one of these owners answer, the first that can; nil if there is none.
+  /// Relays the request to the first of `owners` that can serve it. Returns nil if `owners` is empty.
   func ask(
     _ owners: [Peer], _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
@@ -86,21 +86,22 @@ extension ReplicatedValues {
     return try await relay.serve(request, at: first, or: Array(owners.dropFirst()), cluster, &body)
   }
 
-  /// What the owners agree on, and who may have it; a round settles it where they do not. Nil if there is nothing.
+  /// Returns the value that the owners agree on and the members that may hold its bytes, or nil if nothing has been
+  /// chosen. Runs a round if the owners disagree.
   nonisolated(nonsending) func chosen(
     _ request: ValueRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> (held: AcceptedVersion, holders: [Member])? {
     var decision: Decision
     do throws(StaleLayout) {
       decision = try await coordinator.decision(request.key, cluster)
-      // The owners that were asked lack its bytes.
+      // The owners that responded do not have the value's bytes.
       if case .chosen(.some, holders: []) = decision { decision = try await coordinator.settle(request.key, cluster) }
     } catch {
       throw .staleLayout(unavailable(request))
     }
     if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
     if case .unsettled = decision {
-      // Damage is a reason that says more than that nothing can be decided.
+      // If the local copy is damaged, that is a more useful error than "unavailable".
       try await mappingStoreErrors(request) { () async throws(StoreError) in
         try await own.store.files.checkReadable(request.key)
       }
@@ -122,8 +123,8 @@ extension ReplicatedValues {
       outcome: .unknown)
   }
 
-  /// The words and `node2, node3` in brackets, or nothing if all owners of the key seem to be up. A host that is off has failed a
-  /// request; one that hangs has stopped reporting.
+  /// Returns `words` and the names of the owners that seem to be down, in parentheses, or an empty string if all seem
+  /// to be up. A host that is switched off has failed a request; a host that hangs has stopped reporting.
   func silentOwners(of request: ValueRequest, after words: String = "") -> String {
     let names = otherOwners(of: request, current.value).filter {
       relay.peers.health.state(of: $0) >= .failing || !reports.hasReportedLately($0.name)

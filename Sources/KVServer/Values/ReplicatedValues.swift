@@ -6,20 +6,24 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Coordinates requests for keys that several hosts own, and writes of keys with versions. Hosts that do not own the key relay to the first owner that answers.
+/// Coordinates requests for keys that several hosts own, and writes of keys with versions. Hosts that do not own the
+/// key relay to the first owner that responds.
 ///
-/// A GET asks as many owners as are needed for a majority, once for all clients that want the same (`ReadCoalescer`), and sends the value
-/// from here or from the next owner that has it; if that breaks off, another owner sends the rest (`Failover`).
+/// A GET reads from a majority of the owners, once for all concurrent readers of the key (`ReadCoalescer`), and sends
+/// the value from this node or from the next owner that has it. If that transfer fails, another owner sends the rest
+/// (`Failover`).
 ///
 /// A PUT:
-/// 1. The bytes go to all owners while they come, under an upload id (`BlobPush`), mostly along a `Chain`. They wait in `staging/`.
-///    Small values go along with the votes instead.
-/// 2. If the key has got other owners meanwhile, these are sent the bytes too, also by a disk that has left the layout.
-/// 3. The first owner that answers has the owners vote (`Writes`). One that still lacks the bytes fetches them (`UploadFetches`) while the
-///    key is read and written.
-/// 4. A majority has accepted: the client gets its answer, and slower owners go on (`BackgroundTasks`).
+/// 1. The bytes are streamed to all owners as they arrive, under a blob ID (`BlobPush`), usually along a `Chain`. They
+///    wait in `staging/`. Small values travel with the vote requests instead.
+/// 2. If the key has gained other owners meanwhile, they are sent the bytes too, even by a disk that has left the
+///    layout.
+/// 3. The first owner that responds coordinates the vote (`Writes`). An owner that still lacks the bytes fetches them
+///    (`UploadFetches`) while the key is read and written.
+/// 4. Once a majority has accepted, the client gets its response, and slower owners finish in the background
+///    (`BackgroundTasks`).
 struct ReplicatedValues: Sendable {
-  /// Up to which size a value is kept in memory while it comes: no more than a connection's buffer for heads.
+  /// The maximum size of a value that is received into memory. It is no larger than a connection's buffer for heads.
   private static let sentBytesMax = 16 << 10
 
   let own: LocalValues
@@ -27,10 +31,10 @@ struct ReplicatedValues: Sendable {
   let writes: Writes
   let current: CurrentCluster
   let reports: PeerReports
-  /// What this node lacks is to be had from others.
+  /// Forwards requests for values that this node lacks to other owners.
   let relay: Relay
 
-  /// Carries a request out.
+  /// Executes a request as its coordinator.
   nonisolated(nonsending) func serve(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
@@ -72,15 +76,16 @@ struct ReplicatedValues: Sendable {
       push?.takeBack(request)
       return .outgrown(first)
     } catch {
-      // No round needs the bytes any more. If the outcome is unknown, a round may still be at work: `UploadSweeper` removes them.
+      // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
+      // and `UploadSweeper` removes them later.
       if case .refused(let failure) = error, failure.outcome != .unknown { push?.takeBack(request) }
       throw error
     }
   }
 
-  /// Brings the source of a part here that this disk lacks, from an owner that has it.
+  /// Fetches a composition's source that this disk lacks from an owner that has it.
   private func find(_ part: Composition.Part) async -> Handoff<StoredValue>? {
-    // Others may wait for the answer, who must not wait for this node's disk.
+    // Other readers may share this quorum read, and they must not wait for this node's disk.
     let found = await withTaskExecutorPreference(coordinator.network) {
       try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
         try await chosen(ValueRequest(.get, part.key), cluster)
@@ -96,7 +101,8 @@ struct ReplicatedValues: Sendable {
     return nil
   }
 
-  /// Has another owner take the value where this node's disk takes none: its copy is made when it does. Nil if it does.
+  /// Relays the PUT to another owner if this node's disk cannot take the value; the local copy is made later, when the
+  /// disk can. Returns nil if the disk has enough free space.
   nonisolated(nonsending) private func putElsewhere(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
@@ -105,7 +111,7 @@ struct ReplicatedValues: Sendable {
         for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0), of: request.key)
       return nil
     } catch {
-      // The node that relayed it goes to the next owner by itself.
+      // The node that relayed the request tries the next owner itself.
       guard request.relayed == nil, cluster.topology.layout?.hasCopies == true,
         let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
       else { throw .refused(error.failure(request.operation, request.key)) }
@@ -129,7 +135,8 @@ struct ReplicatedValues: Sendable {
     }
   }
 
-  /// How the bytes get to the other owners; nil if there are none, or the bytes are so few that they go along with the question.
+  /// Returns the push that streams the bytes to the other owners, or nil if there are no other owners or the value is
+  /// small enough to travel with the vote request.
   private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> BlobPush? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
     guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
@@ -148,14 +155,14 @@ struct ReplicatedValues: Sendable {
     guard !request.preconditions.isEmpty else { return }
     let held = try await chosen(request, cluster)?.held
     let present = held?.descriptor.kind == .value ? held?.descriptor : nil
-    // Its own earlier attempt holds nothing against it.
+    // A retry must not fail its precondition because of its own earlier attempt.
     if let token = request.token, present?.request == token { return }
     if !WriteCondition(request.preconditions, for: .put).holds(present) {
       throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
     }
   }
 
-  /// Has the owners decide about a value whose bytes are here, and which `push` has offered to other owners.
+  /// Runs the owners' vote on a sealed local value, which `push` has offered to the other owners.
   func finishPut(
     _ request: ValueRequest, _ received: ReceivedValue, _ push: BlobPush? = nil,
     telling body: borrowing RequestBody
@@ -181,13 +188,13 @@ struct ReplicatedValues: Sendable {
         guard content == nil, var copies = push?.supply(request, byteCount: descriptor.valueBytes, from: own, cluster)
         else { return }
         var progress = ProgressNotes(every: cluster.limits.idleTimeout / 3)
-        // A client that has left does not keep the value from being stored, as after any other PUT.
+        // The value is stored even if the client has disconnected, as with any other PUT.
         try? await copies.wait { () async throws(ExchangeError) in
           if request.relayed != nil { try await progress.tell(body) }
         }
       }
     } catch {
-      // Where it is decided, or may be, this disk may still be at it.
+      // If the write was or may have been chosen, this disk may still be accepting the blob, so it must be kept.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
         await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
         push?.takeBack(request)
@@ -204,7 +211,8 @@ struct ReplicatedValues: Sendable {
     return Answer(response, receivedBytes: descriptor.valueBytes)
   }
 
-  /// If this disk has left the layout, the room that it had tells nothing. A round could not tell a full owner from a silent one.
+  /// Checks the owners' free space if this disk has left the layout, since its own free space is then irrelevant. A
+  /// round could not distinguish a full owner from a silent one.
   nonisolated(nonsending) private func checkRoomIfLeft(_ request: ValueRequest, byteCount: Int, offered: [Peer])
     async throws(ExchangeError)
   {
@@ -213,7 +221,7 @@ struct ReplicatedValues: Sendable {
     let owners = otherOwners(of: request, cluster)
     let lackingCount = layout.view(of: request.key.slot).owners.count / 2 + 1 - owners.count(where: offered.contains)
     guard lackingCount > 0 else { return }
-    // Under an id of its own: what the owners throw away afterwards must not be the bytes that follow.
+    // The probe uses its own blob ID, so that the owners do not discard the real bytes when they clean up after it.
     let trial = push(
       as: try await newUpload(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
     try await trial.checkRoom(for: request.streaming(byteCount))
@@ -224,11 +232,11 @@ struct ReplicatedValues: Sendable {
     return Answer(.deleted(request.key, existed: written.existed ?? true, marker: written.record))
   }
 
-  /// What came of a write that was made.
+  /// The result of a successful write.
   private struct Written {
-    /// Whether there was a value before, where that can be told.
+    /// Whether the key had a value before, or nil if that is unknown.
     let existed: Bool?
-    /// Whether it was made now, and not by an earlier attempt.
+    /// Whether this attempt made the write, rather than an earlier one.
     var isNew = true
     var record: VersionRecord?
   }
@@ -238,7 +246,7 @@ struct ReplicatedValues: Sendable {
     _ descriptor: ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
-    // The terms also tell an owner that has no rules yet to ask for them.
+    // The terms also cause an owner that has no rules yet to fetch them.
     let terms = request.options.versionTerms
     let isPlain = terms == VersionTerms() && !request.changesHistory(own.versionRules())
     let order = Writes.Order(

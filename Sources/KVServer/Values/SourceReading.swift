@@ -5,15 +5,16 @@ import KVReplica
 import KVStore
 import Synchronization
 
-/// Some bytes of a stored file that the node makes another value of, and what the file must be.
+/// A range of a stored file from which the node makes another value, with the checksum and size that the file must
+/// have.
 struct SourceFile: Sendable {
   let key: Key
-  /// Nil if the file came here by other means. Nothing can verify it then.
+  /// Nil if the file was not stored by a node. Such a file cannot be verified.
   let checksum: ValueChecksum?
   let byteCount: Int
   var offsets: Range<Int>
 
-  /// All of the file.
+  /// Creates a source that covers the whole file.
   init(_ key: Key, _ checksum: ValueChecksum?, byteCount: Int) {
     (self.key, self.checksum, self.byteCount, offsets) = (key, checksum, byteCount, 0..<byteCount)
   }
@@ -21,18 +22,18 @@ struct SourceFile: Sendable {
   init(_ part: ValuePart) { self.init(part.name.key, part.checksum, byteCount: part.offsets.count) }
 }
 
-/// The verified bytes of several files, one after the other, from whichever hosts have them.
+/// Reads and verifies the bytes of several files in sequence, from whichever hosts have them.
 final class SourceReading {
-  /// A file of which copies have failed in earlier readings.
+  /// Records that copies of a file have failed in earlier attempts to read it.
   struct Damage {
-    /// Nil if its owners do not say: then no other copy can be asked for.
+    /// The file's blob ID. If the owners do not report it, no other copy can be requested.
     let version: VersionID?
-    /// What the client is told if no other copy can be read; nil if the first had wrong bytes.
+    /// The error to report if no other copy can be read; nil if the first copy had wrong bytes.
     let error: ExchangeError?
     var failureCount = 1
   }
 
-  /// The file of which a copy has turned out to be damaged or unreadable.
+  /// The file whose copy turned out to be damaged or unreadable.
   private(set) var damaged: (key: Key, fault: VerifiedBytes.Fault)?
   private let values: ValueService
   private let subject: String
@@ -45,7 +46,7 @@ final class SourceReading {
     (self.subject, self.values) = (subject, values)
   }
 
-  /// The next bytes; nil at the end.
+  /// Returns the next bytes, or nil at the end.
   func next() async throws(ExchangeError) -> ArraySlice<UInt8>? {
     while true {
       if let piece = try await open?.bytes.next() { return piece }
@@ -54,14 +55,14 @@ final class SourceReading {
     }
   }
 
-  /// To be called last.
+  /// Closes the open file and records any damage. Must be called when the reading is over.
   func close() async {
     guard let (key, bytes) = open.take() else { return }
     if let fault = bytes.fault { damaged = (key, fault) }
     await bytes.close()
   }
 
-  /// What verifies the wanted bytes. For a range, one reading of the whole file yields that.
+  /// Returns the checksums that verify the wanted bytes. For a range, they are computed by reading the whole file once.
   private func blocks(of file: SourceFile) async throws(ExchangeError) -> BlockChecksums {
     let whole = BlockChecksums(whole: file.checksum, byteCount: file.byteCount)
     var blocks = BlockChecksums(byteCount: file.byteCount)
@@ -91,11 +92,11 @@ final class SourceReading {
     await close()
     let offsets = blocks.covering(wanted)
     var request = ValueRequest(.get, file.key)
-    // The checksum tells whether a copy is the right one.
+    // Any copy of a part will do, because the checksum shows whether it is the right one.
     request.consistency = file.key.isPart ? .any : .majority
     request.options.range = "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)"
     request.options.isInternal = true
-    // Other reads may wait for this one's quorum, and must not wait for this node's disk.
+    // Other reads may share this quorum read, and they must not wait for this node's disk.
     let answer = try await withTaskExecutorPreference(values.shared.coordinator.network) {
       () async throws(ExchangeError) in try await copy(request)
     }
@@ -108,7 +109,7 @@ final class SourceReading {
     open = (file.key, VerifiedBytes(wanted, of: answer.value, sent, about: what, values.own.store))
   }
 
-  /// Any copy at first, and after a failure that of each owner in turn.
+  /// Requests any copy of the file at first, and after a failure each owner's copy in turn.
   private func copy(_ request: ValueRequest) async throws(ExchangeError) -> Answer? {
     guard let damage = damages[request.key] else { return try await values.answerIfPresent(request) }
     var request = request
@@ -123,15 +124,17 @@ final class SourceReading {
   }
 }
 
-/// The checksums of the blocks of the values that ranges were last copied from. Clients copy a large object in thousands of ranges.
+/// Caches the block checksums of the values from which ranges were recently copied. Clients copy a large object in
+/// thousands of ranges.
 final class VerifiedBlocks: Sendable {
   private static let countMax = 32
 
   private let turns = Turns<ValueChecksum>()
-  /// By the checksum of the whole value, so that none is ever stale; the one used last is last.
+  /// Keyed by the checksum of the whole value, so no entry is ever stale. The most recently used entry is last.
   private let known = Mutex<[(whole: ValueChecksum, blocks: BlockChecksums)]>([])
 
-  /// Those of a value. Of several callers only one runs `compute`.
+  /// Returns the block checksums of the value with the checksum `whole`. Only one of several concurrent callers runs
+  /// `compute`.
   func blocks(
     of whole: ValueChecksum, about subject: String, _ compute: () async throws(ExchangeError) -> BlockChecksums
   ) async throws(ExchangeError) -> BlockChecksums {

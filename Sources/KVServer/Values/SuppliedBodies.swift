@@ -6,12 +6,12 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Bodies that no client sends: the node supplies them, piece by piece, as the handler asks for them.
+/// Request bodies that the node supplies itself, piece by piece, as the handler reads them.
 extension RequestBody {
-  /// Gives the next bytes of a body, or nil at its end.
+  /// Returns the next bytes of a body, or nil at its end.
   typealias Supplier = () async throws(ExchangeError) -> ArraySlice<UInt8>?
 
-  /// Lends `use` the body that `next` supplies. If `next` throws, the body breaks off and that error is the result.
+  /// Calls `use` with a body that `next` supplies. If `next` throws, the body is aborted and that error is rethrown.
   static func supplied<Outcome>(
     by next: Supplier, to use: (inout RequestBody) async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
@@ -31,12 +31,13 @@ extension RequestBody {
   }
 }
 
-/// Stored bytes as a body. These are the only ways for the node to read values for itself, and all of them verify.
+/// Reads stored values for the node's own use. All such reads go through these functions, which verify the bytes.
 extension ValueService {
-  /// How often a reading begins again because a copy of a source was damaged.
+  /// The maximum number of attempts when copies of the sources turn out to be damaged.
   private static let readingsMax = 32
 
-  /// Lends `use` the bytes of stored files. If a copy is damaged, its owner is told, and `use` is called again with another.
+  /// Calls `use` with a body that consists of the bytes of `files`. If a copy is damaged, its owners are notified, and
+  /// `use` is called again with another copy.
   func withBody<Outcome>(
     of files: [SourceFile], about subject: String, _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
@@ -59,7 +60,7 @@ extension ValueService {
     }
   }
 
-  /// The bytes of an answer with a whole, small value; nil if it has more than so many.
+  /// Returns the verified bytes of an answer that carries a whole value, or nil if the value is larger than `bytesMax`.
   func bytes(of answer: Answer, to request: ValueRequest, max bytesMax: Int) async throws(ExchangeError) -> [UInt8]? {
     guard case .value(let head) = answer.response, head.byteCount <= bytesMax else { return nil }
     let bytes = VerifiedBytes(of: answer.value, head, about: "\(request.subject): the stored value", own.store)
@@ -75,7 +76,7 @@ extension ValueService {
     }
   }
 
-  /// Asks one host about the version that a request names, whether or not that host would answer for the key.
+  /// Sends a request for a specific blob to one host, even if the key would not be routed to that host.
   func answer(_ request: ValueRequest, at host: String) async throws(ExchangeError) -> Answer {
     let cluster = current.value
     guard host != cluster.configuration.nodeName, let peer = cluster.topology.peer(named: host) else {
@@ -85,8 +86,8 @@ extension ValueService {
     return try await relay.serve(request, at: peer, or: [], cluster, &body)
   }
 
-  /// Has each owner verify its copy: a reader cannot tell which of them sent the wrong bytes. An owner that misses this finds out at
-  /// its next check. Returns the value's version.
+  /// Asks every owner to verify its copy, because a reader cannot tell which of them sent the wrong bytes. An owner
+  /// that misses the request finds the damage in its next scrub. Returns the value's blob ID.
   @discardableResult
   private func reportDamage(of key: Key) async -> VersionID? {
     guard let version = try? await head(key)?.upload else { return nil }
@@ -98,7 +99,7 @@ extension ValueService {
   }
 }
 
-/// The values on this host that are being verified because a reader has received wrong bytes.
+/// Verifies local values in the background after a reader has received wrong bytes.
 final class Suspects: Sendable {
   private let store: Store
   private let backgroundTasks: BackgroundTasks
@@ -108,9 +109,10 @@ final class Suspects: Sendable {
     (self.store, self.backgroundTasks) = (store, backgroundTasks)
   }
 
-  /// Has a version read, and moved to quarantine if it is damaged. `QuarantineWatch` then logs that and starts the repair.
+  /// Starts to verify a blob, which is quarantined if it is damaged. `QuarantineWatch` then logs the damage and starts
+  /// the repair.
   func verify(_ version: VersionID, of key: Key) {
-    // What cannot be verified now is left to the next check.
+    // A blob that cannot be verified now is left to the next scrub.
     _ = backgroundTasks.take(about: nil) { [store, turns] in
       _ = await turns.withTurn(of: key) { try? await store.verifier.verify(version, of: key) }
     }
@@ -118,7 +120,8 @@ final class Suspects: Sendable {
 }
 
 extension LocalValues {
-  /// Lends `use` the bytes of a file in `staging/` that this node has just received.
+  /// Calls `use` with a body that consists of the verified bytes of a file that this node has just received into
+  /// `staging/`.
   func withBody<Outcome>(
     of file: Handoff<StoredValue>, about subject: String,
     _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome

@@ -4,15 +4,16 @@ import KVHTTP
 import KVReplica
 
 extension ValueService {
-  /// The conditions for a change that may replace only a value of which no intact copy is left, to be tried in turn. With several
-  /// copies there is none unless all owners have answered: the last intact copy may be on a host that is down.
+  /// Returns preconditions, to be tried in turn, under which a write replaces the key's value only if no intact copy is
+  /// left. With several copies the result is empty unless all owners have responded, because the last intact copy may
+  /// be on a host that is down.
   func conditionsIfLost(_ key: Key) async -> [Preconditions] {
     let held = await shared.coordinator.acceptors.holdings(of: key)?.compactMap(\.self) ?? []
     let values = held.filter { $0.descriptor.kind == .value }
     let lost = values.contains(where: \.hasBytes) ? nil : values.max { $0.ballot < $1.ballot }?.descriptor
-    // Owners that vote know the version, and not that it is damaged.
+    // Owners that vote compare the blob ID, and do not know that the blob is damaged.
     let byVersion = lost.map { Preconditions(holding: $0.checksum, version: $0.upload) }
-    // A sole owner takes a damaged file for older than all others.
+    // A sole owner treats a damaged file as older than any date.
     let byAge = try? Preconditions(["If-Unmodified-Since": "Thu, 01 Jan 1970 00:00:00 GMT"], now: .now)
     let hasCopies = current.value.topology.layout?.hasCopies == true
     return [hasCopies ? nil : byAge, byVersion].compactMap(\.self)

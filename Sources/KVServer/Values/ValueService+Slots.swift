@@ -6,13 +6,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Answers a `SlotsRequest`: for this disk, and for a client from the answers of all disks.
+/// Serves a `SlotsRequest`, either for this disk alone or, for a client, by merging the responses of all disks.
 extension ValueService {
   private static let subject = "SLOTS"
-  /// A follower asks hundreds of times for a few seconds of changes.
+  /// The wait for slow disks is short, because a follower sends hundreds of requests for a few seconds of changes.
   private static let slotsPatience = Duration.milliseconds(250)
 
-  /// Nil if this cluster has no digests to tell, so that the follower has to list all keys.
+  /// Returns the merged response of all disks, or nil if this cluster cannot provide digests, in which case the
+  /// follower has to list all keys.
   func slots(_ request: SlotsRequest) async throws(ExchangeError) -> SlotsAnswer? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let (topology, watch) = (cluster.topology, relay.peers.watch)
@@ -27,7 +28,7 @@ extension ValueService {
     }
   }
 
-  /// This disk's part, for the node with that mark.
+  /// Returns this disk's response to the peer that sent `mark`.
   func slots(_ request: SlotsRequest, for mark: RelayMark) async throws(ExchangeError) -> SlotsAnswer {
     if current.value.topology.isBehind(mark) { await peerRequests.catchUp(with: mark.node, current.value) }
     let cluster = current.value
@@ -44,7 +45,7 @@ extension ValueService {
     do throws(StoreError) { answer = try await slotFiles.answer(to: request) } catch {
       throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(error.reason)"))
     }
-    // A file that cannot be read is in no digest. Only other copies make up for that.
+    // An unreadable file is missing from every digest. Only other copies can compensate for that.
     let unreadable = own.store.index.unreadable
     if let reason = unreadable.text, unreadable.hidesKeys || !hasCopies {
       throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(reason)"))

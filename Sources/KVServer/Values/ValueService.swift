@@ -5,11 +5,11 @@ import KVReplica
 import KVStore
 import Synchronization
 
-/// Everything that can be done to values. Each dialect asks it, and knows nothing of where values are: in the store here, with
-/// several owners, or on another node.
+/// The entry point for all operations on single-file values. The dialects call it without knowing where a value is: in
+/// the local store, replicated among several owners, or on another node.
 ///
-/// Every connection passes through it, so it is shared: a copy in each of their frames would be most of what an idle connection
-/// costs.
+/// It is a class because every connection uses it: a copy in each connection's frames would be most of the memory that
+/// an idle connection needs.
 final class ValueService: Sendable {
   let current: CurrentCluster
   let own: LocalValues
@@ -21,7 +21,7 @@ final class ValueService: Sendable {
   let slotFiles: SlotFiles
   let relayedReads = RelayedReads()
   let verifiedBlocks = VerifiedBlocks()
-  /// How many `DiskVisit`s there are.
+  /// The number of active `DiskVisit`s.
   let visitCount = Atomic(0)
   private let suspects: Suspects
   private let layoutStatus: LayoutStatus
@@ -42,7 +42,7 @@ final class ValueService: Sendable {
     suspects = Suspects(own.store, shared.coordinator.backgroundTasks)
   }
 
-  /// Carries out a request about a value.
+  /// Executes a request about a value.
   nonisolated(nonsending) func answer(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -52,20 +52,20 @@ final class ValueService: Sendable {
     return answer
   }
 
-  /// The same for a value that may outgrow one file.
+  /// Like `answer`, but also handles a value that may outgrow one file.
   nonisolated(nonsending) func outcome(
     of request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
     if let blob = request.options.blob { return .done(try await answer(blob, request, cluster, &body)) }
     var request = request
     if request.operation.isRead, request.consistency == nil, request.relayed == nil {
-      // The node that was asked uses its own setting, whichever owner answers for it.
+      // The setting of the node that the client contacted applies, whichever owner serves the read.
       request.consistency = cluster.configuration.cluster.reads
     }
     return try await answerByLayout(request, route, cluster, &body)
   }
 
-  /// Answers another node about one version, whether that counts or not.
+  /// Serves another node's request about a specific blob, whether or not that blob is the key's current value.
   private func answer(
     _ blob: BlobRequest, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -78,7 +78,8 @@ final class ValueService: Sendable {
     }
   }
 
-  /// A page of a listing. While values move, the nodes use different layouts for moments; a page must be by one.
+  /// Returns a page of a listing. While values move, nodes briefly use different layouts; the page is retried until all
+  /// its parts use the same one.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var cluster = cluster
     if let mark = request.relayed, cluster.topology.isBehind(mark) {
@@ -92,7 +93,7 @@ final class ValueService: Sendable {
         guard isCurrent(cluster) else { throw .refused(.listingOutdated) }
         return page
       } catch {
-        // A peer that has asked for its part repeats the whole page.
+        // For a relayed request, the requesting peer retries the whole page.
         guard case .refused(let failure) = error, failure.kind == .misdirected, request.relayed == nil,
           cluster.topology.layoutVersion != nil || !isCurrent(cluster)
         else { throw error }
@@ -111,7 +112,8 @@ final class ValueService: Sendable {
     if current.value.topology.layout != nil, !settings.isConfirmed { await settings.confirm() }
   }
 
-  /// Fails while this host cannot say who owns a key. Returns true if the snapshot may be older than that knowledge.
+  /// Throws while this host cannot determine the owners of keys. Returns true if the snapshot may predate the moment
+  /// when the owners became known.
   private func checkKnowsOwners(_ cluster: Cluster, about subject: @autoclosure () -> String) throws(ExchangeError)
     -> Bool
   {
@@ -131,7 +133,7 @@ final class ValueService: Sendable {
     throw .staleLayout(Failure(.unavailable, "LIST: \(reason)"))
   }
 
-  /// Routes a request by one snapshot of the cluster, and anew by the next if that was stale.
+  /// Routes a request by one snapshot of the cluster, and retries with the next snapshot if that one was stale.
   nonisolated(nonsending) private func answerByLayout(
     _ request: ValueRequest, _ firstRoute: Topology.Route, _ first: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
@@ -156,19 +158,20 @@ final class ValueService: Sendable {
     }
   }
 
-  /// The snapshot, or a later one, once it can say where the key's value is. Only a host that is joining a cluster has to wait here.
+  /// Returns the snapshot, or a later one, once it can locate the key's value. Only a host that is joining a cluster
+  /// has to wait here.
   nonisolated(nonsending) private func ready(
     _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
   ) async throws(ExchangeError) -> Cluster {
     let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
     if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
     if joining.mayHave(request) { try await takeWaiting(request) }
-    // What was found out above may hold only for a later snapshot.
+    // The checks above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster
   }
 
-  /// Has the cluster take the key's value first, if this host stored one before it joined. While that is not possible, nothing can be
-  /// said of the key; an unconditional PUT needs nothing to be said.
+  /// Imports the key's value into the cluster first, if this host stored one before it joined. Until that succeeds, the
+  /// key's state is unknown and requests fail, except for an unconditional PUT, which does not depend on it.
   private func takeWaiting(_ request: ValueRequest) async throws(ExchangeError) {
     if await joining.takeFirst(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
@@ -180,7 +183,7 @@ final class ValueService: Sendable {
         outcome: request.operation.isRead ? nil : WriteOutcome.none))
   }
 
-  /// Answers by one snapshot of the cluster.
+  /// Makes one attempt to serve the request, using one snapshot of the cluster.
   nonisolated(nonsending) private func answerOnce(
     _ request: ValueRequest, _ route: Topology.Route, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> FileOutcome {
@@ -232,7 +235,8 @@ final class ValueService: Sendable {
     current.value.topology.layoutVersion == cluster.topology.layoutVersion
   }
 
-  /// A peer that is not the owner says so before any byte of a value has moved. It may know of a later layout.
+  /// Turns a "misdirected" failure into a stale-layout error if a later layout exists, which the peer may know. A retry
+  /// is safe, because a peer that is not the owner declines before any byte of a value has moved.
   private func staleIfOutdated(_ error: ExchangeError, _ cluster: Cluster, _ route: Topology.Route) async
     -> ExchangeError
   {
@@ -240,7 +244,8 @@ final class ValueService: Sendable {
     if case .peer(let first, let others) = route {
       for owner in [first] + others where isCurrent(cluster) { await peerRequests.catchUp(with: owner.name, cluster) }
     }
-    // A disk that has replaced another answers under its name, and that is no mistake of the client or of a list.
+    // A replacement disk responds under its predecessor's name. That is not an error of the client or of a host list,
+    // so it is reported as "unavailable".
     let hasDisks = if case .peer = route { cluster.topology.layout?.current.hasDisks == true } else { false }
     let cause =
       cluster.topology.layout?.hasCopies == true ? " (a new disk lacks the value, and too few others answer)" : ""

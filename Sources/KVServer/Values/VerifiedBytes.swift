@@ -4,10 +4,10 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// The bytes of a `ValueSource` for this node's own use. The last of them is given out only once all have been verified, so a
-/// value that is made of them is never complete, and never gets a checksum, unless they are the bytes that were stored.
+/// Reads the bytes of a `ValueSource` for this node's own use. The last bytes are withheld until all have been
+/// verified, so a value that is made from damaged bytes is never completed and never gets a checksum.
 final class VerifiedBytes {
-  /// Why the bytes are not those that were stored.
+  /// The reason why the stored bytes could not be delivered.
   enum Fault { case wrongBytes, unreadable }
 
   /// Set before `next` throws, if this copy of the value is at fault.
@@ -16,11 +16,11 @@ final class VerifiedBytes {
   private let blocks: BlockChecksums
   private let wanted: Range<Int>
   private let subject: String
-  /// What is still to be read.
+  /// The range that remains to be read.
   private var rest: Range<Int>
   private var checksum = Checksum()
 
-  /// The `wanted` bytes of a source that has all the blocks which they touch.
+  /// Reads the `wanted` range from a source that supplies all the blocks that the range touches.
   init(
     _ wanted: Range<Int>, of source: ValueSource, _ blocks: BlockChecksums, about subject: String, _ store: Store
   ) {
@@ -28,19 +28,19 @@ final class VerifiedBytes {
     pieces = SourcePieces(source, store)
   }
 
-  /// All bytes of a source that has the whole value.
+  /// Reads all bytes of a source that supplies the whole value.
   convenience init(of source: ValueSource, _ head: ValueHead, about subject: String, _ store: Store) {
     let whole = BlockChecksums(whole: head.checksum, byteCount: head.byteCount)
     self.init(0..<head.byteCount, of: source, whole, about: subject, store)
   }
 
-  /// All bytes of a file here.
+  /// Reads all bytes of a local file.
   convenience init(of value: consuming StoredValue, about subject: String, _ store: Store) {
     let head = value.head
     self.init(of: .file(Handoff(value), head.offsets), head, about: subject, store)
   }
 
-  /// The next bytes; nil at the end.
+  /// Returns the next bytes, or nil at the end.
   func next() async throws(ExchangeError) -> ArraySlice<UInt8>? {
     var found: ArraySlice<UInt8> = []
     while !rest.isEmpty, found.isEmpty || rest.lowerBound >= wanted.upperBound {
@@ -52,17 +52,17 @@ final class VerifiedBytes {
     return found.isEmpty ? nil : found
   }
 
-  /// To be called last: a file is closed on the store's threads.
+  /// Releases the source, closing a file on the store's threads. Must be called when the reading is over.
   func close() async { await pieces.close() }
 
-  /// Runs work that reads the bytes, and then `close`.
+  /// Runs `work`, and then calls `close` even if `work` throws.
   func closing<Outcome>(_ work: () async throws(ExchangeError) -> Outcome) async throws(ExchangeError) -> Outcome {
     let outcome = await Result(of: work)
     await close()
     return try outcome.get()
   }
 
-  /// Reads the first of the remaining bytes of a block, and verifies the block if they are its last.
+  /// Reads some of the remaining bytes of a block, and verifies the block once its end is reached.
   private func read(_ offsets: Range<Int>) async throws(ExchangeError) -> ArraySlice<UInt8> {
     let piece: ArraySlice<UInt8>
     do throws(SourcePieces.Failure) { piece = try await pieces.next(offsets, of: rest) } catch {
@@ -88,7 +88,7 @@ final class VerifiedBytes {
   }
 }
 
-/// The bytes of a source as they are, piece by piece.
+/// Reads a `ValueSource` piece by piece, without verifying it.
 private final class SourcePieces {
   enum Failure: Error {
     case store(StoreError)
@@ -112,12 +112,12 @@ private final class SourcePieces {
     case .file(let opened, _): file = opened
     case .disk(let value): disk = value
     case .peer(let value): peer = (value.connection, value.rest, value.link)
-    // The node never asks for these itself.
+    // The node's internal requests never return these sources.
     case .cache, .parts, .growing: break
     }
   }
 
-  /// The first of those bytes, at least one. `rest` are all that the source has yet to give.
+  /// Returns a non-empty prefix of `offsets`. `rest` is the whole range that the source has yet to deliver.
   func next(_ offsets: Range<Int>, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
     if let file { return try await read(offsets.prefix(Self.fileBytesMax), of: file) }
     if let value = disk.take() {
@@ -155,7 +155,8 @@ private final class SourcePieces {
     return try piece.mapError(Failure.store).get()[...]
   }
 
-  /// If the host fails or falls silent, the rest comes from another that has the same version.
+  /// Receives the next bytes from a peer. If the peer fails or stalls, the rest comes from another owner that has the
+  /// same blob.
   private func receive(_ bytesMax: Int, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
     while var (handed, others, link) = peer.take() {
       var connection = handed.take()

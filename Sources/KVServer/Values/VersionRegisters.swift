@@ -4,9 +4,10 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// What the registers of a key and of its old versions hold. Any node can ask them.
+/// Reads the registers of a key and of its old versions. Any node can do this, whether or not it owns the key.
 extension ValueService {
-  /// What is chosen, also if its bytes are damaged; nil if that is nothing or a tombstone. Before the first layout no key has versions.
+  /// Returns the key's chosen value, even if its bytes are damaged, or nil if there is none or it is a tombstone.
+  /// Before the first layout no key has versions.
   func chosen(_ key: Key, about subject: String) async throws(ExchangeError) -> ValueVersion? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let decision: Decision
@@ -20,14 +21,15 @@ extension ValueService {
     }
   }
 
-  /// A page of the old versions and current markers of keys, under their reserved names. Fails if it may lack one.
+  /// Returns a page of the old versions and current delete markers of keys, under their reserved names. Fails if the
+  /// page may be incomplete.
   func oldVersions(_ request: ListRequest) async throws(ExchangeError) -> ListPage {
     let page = try await list(request, current.value)
     guard page.missing.isEmpty else { throw .refused(.unlisted(by: page.missing)) }
     return page
   }
 
-  /// The first result that `look` has for one of a key's old versions, newest first.
+  /// Calls `look` for a key's old versions, newest first, and returns its first non-nil result.
   func firstOldVersion<Result>(
     of key: Key, before number: VersionNumber = .highest, pageSize: Int = ListRequest.entriesDefault,
     _ look: (Key, ListedValue) async throws(ExchangeError) -> Result?
@@ -48,7 +50,7 @@ extension ValueService {
 }
 
 extension ValueRequest {
-  /// Whether its owners must vote on it although there is only one.
+  /// Returns whether the request changes the key's version history, which needs a vote even if there is only one owner.
   func changesHistory(_ rules: [PrefixRule]) -> Bool {
     !operation.isRead
       && (key.isOldVersion || options.versionTerms.needsHistory || !VersionPolicy(of: key.bytes, rules).isOff)
@@ -68,7 +70,7 @@ extension ValueRequest {
 }
 
 extension Failure {
-  /// What a client is told if a history was not changed.
+  /// Creates the failure that is reported to a client when a change of a version history is refused.
   init(_ refusal: VersionRefusal, about subject: String) {
     let (kind, reason): (Kind, String) =
       switch refusal {

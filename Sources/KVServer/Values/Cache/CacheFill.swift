@@ -6,12 +6,13 @@ import KVStore
 import KVWire
 import Logging
 
-/// The one transfer that brings a version into the cache. It runs in the background, so no client ends it or slows it down.
+/// The single transfer that copies a version into the cache. It runs in the background, so no client can cancel it or
+/// slow it down.
 struct CacheFill: Sendable {
-  /// How much longer a source may stand still for each cache before it. So only the host next to a fault turns to an owner, and
-  /// those behind it stay in their chain.
+  /// The additional time that a source may stall for each cache upstream of it. As a result, only the host next to a
+  /// fault fails over to an owner, and the hosts downstream stay in their chain.
   private static let patiencePerHop = Duration.seconds(1)
-  /// How many caches are tried that turn out not to have the value any more.
+  /// The maximum number of sources to try when caches turn out not to have the value any more.
   private static let sourcesMax = 4
 
   let value: CachedValue
@@ -22,13 +23,14 @@ struct CacheFill: Sendable {
   let backgroundTasks: BackgroundTasks
   let logger: Logger
 
+  /// The result of an attempt to start a fill.
   enum Start {
     case begun
-    /// The version is not to be kept.
+    /// The version will not be cached. The report addresses the owner that declined, if any owner responded.
     case declined(TransferReport?)
   }
 
-  /// Verifies a file that is here already.
+  /// Starts to verify a file that is already in the cache.
   func startVerifying() {
     start {
       let phase = await store.cacheFiles.verify(value)
@@ -39,7 +41,8 @@ struct CacheFill: Sendable {
     }
   }
 
-  /// Asks the first owner that answers whether to keep the version, and from where to read it.
+  /// Asks the first owner that responds whether to cache the version and where to read it, and starts the transfer if
+  /// the owner names a source.
   func startFetching() async -> Start {
     for owner in owners {
       let report = TransferReport(fill: self, host: owner)
@@ -81,7 +84,7 @@ struct CacheFill: Sendable {
     return phase
   }
 
-  /// Reads at the source, and from the same offset at one owner after the other if that fails.
+  /// Reads the value from `source`. If that fails, continues from the same offset at each owner in turn.
   private func receive(from source: inout TransferSource, _ report: TransferReport) async throws(SystemError)
     -> CachedValue.Phase
   {
@@ -98,7 +101,7 @@ struct CacheFill: Sendable {
       source = next
     }
     if !rest.isEmpty { report.send(.sourceFailed) }
-    // An owner that is only slow is waited for once all have been tried.
+    // The long timeout, for an owner that is merely slow, applies only after all owners have been tried.
     for patience in [cluster.limits.connectTimeout, cluster.limits.idleTimeout] {
       for owner in owners where !rest.isEmpty { try await receive(&rest, from: owner, within: patience, checksum) }
     }
@@ -106,14 +109,15 @@ struct CacheFill: Sendable {
     return checksum.value == value.descriptor.checksum ? .complete : .damaged
   }
 
-  /// Writes as much of the rest as that host sends without standing still for longer.
+  /// Writes the bytes `rest` from `peer` to the cache file and advances `rest`. Stops early if the peer fails or stalls
+  /// for longer than `patience`.
   private func receive(
     _ rest: inout Range<Int>, from peer: Peer, within patience: Duration, _ checksum: borrowing Checksum
   ) async throws(SystemError) {
     var sources = Failover(peers, cluster, value.key, [])
     sources.upload = value.descriptor.upload
     let opened = try? await sources.connection(to: peer, rest, within: patience) { head in
-      // Files that were put in by hand at the same time have the same upload.
+      // Files that were placed in the store by hand at the same time have the same blob ID.
       guard head.checksum == value.descriptor.checksum else { return false }
       value.begin(head.fields)
       return true
@@ -141,7 +145,7 @@ struct CacheFill: Sendable {
   }
 }
 
-/// The way to tell a host about a transfer of a version.
+/// Reports the progress of a cache fill to one host, normally an owner of the key.
 struct TransferReport: Sendable {
   let fill: CacheFill
   let host: Peer
@@ -151,6 +155,6 @@ struct TransferReport: Sendable {
     return await fill.peers.ask(.transfer(note), of: host, fill.cluster)
   }
 
-  /// Tells it in the background. If that fails, the owner takes the transfer for over after a while.
+  /// Sends the event in the background. If it is lost, the owner considers the transfer finished after a timeout.
   func send(_ event: TransferNote.Event) { _ = fill.backgroundTasks.take(about: nil) { _ = await ask(event) } }
 }

@@ -4,14 +4,15 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// One reader of a cached value. It follows a fill at its own pace, and goes on at an owner if the cache fails it.
+/// One reader of a cached value. It follows a running fill at its own pace, and continues at an owner if the cache
+/// cannot supply the rest.
 final class CacheReading: Sendable {
-  /// What is sent of the value.
+  /// The range of the value to send.
   let offsets: Range<Int>
   private let value: CachedValue
   private let file: Handoff<File>
   private let rest: Failover
-  /// Whether it spares a transfer to this host.
+  /// Whether this read saves a transfer to this host.
   private let isHit: Bool
 
   init(_ value: CachedValue, _ file: Handoff<File>, _ offsets: Range<Int>, _ rest: Failover, isHit: Bool) {
@@ -31,7 +32,7 @@ final class CacheReading: Sendable {
     try await relay.pass(relayed, to: stream)
   }
 
-  /// Sends what the file has and gets, and returns up to which offset.
+  /// Sends bytes from the cache file as they become available, and returns the offset reached.
   private func follow(
     _ file: borrowing File, to stream: borrowing Stream, _ own: LocalValues
   ) async throws(ExchangeError) -> Int {

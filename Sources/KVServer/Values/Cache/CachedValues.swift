@@ -5,12 +5,13 @@ import KVReplica
 import KVStore
 import Logging
 
-/// Reads of keys that other hosts own, on a host with `Cache=`.
+/// Serves reads of keys that other hosts own, on a host with `Cache=`.
 ///
-/// Each begins with a quorum read of the key, as on an owner, so it is linearizable. The cache only has the bytes of the version
-/// that this names. If anything is amiss, the request is relayed as without a cache.
+/// Each read begins with a quorum read of the key, as on an owner, so it is linearizable. The cache only supplies the
+/// bytes of the version that the quorum read returns. If anything goes wrong, the request is relayed as if there were
+/// no cache.
 final class CachedValues: Sendable {
-  /// A range that begins further ahead of a fill than this is relayed instead of kept waiting.
+  /// A range that begins more than this many bytes ahead of a fill is relayed instead of waiting for the fill.
   private static let aheadBytesMax = 128 << 20
 
   private let coordinator: Coordinator
@@ -23,13 +24,14 @@ final class CachedValues: Sendable {
     (self.coordinator, self.relay, self.health, self.logger) = (coordinator, relay, health, logger)
   }
 
+  /// The result of trying to serve a request from the cache.
   private enum Lookup {
     case answer(Answer)
-    /// The request is to be relayed. The owner that knows of that is told when it is over.
+    /// The request must be relayed. If there is a report, its owner is notified when the relay has ended.
     case miss(TransferReport?)
   }
 
-  /// Answers a client's GET or HEAD. `owners` has at least one.
+  /// Serves a client's GET or HEAD. `owners` must not be empty.
   func read(
     _ request: ValueRequest, of owners: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -55,7 +57,8 @@ final class CachedValues: Sendable {
     }
   }
 
-  /// Answers with the version that is here: for a host that names it, or a client that takes any. Nil if there is none.
+  /// Serves the cached version without a quorum read, for a host that names this version or a client that accepts any
+  /// version. Returns nil if no such version is cached.
   func answerWithPresent(
     _ request: ValueRequest, _ consistency: ReadConsistency, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
@@ -69,7 +72,7 @@ final class CachedValues: Sendable {
 
   private func look(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError) -> Lookup
   {
-    // A disk that hangs must not hold up what can be relayed.
+    // A hanging disk must not delay a request that can be relayed.
     guard health.verdict == .healthy, store.cache.isLoaded, let layout = cluster.topology.layout else {
       return .miss(nil)
     }
@@ -83,7 +86,7 @@ final class CachedValues: Sendable {
     let mayFetch =
       request.needsBytes(of: descriptor)
       && descriptor.valueBytes <= store.cacheFiles.capacity(cluster.configuration.cacheSize)
-    // A request that has waited for the very first one, which is only relayed, is the second.
+    // The first request for a value is only relayed. A request that has waited for it tries again as the second.
     for _ in 0..<2 {
       guard let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: mayFetch) else { break }
       if duty == .verify { fill(value, owners, cluster).startVerifying() }
@@ -114,7 +117,7 @@ final class CachedValues: Sendable {
       throw .refused(Failure(.storeFailed, "\(request.subject): the value has arrived with a wrong checksum"))
     }
     guard var head = progress.head, progress.phase == .filling || progress.phase == .complete else { return nil }
-    // The node reads a list for itself.
+    // A part list is not sent from the cache, because the node must parse it.
     if head.fields.isPartList { return nil }
     head.consistency = consistency
     let (response, offsets) = try ReadOutcome.answer(to: request, head)
@@ -131,7 +134,8 @@ final class CachedValues: Sendable {
 }
 
 extension ValueRequest {
-  /// Whether bytes of that version may be sent. A client that only checks its own copy wants none.
+  /// Returns whether the response may include bytes of that version. A client that only validates its own copy needs
+  /// none.
   fileprivate func needsBytes(of descriptor: ValueVersion) -> Bool {
     let state = ValueState(
       checksum: descriptor.checksum, modifiedAt: .init(nanosecondsSince1970: descriptor.committedAtNanoseconds))

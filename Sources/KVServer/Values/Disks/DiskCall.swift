@@ -5,26 +5,27 @@ import KVReplica
 import KVWire
 import Synchronization
 
-/// A request about a value that one of this host's disks is at work on.
+/// A value request that is in flight at one of this host's disks.
 ///
-/// The caller keeps the client's connection and passes the body on in pieces, so it can still answer if the disk hangs. The disk
-/// stores nothing before it has been given the end of the body.
+/// The caller keeps the client's connection and forwards the body in pieces, so it can still respond if the disk hangs.
+/// The disk commits nothing until it has received the end of the body.
 final class DiskCall: Sendable {
-  /// What the disk reports.
+  /// An event that the disk reports to the caller.
   enum Event: Sendable {
-    /// It waits for a piece of the body, and is done with the one before.
+    /// The disk has consumed the previous piece of the body and is waiting for the next.
     case wantsBytes
     case goesOn
     case ended(Result<Answer, ExchangeError>)
   }
 
+  /// A message from the caller to the disk: the next bytes of the body, or how the body ended.
   private enum Piece: Sendable {
     case bytes([UInt8])
     case end
     case brokenOff
   }
 
-  /// A call holds two pieces. They are smaller if the disk has many calls.
+  /// The size limits of a piece. A call holds two pieces, which are smaller if the disk has many calls.
   private static let pieceBytes = (min: 16 << 10, max: 256 << 10, ofAllCalls: 2 << 20)
 
   private let link: PeerLink
@@ -32,11 +33,11 @@ final class DiskCall: Sendable {
   private let meter: WaitMeter?
   private let events = Mailbox<Event>()
   private let pieces = Mailbox<Piece>()
-  /// Ends the caller's wait for the client, if the disk fails amid the body.
+  /// Interrupts the caller's wait for the client if the disk fails in the middle of the body.
   private let ending = Interrupter()
   private let hasEnded = Atomic(false)
 
-  /// Starts it. `rest` has the other owners.
+  /// Starts the call. `rest` holds the other owners, for failover.
   init(
     _ request: ValueRequest, _ visit: DiskVisit, _ link: PeerLink, _ meter: WaitMeter?, or rest: Failover,
     _ cluster: Cluster
@@ -58,14 +59,15 @@ final class DiskCall: Sendable {
 
   // MARK: The caller's side
 
-  /// The disk's next report, by default within `IdleTimeout=`.
+  /// Waits for the disk's next event, by default for at most `IdleTimeout=`.
   nonisolated(nonsending) func next(within timeout: Duration? = nil) async throws(ExchangeError) -> Event {
     let began = Instant.now
     defer { meter?.waited(since: began) }
     return try await link.next(of: events, within: timeout)
   }
 
-  /// Passes the body on, once the disk wants it. Returns its length; nil if the disk has ended before.
+  /// Forwards the body after the disk has asked for it. Returns its length, or nil if the call ended before the body
+  /// did.
   nonisolated(nonsending) func forward(_ body: inout RequestBody, of request: ValueRequest, _ size: ValueSize)
     async throws(ExchangeError) -> Int?
   {
@@ -101,7 +103,7 @@ final class DiskCall: Sendable {
     return byteCount
   }
 
-  /// To be called last. A body that has not ended breaks off.
+  /// Ends the caller's side, and aborts an unfinished body. Must be the caller's last call.
   func leave() { pieces.put(.brokenOff) }
 
   // MARK: The disk's side
@@ -119,7 +121,7 @@ final class DiskCall: Sendable {
 
   private func nextPiece() async -> BodyReader.Supply {
     events.put(.wantsBytes)
-    // The caller gives an idle client up first.
+    // The timeout is doubled so that the caller times out an idle client first.
     switch await pieces.next(until: .after(link.limits.idleTimeout * 2)) {
     case .message(.bytes(let bytes)): return .bytes(bytes[...])
     case .message(.end): return .end
@@ -127,7 +129,7 @@ final class DiskCall: Sendable {
     }
   }
 
-  /// The answer with a source that does not make the caller wait for this disk.
+  /// Replaces the answer's file with a `DiskValue`, so that sending it cannot block the caller on this disk.
   private func forCaller(_ answer: Answer, _ request: ValueRequest, _ rest: Failover) -> Answer {
     guard case .file(let file, let offsets) = answer.value, case .value(let head) = answer.response else {
       return answer

@@ -4,14 +4,15 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// An open value on one of this host's disks, whose reader must not wait for that disk.
+/// An open value on one of this host's disks, for a reader that must not block on that disk.
 ///
-/// Safe to send, since one task uses it at a time: a reader that has given a call up never uses it again.
+/// The class is safe to send because only one task uses it at a time: a reader that has abandoned a call never uses the
+/// file again.
 final class DiskFile: @unchecked Sendable {
   private var value: StoredValue?
   private let reader: PlainReader
   private var readAhead = ReadAhead()
-  /// Nil as long as the disk was not needed.
+  /// Nil until the first read on the disk's threads.
   private var readBehind: ReadBehind?
   private let visit: DiskVisit
   private let backgroundTasks: BackgroundTasks
@@ -23,7 +24,8 @@ final class DiskFile: @unchecked Sendable {
   }
 
   deinit {
-    // The last to close a deleted file waits until its space is free. A cached one that has its name is closed here.
+    // The last close of a deleted file blocks until its space is freed, so only a cached file that is still linked is
+    // closed on this thread.
     guard let value = value.take() else { return }
     if readBehind == nil, (try? value.file.status())?.linkCount ?? 0 > 0 { return }
     let (file, store) = (Handoff(value), store)
@@ -32,7 +34,8 @@ final class DiskFile: @unchecked Sendable {
 
   private var store: Store { visit.disk.files.own.store }
 
-  /// Sends the first of those bytes by sendfile(2), as far as the page cache has them. Returns how many.
+  /// Sends the start of `offsets` with sendfile(2), as far as it is in the page cache. Returns the number of bytes
+  /// sent.
   func sendCached(_ offsets: Range<Int>, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
     let value = takeValue()
     var sending = ValueSending(offsets, cachedTo: value.file.isInMemory ? offsets.upperBound : offsets.lowerBound)
@@ -45,13 +48,13 @@ final class DiskFile: @unchecked Sendable {
       failure = error
     }
     self.value = consume value
-    // If the file is at fault, `read` finds that too.
+    // A disk fault is not thrown here, because `read` will encounter it too.
     if case .failed(let error)? = sending.failure, error.isDiskFault { failure = nil }
     if let failure { throw failure }
     return sending.offset - offsets.lowerBound
   }
 
-  /// Reads those plain bytes on the disk's threads. `rest` are all that are still wanted.
+  /// Reads the uncompressed bytes `offsets` on the disk's threads. `rest` is the whole range that remains to be read.
   func read(_ offsets: Range<Int>, of rest: Range<Int>) async -> Result<[UInt8], StoreError> {
     readBehind = readBehind ?? ReadBehind(offsets: rest, memoryBytes: Process.memoryBytes)
     return await store.using(Handoff(takeValue())) { value in

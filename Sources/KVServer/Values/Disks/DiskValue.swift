@@ -4,15 +4,16 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Some bytes of a value on one of this host's disks. If the disk fails, hangs or crawls, another owner sends the rest.
+/// A byte range of a value on one of this host's disks. If the disk fails, hangs or is too slow, another owner sends
+/// the rest.
 final class DiskValue: Sendable {
-  /// The result of a read at the disk.
+  /// The result of a read from the disk: the bytes, or a stream of the remaining range from another owner.
   enum Reading {
     case done([UInt8])
     case goesOn(RelayedValue)
   }
 
-  /// So much is held for a slow client, if the value is packed or not in the page cache.
+  /// The maximum number of bytes buffered for a slow client, if the value is compressed or not in the page cache.
   private static let pieceBytesMax = 256 << 10
 
   let offsets: Range<Int>
@@ -25,7 +26,7 @@ final class DiskValue: Sendable {
     (self.file, self.offsets, self.others, self.link, self.meter) = (file, offsets, others, link, meter)
   }
 
-  /// Sends the bytes, once. Returns those that have to come from another owner.
+  /// Sends the range; may be called only once. Returns the remainder if it has to come from another owner.
   func send(to stream: borrowing Stream) async throws(ExchangeError) -> RelayedValue? {
     stream.setFillsPackets(true)
     defer {
@@ -47,7 +48,8 @@ final class DiskValue: Sendable {
     return nil
   }
 
-  /// Those bytes, which are few. `rest` are all that are still wanted.
+  /// Reads the small range `offsets`, or fails over to another owner. `rest` is the whole range that remains to be
+  /// read.
   func piece(_ offsets: Range<Int>, of rest: Range<Int>) async throws(ExchangeError) -> Reading {
     let (outcomes, began) = (Mailbox<Result<[UInt8], StoreError>>(), Instant.now)
     let isStarted = link.peers.calls.start(atDisk: link.peer.diskNumber, link.limits) { [file] in

@@ -14,10 +14,10 @@ protocol DiskService: AnyObject, Sendable {
   ) async throws(ExchangeError) -> Answer
 }
 
-/// A request at one of this host's disks. The disk is not let go of while there is one.
+/// Represents a request in flight at one of this host's disks. The disk is not released while a visit exists.
 final class DiskVisit: Sendable {
   let disk: any DiskService
-  /// How many the disk had when this one began, itself included.
+  /// The number of visits that the disk had when this visit began, including this one.
   let concurrentCount: Int
 
   /// Fails if the disk is out of service.
@@ -36,7 +36,7 @@ final class DiskVisit: Sendable {
 
   deinit { disk.files.visitCount.subtract(1, ordering: .relaxed) }
 
-  /// The error with the disk's name, if the disk is at fault.
+  /// Adds the disk's name to the error if the disk caused it.
   func naming(_ error: ExchangeError) -> ExchangeError {
     guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { return error }
     failure.message += " (at \(disk.files.current.value.configuration.nodeName))"

@@ -2,9 +2,10 @@ import KVCore
 import KVReplica
 import Logging
 
-/// This host's disks as owners of values. They get the requests that other hosts would get, as calls.
+/// This host's disks in their role as owners of values. They receive the same requests as other hosts, but as
+/// in-process calls.
 final class LocalDisks: DiskListing {
-  /// By number; nil for one that is out of service.
+  /// Returns the disk with the given number, or nil if it is out of service.
   private let disks: @Sendable (Int) -> (any DiskService)?
   private let peers: PeerClient
   private let logger: Logger
@@ -17,7 +18,7 @@ final class LocalDisks: DiskListing {
     try DiskVisit(to: disks(link.peer.diskNumber), number: link.peer.diskNumber, cluster, about: link.subject)
   }
 
-  /// One disk's part of a listing.
+  /// Returns one disk's page of a listing.
   func page(_ request: ListRequest, of peer: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var request = request
     (request.relayed, request.isPartial) = (cluster.topology.relayMark, false)
@@ -26,7 +27,7 @@ final class LocalDisks: DiskListing {
     }
   }
 
-  /// Any question to one disk.
+  /// Runs `question` at one disk with a deadline, and returns its result.
   func ask<Part: Sendable>(
     _ peer: Peer, about subject: String, _ cluster: Cluster,
     _ question: @escaping @Sendable (ValueService) async throws(ExchangeError) -> Part
@@ -39,13 +40,13 @@ final class LocalDisks: DiskListing {
     return try outcome.mapError { failed(visit.naming($0), link) }.get()
   }
 
-  /// Records a disk's error, which the client may never see: another owner is asked next.
+  /// Counts and logs a disk's error. The client may never see the error, because another owner is tried next.
   func failed(_ error: ExchangeError, _ link: PeerLink) -> ExchangeError {
     switch error {
     case .broken: return link.failed(.closed)
     case .refused(let failure), .staleLayout(let failure):
       if failure.isOurs { link.count(.refused) }
-      // A new disk declines its predecessor's keys until it is filled.
+      // A new disk declines its predecessor's keys until it has been rebuilt, which is not worth a warning.
       if failure.isOurs, failure.kind != .misdirected, !failure.isLogged {
         logger.warning("refused: \(Token.masked(failure.message))", metadata: ["disk": "\(link.peer.name)"])
       }

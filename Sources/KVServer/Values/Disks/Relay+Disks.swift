@@ -5,12 +5,13 @@ import KVReplica
 import KVWire
 
 extension Relay {
-  /// Asks an owner that is a disk of this host.
+  /// Sends the request to an owner that is a disk of this host, and returns its answer.
   nonisolated(nonsending) func call(
     _ request: ValueRequest, _ link: PeerLink, _ attempts: RelayAttempts, _ cluster: Cluster, _ body: inout RequestBody,
     _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {
-    // The disk would be blamed for a slow host among the other owners. These time its votes, and `BlobPush.ownMeter` its files.
+    // A write that waits for other hosts is not timed here, because the disk would be blamed for a slow host. The other
+    // owners time the disk's votes, and `BlobPush.ownMeter` times its file writes.
     let waitsForOwners = !request.operation.isRead && attempts.others.contains { !peers.isLocal($0) }
     let meter = waitsForOwners ? nil : meter(for: request, at: link.peer)
     let rest = Failover(peers, cluster, request.key, attempts.others)

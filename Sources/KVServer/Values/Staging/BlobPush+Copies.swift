@@ -6,15 +6,16 @@ import KVStore
 import KVWire
 import Synchronization
 
-/// Copies that are no share in a client's bytes: each owner makes its own at its own pace.
+/// Copies that are not streamed along with a client's upload. Each owner makes its copy at its own pace.
 extension BlobPush {
-  /// The copies that are being made. An owner that has made its copy is its own answer.
+  /// The copies that are in progress. The result for an owner is that owner if it has made its copy, and nil otherwise.
   struct Copies {
     fileprivate var answers: OwnerAnswers<Peer?>
-    /// Whether a round can decide once these owners have theirs.
+    /// Returns whether a round can reach a decision once these owners have their copies.
     fileprivate let isEnough: ([Peer]) -> Bool
 
-    /// Waits until a round need not wait for a fetch, or all have answered. `tell` is called all the time.
+    /// Waits until enough owners have a copy that a round need not wait for a fetch, or until all have responded.
+    /// `tell` is called periodically, and the wait ends if it throws.
     mutating func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
       var told = Result<Void, ExchangeError>.success(())
       _ = await answers.gather { [isEnough] in
@@ -27,7 +28,7 @@ extension BlobPush {
     }
   }
 
-  /// Has the owners make a value of their own files, which spares the network its bytes.
+  /// Asks the owners to compose the value from their own files, so that its bytes do not cross the network.
   func compose(_ composition: Composition, _ request: ValueRequest) -> Copies {
     let list = composition.written
     var asked = request
@@ -41,8 +42,8 @@ extension BlobPush {
     }
   }
 
-  /// Sends the staged bytes to owners that the key has got while they arrived: one that has to fetch a large value keeps its round
-  /// waiting. Nil if a round by this layout needs no further owner.
+  /// Sends the staged bytes to owners that the key gained during the upload, because an owner that has to fetch a large
+  /// value delays the round. Returns nil if a round under this layout needs no further owner.
   func supply(_ request: ValueRequest, byteCount: Int, from local: LocalValues, _ cluster: Cluster) -> Copies? {
     guard let layout = cluster.topology.layout else { return nil }
     let own = cluster.topology.ownMember
@@ -78,7 +79,7 @@ extension BlobPush {
           offer.noteLeftOut()
           return nil
         }
-        // An owner that is at it cannot be stopped, and keeps what it has made.
+        // A copy in progress cannot be cancelled, and the owner keeps the result, so it must be discarded now.
         if state.withLock({ $0.isTakenBack }) { await takeBack(request, from: peer) }
         return peer
       }
@@ -86,7 +87,8 @@ extension BlobPush {
     return Copies(answers: answers, isEnough: isEnough)
   }
 
-  /// Has one owner stage the body that `send` sends. Waits for as long as anything moves. False if the owner cannot.
+  /// Asks one owner to stage the body that `send` sends, and waits as long as there is progress. Returns false if the
+  /// owner fails.
   private func stage(
     _ request: ValueRequest, at peer: Peer, _ send: (inout PeerConnection) async throws(ExchangeError) -> Void
   ) async -> Bool {

@@ -8,12 +8,14 @@ import KVStore
 import KVWire
 import Synchronization
 
-/// The one way in which a coordinator brings the bytes of a write to the other owners of its key, and takes them back.
+/// Sends the bytes of a write from the coordinator to the key's other owners, and asks them to discard the bytes if the
+/// write does not need them. Coordinators send blobs in no other way.
 ///
-/// An owner that cannot take them is left out, and fetches them later. So is one that takes much longer than a majority (`SlowPeers`).
+/// An owner that cannot receive the bytes is skipped and fetches them later. The same applies to an owner that is much
+/// slower than the majority (`SlowPeers`).
 final class BlobPush: Sendable {
   struct State {
-    /// The owners that were offered the bytes, whether they have taken them or not.
+    /// The owners that were offered the bytes, whether or not they accepted them.
     var offered: [Peer]
     var isTakenBack = false
   }
@@ -22,9 +24,9 @@ final class BlobPush: Sendable {
   let pipes: PipePool
   let backgroundTasks: BackgroundTasks
   let upload: VersionID
-  /// The other owners at the time when the bytes arrive.
+  /// The other owners at the time of the upload.
   let owners: [Peer]
-  /// How many of them must take the bytes for it to make sense to go on.
+  /// The minimum number of `owners` that must receive the bytes for the write to continue.
   let countMin: Int
   let state: Mutex<State>
   private let current: CurrentCluster
@@ -40,19 +42,20 @@ final class BlobPush: Sendable {
     state = Mutex(State(offered: owners))
   }
 
-  /// Times the coordinator's own copy, if it lies on one of `Disks=`. No other host does, as long as clients ask only this one.
+  /// Returns a meter for the coordinator's own copy, if it is stored on one of `Disks=`. No other host times that disk
+  /// as long as clients use only this host.
   func ownMeter() -> WaitMeter? {
     let topology = cluster.topology
     guard let disk = topology.peer(named: topology.nodeName), disk.diskNumber > 0 else { return nil }
-    // Among disks of one host alone, `Relay.call` times the whole write.
+    // If all owners are disks of this host, `Relay.call` times the whole write.
     if owners.allSatisfy(peers.isLocal) { return nil }
     let meter = peers.slow.meter(.relayedWrite, of: disk)
-    // The sync at the end is for all of the bytes.
+    // Samples are held back, because the final sync covers all of the bytes.
     meter.holdReports(true)
     return meter
   }
 
-  /// What an owner says to being asked.
+  /// An owner's response to the offer of a blob.
   private enum Readiness: Sendable {
     case waiting(SlowPeers.Offer, Handoff<PeerConnection>)
     case full
@@ -61,15 +64,15 @@ final class BlobPush: Sendable {
     var isWaiting: Bool { if case .waiting = self { true } else { false } }
   }
 
-  /// Asks all owners at once; those that agree are waiting for the bytes. Nil if none does. Fails if so many have no space
-  /// that no majority could store the value.
+  /// Offers the blob to all owners concurrently, and returns a transfer to those that accept, or nil if none does.
+  /// Fails if so many are full that no majority could store the value.
   func begin(_ request: ValueRequest) async throws(ExchangeError) -> BlobTransfer? {
     let chained = chainedOwners(of: request)
     let waiting = try await waitingOwners(for: request, chained)
     return waiting.isEmpty ? nil : await BlobTransfer(self, staged(request, isChained: false), to: waiting, chained)
   }
 
-  /// Fails as `begin` does, and sends no bytes.
+  /// Checks the owners' free space like `begin`, without sending any bytes.
   func checkRoom(for request: ValueRequest) async throws(ExchangeError) {
     _ = try await waitingOwners(for: request, [])
   }
@@ -86,7 +89,7 @@ final class BlobPush: Sendable {
       answers += await readiness(for: needed, request, chained, countMin: lackingCount)
     }
     let fullCount = answers.count { if case .full = $0 { true } else { false } }
-    // Also without any that is full there may be fewer than that: owners that were given up are not asked.
+    // There may be fewer than `countMin` owners even if none is full, because owners that were given up are not asked.
     guard fullCount == 0 || owners.count - fullCount >= countMin else {
       throw .refused(
         Failure(
@@ -98,10 +101,11 @@ final class BlobPush: Sendable {
     }
   }
 
-  /// The owners that are to form a `Chain`, in its order. A slow owner would hold it up, and a disk of this host takes none of its link.
+  /// Returns the owners that are to form a `Chain`, in chain order. Slow owners are excluded because they would delay
+  /// it, and local disks because they use none of this host's bandwidth.
   private func chainedOwners(of request: ValueRequest) -> [Peer] {
     guard request.valueBytes ?? .max >= Geometry.chainedBytesMin else { return [] }
-    // Only the first is timed throughout, so they take turns.
+    // Only the first owner of a chain is timed throughout, so the order is random.
     let fit = owners.filter {
       !peers.isLocal($0) && peers.watch.has(.chains, $0) && peers.health.state(of: $0) == .healthy
     }
@@ -110,7 +114,7 @@ final class BlobPush: Sendable {
     return fit.count > 1 ? fit.filter { $0.zone == zone } + fit.filter { $0.zone != zone } : []
   }
 
-  /// The request for an owner that gets the bytes while they arrive here.
+  /// Returns the staging request for an owner that receives the bytes while they arrive here.
   private func staged(_ request: ValueRequest, isChained: Bool) -> ValueRequest {
     var (request, staging) = (request, BlobRequest.Staging())
     (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
@@ -127,7 +131,8 @@ final class BlobPush: Sendable {
       answers.ask(offer.peer, extraPatience: offer.extraPatience) { [self] in
         let began = Instant.now
         defer {
-          // An owner that is this late gets no bytes that could be timed. One that is quick has not shown yet how it takes them.
+          // An owner that responds this late gets no bytes that could be timed, so its delay is recorded. A quick
+          // response says nothing yet about its transfer speed.
           let waited = Instant.now.since(began)
           if waited >= WaitMeter.pieceWait { peers.slow.note(.upload, of: offer.peer, waited: waited) }
         }
@@ -140,7 +145,7 @@ final class BlobPush: Sendable {
     return await answers.gather { $0.count(where: \.isWaiting) >= countMin }
   }
 
-  /// A connection to an owner that waits for the request's body.
+  /// Sends the staging request's head to an owner, and returns the connection once the owner is ready for the body.
   func ask(_ peer: Peer, _ request: ValueRequest) async throws(ExchangeError) -> PeerConnection {
     let link = link(to: peer, request)
     var connection = try await link.connect(isRepeatable: true)
@@ -160,7 +165,8 @@ final class BlobPush: Sendable {
     return connection
   }
 
-  /// Has all owners throw the bytes away, in the background. An owner that does not hear of it does so later by itself.
+  /// Asks all owners in the background to discard the bytes. An owner that misses the request removes them later by
+  /// itself.
   func takeBack(_ request: ValueRequest) {
     let offered = state.withLock { exchange(&$0.isTakenBack, with: true) ? [] : $0.offered }
     if offered.isEmpty { return }

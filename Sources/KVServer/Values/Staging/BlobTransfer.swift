@@ -5,15 +5,16 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// A client's bytes on their way to the other owners that have agreed to take them.
+/// Streams a client's bytes to the other owners that have agreed to receive them.
 struct BlobTransfer {
+  /// An owner that receives the bytes, with its stream and the meter that times it.
   struct Receiver {
     let offer: SlowPeers.Offer
     let meter: WaitMeter
     let sink: Fan.Sink
   }
 
-  /// How long an owner that takes nothing holds up the others.
+  /// How long a stalled owner may delay the others.
   private static let lagMax = SlowPeers.patienceMin
 
   private let push: BlobPush
@@ -22,7 +23,7 @@ struct BlobTransfer {
   private var chain: Chain
   private let began = Instant.now
 
-  /// Those of the owners that are `chained` learn their places.
+  /// Prepares the transfer, and sends each `chained` owner its position in the chain.
   init(
     _ push: BlobPush, _ request: ValueRequest, to owners: [(SlowPeers.Offer, Handoff<PeerConnection>)],
     _ chained: [Peer]
@@ -31,17 +32,17 @@ struct BlobTransfer {
     var receivers: [Receiver] = []
     for (offer, connection) in owners {
       let stream = connection.take().release()
-      // It may be slow to take the bytes, and a closed window counts as silence too.
+      // The owner may read slowly, and a closed TCP window also counts toward this timeout.
       stream.setAcknowledgementTimeout(stream.idleTimeout)
       let place = chained.firstIndex(of: offer.peer)
       if let place, place > 0 {
         let sources = chained[..<place].reversed().map(\.name) + [push.cluster.topology.nodeName]
-        // The fan finds out if the connection has failed.
+        // If the connection has failed, the `Fan` detects it later.
         try? await stream.send(ChainOrder.follow(sources).chunk)
       }
       let meter = push.peers.slow.meter(.upload, of: offer.peer)
       let sink = Fan.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.holdMax)
-      // A slow one is waited for last, so only the time that it alone costs is held against it.
+      // A slow owner is waited for last, so that it is charged only with the delay that it alone causes.
       let isHealthy = push.peers.health.state(of: offer.peer) == .healthy
       receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)
     }
@@ -49,8 +50,9 @@ struct BlobTransfer {
     chain = Chain(chained.compactMap { peer in receivers.first { $0.offer.peer == peer } }, push.peers)
   }
 
-  /// Moves the client's value to the receivers and, by `store`, to this node's disk. `pace` is that of a fan. `digests` is called
-  /// after the last byte, and returns those that the receivers are to keep.
+  /// Copies the client's value to the receivers and, through `store`, to this node's disk. `pace` is called with the
+  /// byte count so far, as in `Fan`. `digests` is called after the last byte, and returns the digests that the
+  /// receivers are to store.
   mutating func run(
     _ body: inout BodyReader, from stream: inout Stream, store: (RawSpan) -> Failure?, pace: (Int) async -> Void,
     digests: (BodyReader) async -> String?
@@ -85,12 +87,12 @@ struct BlobTransfer {
     }
   }
 
-  /// Hears from the receivers that so many bytes are all there.
+  /// Waits until enough receivers confirm that they have staged all `byteCount` bytes, and records their speeds.
   func finish(byteCount: Int) async {
     let ends = chain.links.first.map { ChainEnds(first: $0.meter) }
     var answers = OwnerAnswers<Bool>(push.peers.slow, push.backgroundTasks, since: began)
     let longestWait = receivers.map(\.meter.total).max() ?? .zero
-    // On a busy link much is still in the sockets, and in a chain it has to pass several of them.
+    // On a busy link, many bytes are still in socket buffers, and in a chain they must pass through several.
     let timeout = min(
       max(Self.lagMax, Instant.now.since(began) / 2), max(Self.lagMax, push.cluster.limits.connectTimeout))
     for receiver in receivers {
@@ -99,7 +101,7 @@ struct BlobTransfer {
         offer.noteLeftOut()
         continue
       }
-      // One that has gone at another's pace has not shown its own.
+      // An owner that was limited by another owner's pace has not shown its own speed.
       let place = chain.links.firstIndex { $0.sink === receiver.sink }
       let isFollower = place ?? 0 > 0
       let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.pieceWait
@@ -125,7 +127,8 @@ struct BlobTransfer {
     _ = await answers.gather { $0.count { $0 } >= push.countMin }
   }
 
-  /// An owner that does not say so in time is asked to accept the value all the same, and says then what it lacks.
+  /// Returns whether the owner confirms that it has staged the blob. An owner that does not confirm in time is still
+  /// asked to accept the value, and then reports what it lacks.
   private static func isStored(_ key: Key, _ stream: consuming Stream, _ link: PeerLink, within timeout: Duration)
     async throws(PeerError) -> Bool
   {

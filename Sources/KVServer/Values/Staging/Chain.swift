@@ -4,27 +4,29 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// The owners that pass a blob on to each other, as its sender sees them. Only the first is sent the bytes, so the sender's link carries
-/// them once; each of the others follows the one before it (`ChainFollower`).
+/// The sender's view of the owners that forward a blob to each other. Only the first owner is sent the bytes, so the
+/// sender's link carries them once; each other owner fetches them from its predecessor (`ChainFollower`).
 ///
-/// A chain does not show which of its owners is slow. So it is dissolved at the first trouble, and all are sent the rest.
+/// A chain does not reveal which of its owners is slow. It is therefore dissolved at the first problem, and the rest of
+/// the blob is sent to every owner directly.
 struct Chain {
-  /// The speed is judged after each such span of waiting.
+  /// The speed is evaluated each time the sender has waited this long for the first owner.
   private static let judgedWait = Duration.seconds(1)
 
   private let peers: PeerClient
-  /// Empty once it is dissolved.
+  /// The owners in chain order. Empty once the chain is dissolved.
   private(set) var links: [BlobTransfer.Receiver]
   private var judged = WaitMeter.Sample()
 
-  /// All but the first have been told which owner to follow.
+  /// Starts the chain. Every owner but the first must already have been sent its sources.
   init(_ links: [BlobTransfer.Receiver], _ peers: PeerClient) {
     (self.peers, self.links) = (peers, links.count > 1 ? links : [])
     links.first?.sink.join(after: ChainOrder.take(from: 0).chunk)
     for link in self.links { link.meter.holdReports(true) }
   }
 
-  /// Dissolves it if an owner has dropped out or the bytes crawl, of which so many have been sent.
+  /// Dissolves the chain if an owner has dropped out or the transfer is too slow. `byteCount` is the number of bytes
+  /// sent so far.
   mutating func review(at byteCount: Int) {
     guard !links.isEmpty, links.contains(where: hasDroppedOut) || isCrawling(at: byteCount) else { return }
     for link in links.dropFirst() { link.sink.join(after: ChainOrder.take(from: byteCount).chunk) }
@@ -35,12 +37,13 @@ struct Chain {
     links = []
   }
 
-  /// Tells the followers the blob's length.
+  /// Sends the blob's length to the followers.
   func end(at byteCount: Int) {
     for link in links.dropFirst() { link.sink.join(after: ChainOrder.end(at: byteCount).chunk) }
   }
 
-  /// A follower that hangs holds nothing up, and must not go on counting as a copy.
+  /// Also checks the owner's health, because a hanging follower does not stall the sender but must no longer count as a
+  /// copy.
   private func hasDroppedOut(_ link: BlobTransfer.Receiver) -> Bool {
     link.sink.isLeftOut || peers.health.state(of: link.offer.peer) != .healthy
   }

@@ -3,16 +3,18 @@ import KVLinux
 import KVWire
 import Synchronization
 
-/// When the owners in a chain have stored a value. A follower goes at its source's pace, so it shows its own only by ending much later.
+/// Records when each owner in a chain has stored a value. A follower runs at its source's pace, so its slowness shows
+/// only if it finishes much later than its source.
 final class ChainEnds: Sendable {
   private let first: WaitMeter
-  /// By the place in the chain.
+  /// The completion times, by position in the chain.
   private let storedAt = Mutex<[Int: Instant]>([:])
 
   /// `first` times the owner that is sent the bytes.
   init(first: WaitMeter) { self.first = first }
 
-  /// Takes note that the wait for an owner has ended. Returns how long after its source, unless that is little beside the whole transfer.
+  /// Records that the wait for the owner at `place` has ended. Returns how far it lagged behind its source, or nil if
+  /// the lag is small compared with the whole transfer.
   func lag(at place: Int, isStored: Bool) -> Duration? {
     let now = Instant.now
     let source = storedAt.withLock { times in

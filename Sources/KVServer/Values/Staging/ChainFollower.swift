@@ -6,10 +6,10 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// An owner in a `Chain`. It fetches a blob from the owner before it, until the sender's body brings the rest or the blob ends. If that
-/// owner drops out, it goes on at the one before that.
+/// The receiving side of a `Chain`. It fetches a blob from the preceding owner until the blob ends or the sender's body
+/// supplies the rest. If that owner drops out, it continues at the owner before that.
 ///
-/// Nothing here is trusted: an owner accepts a blob only if it has the sender's checksum.
+/// No source is trusted: an owner accepts a blob only if it has the sender's checksum.
 struct ChainFollower {
   private let request: ValueRequest
   private let id: VersionID
@@ -18,7 +18,7 @@ struct ChainFollower {
   private let cluster: Cluster
   /// The members to fetch from, the current one first.
   private var sources: ArraySlice<String> = []
-  /// Where the body's own bytes begin; nil until the last order has come.
+  /// The blob offset at which the body's own bytes begin; nil until the last command has arrived.
   private var end: Int?
   private var isDissolved = false
   private var line: [UInt8] = []
@@ -27,7 +27,7 @@ struct ChainFollower {
     (self.request, self.id, self.blob, self.peers, self.cluster) = (request, id, blob, peers, cluster)
   }
 
-  /// Fills the value up to the next byte of the body.
+  /// Fills `value` from the sources, up to the offset at which the request body continues.
   mutating func run(into value: inout StagedValue, _ body: inout RequestBody) async throws(ExchangeError) {
     while try !readOrders(&body), sources.isEmpty { try await wait(for: &body) }
     var isWhole = false
@@ -54,7 +54,7 @@ struct ChainFollower {
     try await body.reader.wait(in: &body.stream, about: request.subject)
   }
 
-  /// Reads the orders that have arrived. Returns whether the last one has.
+  /// Reads the chain commands that have arrived. Returns whether the last command has been read.
   @discardableResult
   private mutating func readOrders(_ body: inout RequestBody) throws(ExchangeError) -> Bool {
     while end == nil {
@@ -77,7 +77,8 @@ struct ChainFollower {
     return true
   }
 
-  /// Appends what a member sends, for as long as that is wanted. Returns whether it has sent all.
+  /// Appends the bytes that the member `name` sends, for as long as it is a wanted source. Returns whether it has sent
+  /// the whole blob.
   private mutating func fetch(from name: String, into value: inout StagedValue, _ body: inout RequestBody)
     async throws(ExchangeError) -> Bool
   {
@@ -97,10 +98,10 @@ struct ChainFollower {
     }
   }
 
-  /// How long a source may be silent although it has the bytes; nil for the last one.
+  /// How long the current source may be silent although it has the bytes; nil (no limit) for the last source.
   private var stallMax: Duration? { sources.count > 1 ? RelayAttempts.stallMax : nil }
 
-  /// False if the source is to be given up.
+  /// Waits for bytes from the source or a command from the sender. Returns false if the source should be abandoned.
   private func wait(for source: borrowing Stream, or orders: borrowing Stream) async -> Bool {
     let deadline = stallMax.map { Instant.after($0) }
     guard end == nil else { return (try? await source.wait(.readable, until: deadline, urgency: .bulk)) != nil }

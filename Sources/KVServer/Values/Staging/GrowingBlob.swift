@@ -15,12 +15,12 @@ final class GrowingBlob: Sendable {
     var reader: (offset: Int, movedAt: Instant)?
   }
 
-  /// How far the writer may run ahead of a reader, which would otherwise end long after the others. With much less, the
-  /// sender would hold a slow reader's time against this owner before it has dissolved the chain.
+  /// How far the writer may run ahead of a reader, which would otherwise finish long after the other owners. With a
+  /// much smaller limit, the sender would blame this owner for a slow reader before it has dissolved the chain.
   private static let leadBytesMax = 32 << 20
-  /// How long one piece waits for it. The sender must find the chain slow, and not this owner silent.
+  /// How long each piece waits for a lagging reader. The sender must see a slow chain, not a silent owner.
   private static let pieceWaitMax = Duration.milliseconds(100)
-  /// A reader that has taken nothing for so long is not waited for.
+  /// The writer does not wait for a reader that has read nothing for this long.
   private static let stallMax = Duration.milliseconds(500)
 
   private let shared: SharedFile
@@ -30,7 +30,7 @@ final class GrowingBlob: Sendable {
 
   fileprivate init(_ file: SharedFile) { shared = file }
 
-  /// Says how long the file is by now, and waits a moment if its reader is far behind.
+  /// Publishes the file's current length, and waits briefly if the reader is far behind.
   nonisolated(nonsending) func grow(to byteCount: Int) async {
     state.withLock { $0.byteCount = byteCount }
     growth.signal()
@@ -40,13 +40,14 @@ final class GrowingBlob: Sendable {
     }
   }
 
-  /// Only the first call counts.
+  /// Marks the blob as complete or abandoned. Only the first call has an effect.
   func end(isComplete: Bool) {
     state.withLock { if $0.phase == .growing { $0.phase = isComplete ? .complete : .abandoned } }
     growth.signal()
   }
 
-  /// Sends the bytes from an offset on, in chunks, and returns how many. On the disk's threads.
+  /// Sends the bytes from `start` in chunked encoding as they arrive, and returns their count. Must run on the disk's
+  /// threads.
   func send(from start: Int, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
     var offset = start
     defer { state.withLock { $0.reader = nil } }
@@ -86,13 +87,13 @@ final class GrowingBlob: Sendable {
   }
 }
 
-/// The `GrowingBlob`s of one disk. Each belongs to a request, which limits their number.
+/// The growing blobs of one disk. Each belongs to a request, so their number is bounded.
 final class GrowingBlobs: Sendable {
   private let blobs = Mutex<[VersionID: GrowingBlob]>([:])
 
   subscript(id: VersionID) -> GrowingBlob? { blobs.withLock { $0[id] } }
 
-  /// `remove` must follow, once the blob is sealed or given up.
+  /// Registers a blob. The caller must call `remove` once the blob is sealed or abandoned.
   func add(_ id: VersionID, in file: SharedFile) -> GrowingBlob {
     let blob = GrowingBlob(file)
     blobs.withLock { $0.updateValue(blob, forKey: id) }?.end(isComplete: false)

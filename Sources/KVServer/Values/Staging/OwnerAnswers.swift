@@ -2,8 +2,8 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// Requests to the other owners of a key, of which only some must succeed. The rest get a share of the time that these took, and
-/// then go on in the background.
+/// Collects the results of concurrent requests to a key's other owners, of which only some must succeed. Once enough
+/// have, the rest get extra time in proportion to the time taken so far, and then continue in the background.
 struct OwnerAnswers<Answer: Sendable> {
   private static var pause: Duration { .milliseconds(250) }
 
@@ -17,13 +17,15 @@ struct OwnerAnswers<Answer: Sendable> {
     (self.slow, self.backgroundTasks, self.began) = (slow, backgroundTasks, began)
   }
 
-  /// If too many requests are in flight, the owner is not asked.
+  /// Starts a request to an owner, unless too many background requests are in flight.
   mutating func ask(_ peer: Peer, extraPatience: Duration = .zero, _ request: @escaping @Sendable () async -> Answer) {
     let isTaken = backgroundTasks.take(about: nil) { [mailbox] in mailbox.put((peer.name, await request())) }
     if isTaken { awaited.append((peer.name, extraPatience)) }
   }
 
-  /// The answers that come in time, once they are enough. Each request has its own timeouts. `goesOn` is asked several times a second.
+  /// Waits until `isEnough` holds and the extra time has passed, or all owners have responded, and returns the results.
+  /// Each request has its own timeouts. `goesOn` is polled several times a second, and ends the wait by returning
+  /// false.
   mutating func gather(until isEnough: ([Answer]) -> Bool, while goesOn: () async -> Bool = { true }) async -> [Answer]
   {
     var answers: [Answer] = []

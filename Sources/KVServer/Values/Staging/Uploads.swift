@@ -4,9 +4,9 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// What other nodes want of an upload: its bytes, to bring some, or to take them back. Nothing is decided here.
+/// Serves other nodes' requests to read, stage or discard a blob. No votes are involved.
 extension LocalValues {
-  /// Answers what is asked about an upload.
+  /// Serves a peer's request about one blob.
   func serve(
     _ blob: BlobRequest, _ request: ValueRequest, _ peers: PeerClient, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -23,7 +23,7 @@ extension LocalValues {
       let answer = try await staged(request) { () async throws(ExchangeError) in
         try await composeToSeal(request, cluster.limits, as: upload, nil, nil, &body)
       }
-      // An owner that was slow to make a value may have been asked to accept it meanwhile, and have fetched it.
+      // An owner that was slow to compose the value may meanwhile have been asked to accept it, and have fetched it.
       if await store.blobs.hasAccepted(upload, of: request.key) {
         await store.blobs.dropUpload(upload, of: request.key)
       }
@@ -63,7 +63,7 @@ extension LocalValues {
     }
   }
 
-  /// The bytes from an offset on, with nothing of their description.
+  /// Serves the blob's bytes from `offset` on, without its metadata.
   private func answer(_ upload: VersionID, _ request: ValueRequest, from offset: Int) async throws(ExchangeError)
     -> Answer
   {
