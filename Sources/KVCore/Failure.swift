@@ -1,8 +1,8 @@
 import KVHTTP
 
-/// Why a request could not be served, fit to be told to the client that asked.
+/// The reason why a request could not be served, in a form that can be sent to the client.
 ///
-/// The cases divide by what the client can do about them, and so by HTTP status.
+/// The kinds are divided by what the client can do about them, and so correspond to HTTP statuses.
 package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// The classes of failures; the raw value is the HTTP status (RFC 9110 section 15).
   package enum Kind: Int, Sendable {
@@ -12,7 +12,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     case notFound = 404
     case methodNotAllowed = 405
     case timedOut = 408
-    /// What the request builds on is not there.
+    /// The state that the request depends on is missing or has changed.
     case conflict = 409
     case lengthRequired = 411
     case preconditionFailed = 412
@@ -31,36 +31,35 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   package enum PeerCause: Sendable {
     /// The node did not answer in time.
     case silence
-    /// The node's access settings shut this one out.
+    /// The peer's access settings refuse this node.
     case accessDenied
   }
 
-  /// What the client can do about it.
+  /// The class of the failure, which determines the HTTP status.
   package let kind: Kind
-  /// One line: what failed, about which key.
+  /// One line that says what failed and for which key.
   package var message: String
   /// Identifies the failure for programs. Nil if the kind is all that they need.
   package let code: Code?
 
-  /// What is known of a write that was not confirmed.
+  /// The effect of a write that was not confirmed; nil if the failure does not state one.
   package private(set) var outcome: WriteOutcome?
 
-  /// By which algorithm a value did not have the digest that was stated.
+  /// The algorithm of the stated digest that the value did not match.
   package let wrongDigest: StatedDigest.Algorithm?
 
-  /// What it is called in the dialect of S3, whose clients read more than the status; nil if the kind says it.
+  /// The S3 error code, which S3 clients read in addition to the status; nil if it follows from `kind`.
   package let s3Code: String?
   /// The elements that S3 adds to that error, by name.
   package let s3Details: [String: String]
 
-  /// Known only on the node that sent the request.
+  /// The cause of a failed peer request. Known only on the node that sent the request.
   package var peerCause: PeerCause?
-  /// Whether a system call has failed. Unlike damage, that says nothing about the value, and may pass.
+  /// Whether a system call failed. Unlike damage, such a failure says nothing about the value and may be transient.
   package var mayPass = false
-  /// Whether its cause is in the log already, so that not each request needs a line.
+  /// Whether the cause has already been logged, so that each affected request need not log it again.
   package var isLogged = false
 
-  /// A failure to be told in one line.
   package init(
     _ kind: Kind, _ message: String, code: Code? = nil, outcome: WriteOutcome? = nil,
     wrongDigest: StatedDigest.Algorithm? = nil, s3Code: String? = nil, s3Details: [String: String] = [:]
@@ -74,14 +73,14 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     self.s3Details = s3Details
   }
 
-  /// The same about a request that has changed nothing.
+  /// A copy of the failure whose outcome states that nothing was written.
   package var withNothingWritten: Failure {
     var failure = self
     failure.outcome = WriteOutcome.none
     return failure
   }
 
-  /// Whether the cluster is to blame, and not the client that asked.
+  /// Whether the cluster is at fault rather than the client.
   package var isOurs: Bool { kind.rawValue >= 500 || kind == .misdirected }
 
   /// The message without the subject of the failed request. Other nodes send both as one line, so only the caller knows
@@ -91,39 +90,37 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// Separates the message into subject and reason, given the subject of the failed request.
   package func line(about subject: String) -> ErrorLine { ErrorLine(parsing: message, about: subject) }
 
-  /// What a client is told past `MaxConnections=` of a node.
+  /// Returns the failure for a connection that exceeds a node's `MaxConnections=`.
   package static func tooManyConnections(at nodeName: String) -> Failure {
     Failure(.unavailable, "\(nodeName): too many connections, try again later (MaxConnections=)")
   }
 
-  /// There is nothing under the key.
+  /// Returns the failure for a key that has no value.
   package static func absent(_ operation: Operation, _ key: Key) -> Failure {
     Failure(.notFound, "\(operation.rawValue) \(key): no such key")
   }
 
-  /// A body came with a request to which none belongs.
+  /// Returns the failure for a request that has a body but must not have one.
   package static func needlessBody(of request: Request) -> Failure {
     var subject = request.subject
     if case .value(let request) = request { subject = "\(request.operation.method) \(request.key)" }
     return Failure(.badRequest, "\(subject): a body makes no sense here")
   }
 
-  /// The message.
   package var description: String { message }
 }
 
-/// What is known of a write that was not confirmed. The raw value is what the field says.
+/// The effect of a write that was not confirmed. The raw value is sent in the `Kvnode-Outcome` field.
 package enum WriteOutcome: String, Sendable {
   /// Nothing was written, and nothing will be.
   case none
-  /// It may have been written, or may be yet.
+  /// The value may have been written, or may still be written.
   case unknown
 }
 
-/// Runs a call and turns the error it throws into the caller's own.
+/// Runs `call` and converts any error that it throws with `translate`.
 ///
-/// With typed throws, a `do` block for each call would say the same at length, and could not initialise a
-/// non-copyable constant.
+/// With typed throws, a `do` block for each call would be longer, and could not initialise a non-copyable constant.
 @inline(__always)
 package func translatingError<Result: ~Copyable, Inner: Error, Outer: Error>(
   _ translate: (Inner) -> Outer, _ call: () throws(Inner) -> Result
@@ -132,7 +129,7 @@ package func translatingError<Result: ~Copyable, Inner: Error, Outer: Error>(
 }
 
 extension Result {
-  /// What comes of the work.
+  /// Runs `work` and captures its result or its error.
   package init(of work: () async throws(Failure) -> Success) async {
     do throws(Failure) { self = .success(try await work()) } catch { self = .failure(error) }
   }

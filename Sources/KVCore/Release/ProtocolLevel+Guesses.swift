@@ -1,15 +1,15 @@
-/// The levels of the releases before 0.3.0, which state none. Each guess is the lowest level that fits.
+/// Infers the levels of releases before 0.3.0, which do not report one. Each guess is the lowest level that fits.
 extension ProtocolLevel {
-  /// That of a host which refuses all messages.
+  /// The level of a host that refuses all peer messages.
   package static let withoutMessages = ProtocolLevel(1)
-  /// That of a host which greets only for its data directory.
+  /// The level of a host that sends heartbeats only for its data directory.
   package static let withPlainHello = Feature.layouts.level
-  /// That of a host which greets for its disks too.
+  /// The level of a host that sends heartbeats for its disks too, but without a level.
   package static let withUnnumberedGreeting = Feature.disks.level
 
   var isGuessed: Bool { number <= Self.withUnnumberedGreeting.number }
 
-  /// By a host's status. Two releases call themselves 0.1.0, and two 0.2.0.
+  /// Infers the level from a host's status. The version is not enough: two releases report 0.1.0, and two report 0.2.0.
   init(guessedFrom status: FlatJSONObject) {
     if status.string("version")?.hasPrefix("0.1.") == true {
       self = status.integer("layout") == nil ? .withoutMessages : Feature.layouts.level
@@ -19,9 +19,10 @@ extension ProtocolLevel {
   }
 }
 
-/// How those releases refuse what they cannot do. A request may reach one before its greeting has come.
+/// Recognises how releases before 0.3.0 refuse unsupported requests. A request may reach such a host before its first
+/// heartbeat has arrived.
 extension Failure {
-  /// Whether it refuses a message because the host lacks that feature.
+  /// Returns whether this failure shows that the host refused a message because it lacks `feature`.
   package func showsLack(of feature: ProtocolLevel.Feature) -> Bool {
     kind == .methodNotAllowed || kind == .badRequest && feature != .layouts
   }
