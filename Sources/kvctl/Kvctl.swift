@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The tool for people: stores, fetches and looks after values, and shows how the cluster does.
+/// The root command of kvctl, the command-line tool that stores, fetches and manages values and administers the
+/// cluster.
 @main
 struct Kvctl: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -68,16 +69,16 @@ struct Kvctl: ParsableCommand {
     }
   }
 
-  /// The command that a command line stands for, with the values of all its options.
+  /// Returns a description of the parsed command with the values of all its options, or nil if `arguments` are invalid.
   static func meaning(of arguments: [String]) -> String? { (try? parseAsRoot(arguments)).map { "\($0)" } }
 
   private static var commandNames: [String] {
     ["help"] + configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }
   }
 
-  /// Ends the process as the error says; what the library says of a command line is cut to one line.
+  /// Ends the process with the exit status for `error`. ArgumentParser's usage errors are shortened to one line.
   private static func end(with error: any Error, _ arguments: [String], _ command: String?) -> Never {
-    // A command has told why.
+    // The command has already printed its error message.
     if let code = error as? ExitCode { Process.exit(code.rawValue) }
     let status = exitCode(for: error)
     if status.isSuccess, Invocation.asksForText(arguments) {

@@ -2,18 +2,19 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// One host's directory in the target, with a directory for each backup. No backup is changed once it is complete.
+/// One host's directory in the backup target, with a subdirectory for each backup. A complete backup is never modified.
 struct BackupArchive {
-  /// A reason to keep one backup beyond the usual ones. The empty file `TIME.held` or `TIME.all-hosts` beside the backup records it.
+  /// A reason to keep one backup regardless of the retention policy. It is recorded as the empty file `TIME.held` or
+  /// `TIME.all-hosts` next to the backup.
   enum Mark: String, CaseIterable {
-    /// It is the last backup before a tenth of its values were deleted or overwritten.
+    /// The backup is the last one before a tenth of its values were deleted or overwritten.
     case held
-    /// It belongs to the last run that has all hosts.
+    /// The backup belongs to the last run that included all hosts.
     case allHosts = "all-hosts"
   }
 
   let place: BackupPlace
-  /// The oldest come first.
+  /// The complete backups, oldest first.
   private(set) var complete: [BackupName] = []
   private(set) var unfinished: [BackupName] = []
   private var marked: [Mark: Set<BackupName>] = [:]
@@ -22,7 +23,7 @@ struct BackupArchive {
   /// Whether the directory itself is a copy of a store.
   private var isStore = false
 
-  /// Those of all hosts in the target, or only that of one.
+  /// Returns the archives in `target` by host name: all of them, or only that of `host`.
   static func all(in target: BackupPlace, host: String = "*") throws(CommandError) -> [String: BackupArchive] {
     var archives: [String: BackupArchive] = [:]
     let patterns =
@@ -57,12 +58,13 @@ struct BackupArchive {
     unfinished = Set(unfinished + [name]).subtracting(complete).sorted()
   }
 
-  /// Makes the directory if it is missing. Fails unless secrets are safe in it.
+  /// Creates the host's directory if it is missing, and returns its archive. Fails unless the directory is private
+  /// enough to hold secrets.
   static func prepare(for host: String, in target: BackupPlace) throws(CommandError) -> BackupArchive {
     guard !host.allSatisfy({ $0 == "." }) else { throw CommandError(.failure, "Name=\(host) cannot name a directory") }
     try Program.withTemporaryDirectory { path throws(CommandError) in
       try Program.run(["mkdir", "\(path)/\(host)"])
-      // What is there stays as it is, also a symbolic link.
+      // An existing entry is left unchanged, even if it is a symbolic link.
       try Rsync.run(["--recursive", "--chmod=D700", "--ignore-existing", "\(path)/\(host)", "\(target)"])
     }
     let archive = try BackupArchive(of: host, in: target)
@@ -78,7 +80,7 @@ struct BackupArchive {
     return archive
   }
 
-  /// The bytes of a small file of a backup.
+  /// Fetches the contents of a small file from a backup.
   func contents(of file: String, in name: BackupName) throws(CommandError) -> [UInt8] {
     try Program.withTemporaryDirectory { path throws(CommandError) in
       try Rsync.run(["--max-size=\(BackupManifest.bytesMax)", "\(place[name])\(file)", "\(path)/file"])
@@ -96,7 +98,7 @@ struct BackupArchive {
     return manifest
   }
 
-  /// Nil for a backup of 0.10.0, which has none.
+  /// Fetches a backup's inventory. Returns nil for a backup made by 0.10.0, which has none.
   func inventory(of name: BackupName) throws(CommandError) -> BackupInventory? {
     guard inventoried.contains(name) else { return nil }
     guard let inventory = BackupInventory(parsing: try contents(of: BackupInventory.name, in: name)) else {
@@ -114,10 +116,11 @@ struct BackupArchive {
     }
   }
 
-  /// The complete backup with that mark. If a run broke off while it moved the mark, this is the later of the two.
+  /// The complete backup that has `mark`. If a run was interrupted while moving the mark, this is the later of the two
+  /// marked backups.
   subscript(mark: Mark) -> BackupName? { marked[mark]?.intersection(complete).max() }
 
-  /// Gives the mark to that backup, and then takes it from all others.
+  /// Sets `mark` on the backup `name`, if any, and then removes it from all others.
   mutating func set(_ mark: Mark, on name: BackupName?) throws(CommandError) {
     let names = Set([name].compactMap(\.self))
     guard marked[mark] ?? [] != names else { return }
@@ -130,14 +133,14 @@ struct BackupArchive {
     marked[mark] = names
   }
 
-  /// That backup, or the latest. Fails unless it is complete.
+  /// Returns `wanted`, or the latest backup if it is nil. Fails unless that backup is complete.
   func choose(_ wanted: BackupName?) throws(CommandError) -> BackupName {
     if let name = wanted ?? complete.last, complete.contains(name) { return name }
     let others = complete.isEmpty ? "" : " of that name; the latest are \(complete.suffix(5).map(\.description).listed)"
     throw CommandError(.failure, "\(place) has no complete backup\(others)")
   }
 
-  /// Writes the manifest, after all that was written before it.
+  /// Writes the manifest durably, after syncing everything that was written before it.
   func write(_ manifest: BackupManifest, as file: String, in name: BackupName) throws(CommandError) {
     try sync()
     try Program.withTemporaryDirectory { path throws(CommandError) in
@@ -148,7 +151,7 @@ struct BackupArchive {
     try sync()
   }
 
-  /// The manifests go first, so that a backup that is half removed does not count.
+  /// Removes backups. Each manifest is removed first, so that a half-removed backup does not count as complete.
   func remove(_ names: [BackupName]) throws(CommandError) {
     guard !names.isEmpty else { return }
     try Program.withTemporaryDirectory { empty throws(CommandError) in
@@ -162,7 +165,7 @@ struct BackupArchive {
     }
   }
 
-  /// rsync syncs files, but no directories.
+  /// Syncs the file system of a local target, because rsync syncs files but not directories.
   private func sync() throws(CommandError) {
     guard let path = place.localPath else { return }
     try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).syncFileSystem() }

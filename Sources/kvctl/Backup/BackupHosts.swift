@@ -4,11 +4,12 @@ import KVLinux
 import KVStore
 import Synchronization
 
-/// The hosts of a backup or a restore. They take each step side by side: this one directly, and the others through ssh.
+/// Runs the steps of a backup or restore on all participating hosts concurrently: directly on this host, and through
+/// ssh on the others.
 final class BackupHosts: Sendable {
   private static let concurrentMax = 16
 
-  /// What the hosts have reported so far.
+  /// The results that the hosts have reported so far.
   struct Findings: Sendable {
     /// The backups that the hosts would restore, by host.
     var chosen: [String: BackupName] = [:]
@@ -18,6 +19,7 @@ final class BackupHosts: Sendable {
     var uncounted: Set<String> = []
   }
 
+  /// The mutable state that the concurrent steps share.
   private struct State {
     let bar: ProgressBar
     var progress: [String: (doneBytes: Int, totalBytes: Int)] = [:]
@@ -26,13 +28,13 @@ final class BackupHosts: Sendable {
   }
 
   private let directory: HostDirectory
-  /// This host's; the others differ in the host's name.
+  /// The step for this host, from which the steps for the other hosts are derived.
   private let template: BackupStep
   private let others: [Peer]
   private let shell: RemoteShell?
   private let state: Mutex<State>
 
-  /// Without ssh, only this host takes part.
+  /// If `shell` is nil, only this host takes part.
   init(_ directory: HostDirectory, _ template: BackupStep, peers: [Peer], shell: RemoteShell?, showsProgress: Bool) {
     (self.directory, self.template, self.shell) = (directory, template, shell)
     others = shell == nil ? [] : peers.filter { $0.name != template.host }
@@ -43,8 +45,8 @@ final class BackupHosts: Sendable {
 
   var findings: Findings { state.withLock { $0.findings } }
 
-  /// Logs in at one host after the other, so that no two questions share the terminal. If ssh asks at each login, as for a password,
-  /// the hosts take their steps in turn too.
+  /// Logs in to one host at a time, so that prompts do not share the terminal. If ssh prompts at every login, for
+  /// example for a password, the steps also run on one host at a time.
   func logIn() throws(CommandError) {
     guard let shell, Terminal.isPresent else { return }
     for peer in others {
@@ -56,7 +58,8 @@ final class BackupHosts: Sendable {
     }
   }
 
-  /// Returns or fails once all hosts have ended the step. `adjust` adds what only this step needs.
+  /// Runs a step on all hosts, and returns or throws only after it has ended on all of them. `adjust` sets the
+  /// parameters that are specific to this step.
   func run(_ kind: BackupStep.Kind, adjust: @escaping @Sendable (inout BackupStep) -> Void = { _ in })
     throws(CommandError)
   {
@@ -71,7 +74,7 @@ final class BackupHosts: Sendable {
     }
   }
 
-  /// The same for one host; nil is this one.
+  /// Runs a step on `peer`, or on this host if `peer` is nil.
   func run(_ kind: BackupStep.Kind, on peer: Peer?, adjust: (inout BackupStep) -> Void = { _ in }) throws(CommandError)
   {
     let host = peer?.name ?? template.host
@@ -116,7 +119,7 @@ final class BackupHosts: Sendable {
 }
 
 extension BackupManifest {
-  /// How far the host is, if so many bytes of this store and all stores before it are done.
+  /// Returns the host's progress when all earlier stores and `byteCount` bytes of `store` have been copied.
   func progress(_ byteCount: Int, of store: Store) -> BackupStep.Report {
     let before = stores.prefix { $0.number != store.number }.reduce(0) { $0 + $1.tally.byteCount }
     return .progress(

@@ -1,19 +1,19 @@
 import KVCore
 
-/// The part of a backup's manifest that covers the extended attributes and the stores' own files. It is a file of its own, so that
-/// 0.10.0 can still read the manifest. docs/backup.md specifies it.
+/// The part of a backup's manifest that covers the extended attributes and the stores' own files. It is a separate
+/// file, so that 0.10.0 can still read the manifest. docs/backup.md specifies the format.
 struct BackupInventory: Equatable, Sendable {
-  /// The sums over the files of one store.
+  /// Order-independent digests of the files of one store.
   struct Digests: Equatable, Sendable {
     var attributes: UInt64 = 0
-    /// Over the contents of the files at its top, such as `layout`.
+    /// The digest of the contents of the store's top-level files, such as `layout`.
     var ownFiles: UInt64 = 0
   }
 
   static let name = "inventory"
   private static let opening = "kvnode inventory 1"
 
-  /// By the store's number.
+  /// The digests by store number.
   var stores: [Int: Digests] = [:]
   var sample = ValueSample()
 
@@ -27,7 +27,7 @@ struct BackupInventory: Equatable, Sendable {
 }
 
 extension BackupInventory {
-  /// Nil if it is damaged, or of a later release.
+  /// Parses an inventory. Returns nil if it is damaged or was written by a later release.
   init?(parsing bytes: [UInt8]) {
     guard let lines = BackupManifest.lines(ofSealed: bytes, after: Self.opening) else { return nil }
     for words in lines.map({ $0.split(separator: " ") }) {
@@ -43,9 +43,9 @@ extension BackupInventory {
   }
 }
 
-/// A uniform sample of a host's values, of a fixed size: those with the smallest fingerprints.
+/// A fixed-size uniform sample of a host's values, consisting of those with the smallest fingerprints.
 struct ValueSample: Equatable, Sendable {
-  /// A share that is estimated from so many values has a standard error of about 1 %.
+  /// A proportion estimated from a sample of this size has a standard error of about 1 %.
   static let countMax = 1024
 
   /// In ascending order.
@@ -59,7 +59,7 @@ struct ValueSample: Equatable, Sendable {
     if fingerprints.count > Self.countMax { fingerprints.removeLast() }
   }
 
-  /// Whether a tenth of the values or more are among those that a later backup lacks.
+  /// Returns whether at least a tenth of the sample is in `missing`, the fingerprints that a later backup lacks.
   func hasLostATenth(_ missing: Set<UInt64>) -> Bool {
     !fingerprints.isEmpty && 10 * fingerprints.count(where: missing.contains) >= fingerprints.count
   }

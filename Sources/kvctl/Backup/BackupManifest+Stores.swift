@@ -6,7 +6,7 @@ extension BackupManifest.Store {
 }
 
 extension BackupManifest {
-  /// The origins of the store in a directory; none if there is no store.
+  /// Returns the disk and cluster identifiers of the store at `path`, or an empty set if there is no store.
   static func origins(ofStore path: String) throws(CommandError) -> Set<String> {
     do throws(LayoutFile.Unusable) {
       guard let (contents, disk) = try LayoutFile.found(inDataDirectory: path) else { return [] }

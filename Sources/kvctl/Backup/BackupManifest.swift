@@ -2,12 +2,13 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The list of what one host's backup holds. A backup without it is unfinished. docs/backup.md specifies it.
+/// Lists the contents of one host's backup. A backup without a manifest is unfinished. docs/backup.md specifies the
+/// format.
 struct BackupManifest: Sendable {
   /// The data directory, or one of the disks.
   struct Store: Sendable {
     let number: Int
-    /// The digits of a disk's label; `-` for the data directory.
+    /// The identifier in a disk's label, or `-` for the data directory.
     let label: String
     /// A disk's mount point, or the data directory.
     let path: String
@@ -50,12 +51,13 @@ struct BackupManifest: Sendable {
     return Self.sealed(lines)
   }
 
-  /// A text of these lines, and a last one with their checksum.
+  /// Returns a text file with `lines`, followed by a line with their checksum.
   static func sealed(_ lines: [String]) -> [UInt8] {
     [UInt8](lines: lines + ["sha256 \(digest([UInt8](lines: lines)))"])
   }
 
-  /// The lines between the first and the last of such a text; nil if it is damaged, or begins otherwise.
+  /// Verifies a text produced by `sealed`, and returns the lines between the opening line and the checksum. Returns nil
+  /// if the text is damaged or does not start with `opening`.
   static func lines(ofSealed bytes: [UInt8], after opening: String) -> ArraySlice<String>? {
     let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
     guard lines.first == opening, lines.last == "sha256 \(digest([UInt8](lines: lines.dropLast())))" else { return nil }
@@ -64,7 +66,7 @@ struct BackupManifest: Sendable {
 }
 
 extension BackupManifest {
-  /// Nil if it is damaged, or of a later release.
+  /// Parses a manifest. Returns nil if it is damaged or was written by a later release.
   init?(parsing bytes: [UInt8]) {
     guard let lines = Self.lines(ofSealed: bytes, after: Self.opening) else { return nil }
     for line in lines {
@@ -97,7 +99,8 @@ extension BackupManifest {
     return true
   }
 
-  /// By bytes, as the kernel reads a path: a slash and a combining mark are one character.
+  /// Returns whether `path` has no NUL byte and no `..` component. The check works on bytes, as the kernel does,
+  /// because a slash followed by a combining mark is a single `Character`.
   private static func staysBelow(_ path: String.UTF8View) -> Bool {
     !path.contains(0) && !path.split(separator: UInt8(ascii: "/")).contains { $0.elementsEqual("..".utf8) }
   }

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A directory for backups as rsync names it: an absolute path, or `HOST:PATH`.
+/// The location of a backup directory in rsync's notation: an absolute path, or `HOST:PATH`.
 struct BackupPlace: Sendable, CustomStringConvertible {
   let description: String
 
@@ -24,22 +24,22 @@ struct BackupPlace: Sendable, CustomStringConvertible {
     description = start + text + (text.hasSuffix(":") ? "./" : text.hasSuffix("/") ? "" : "/")
   }
 
-  /// Nil if it is on another host.
+  /// The directory's path, or nil if it is on another host.
   var localPath: String? { description.hasPrefix("/") ? description : nil }
 
   /// The parts of `HOST:PATH`, for a directory that rsync reaches through ssh. Nil for a local one, and for `HOST::MODULE`.
   var remote: (login: String, path: String)? {
-    // An IPv6 address stands in brackets.
+    // An IPv6 address is enclosed in brackets.
     let host = description.prefix { $0 != "/" }
     let start = host.lastIndex(of: "]") ?? host.startIndex
     guard let colon = host[start...].firstIndex(of: ":"), !description[colon...].hasPrefix("::") else { return nil }
     return (description[..<colon].filter { !"[]".contains($0) }, String(description[colon...].dropFirst()))
   }
 
-  /// A directory in it.
+  /// The subdirectory called `name`.
   subscript(name: some CustomStringConvertible) -> BackupPlace { BackupPlace(description: "\(self)\(name)/") }
 
-  /// Fails if it is in one of these directories, which a backup copies and a restore replaces.
+  /// Fails if this location is inside one of `paths`, the directories that a backup copies and a restore replaces.
   func check(isOutside paths: [String]) throws(CommandError) {
     guard let existing = existingPath else { return }
     for path in paths.compactMap(Process.resolvedPath) where "\(existing)/".hasPrefix("\(path)/") {
@@ -47,7 +47,8 @@ struct BackupPlace: Sendable, CustomStringConvertible {
     }
   }
 
-  /// The first of these directories that is on the same file system, and so would be lost together with the backup.
+  /// Returns the first of `paths` that is on the same file system as this location, and so would be lost together with
+  /// the backup.
   func neighbour(among paths: [String]) throws(CommandError) -> String? {
     guard let existing = existingPath else { return nil }
     let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }

@@ -3,26 +3,27 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// What one host is to do for a backup or a restore. Each step ends on all hosts before the next begins.
+/// One step of a backup or restore, for one host to perform. Each step ends on all hosts before the next begins.
 struct BackupStep: Sendable {
+  /// The action that a step performs.
   enum Kind: String, Sendable {
-    /// Those of a backup, in order; and the one after a failure.
+    /// The steps of a backup, in order, followed by `discard`, which cleans up after a failure.
     case begin, finish, copy, commit, prune, discard
-    /// Those of a restore, in order.
+    /// The steps of a restore, in order.
     case plan, stop, replace, start
   }
 
-  /// What a host reports during a step. Through ssh, each is a line.
+  /// A message that a host sends during a step. Over ssh, each report is one line.
   enum Report: Sendable {
     case text(String)
     case progress(doneBytes: Int, totalBytes: Int)
     /// The backup that the host would restore.
     case chosen(BackupName)
-    /// The backup that the host holds until it is released.
+    /// The backup that the host exempts from pruning until the administrator releases it.
     case held(BackupName)
-    /// The last backup of which a tenth of the values are missing from the new one.
+    /// The latest earlier backup of which at least a tenth of the values are missing from the new one.
     case depleted(BackupName)
-    /// The target shares a file system with what is backed up.
+    /// The target shares a file system with the stores, so the status does not count this backup.
     case uncounted
     /// The step is complete. An exit status alone would not prove that kvctl has run.
     case done
@@ -33,22 +34,23 @@ struct BackupStep: Sendable {
   var kind: Kind
   var host: String
   let place: BackupPlace
-  /// Nil for the latest.
+  /// The backup to work on, or nil for the latest.
   var name: BackupName?
   var beganAtSeconds = 0
   var retention = Retention()
-  /// Whether the run has all hosts of the cluster.
+  /// Whether the run includes all hosts of the cluster.
   var hasAllHosts = true
-  /// The backup that is to be held unless another one is, and the one that is to be held no longer.
+  /// `held` is the backup to hold, unless another is held already. `released` is the backup to stop holding.
   var held: BackupName?
   var released: BackupName?
-  /// The hosts that a restore gives new addresses.
+  /// The hosts that get new addresses in a restore.
   var addresses: [Peer] = []
   var acceptsLostAttributes = false
   /// The restore's command line, for the status.
   var command: UnfinishedCommand?
 
-  /// 0.10.0 takes only steps of format 1, and ignores members that it does not know. It must not restore a backup unchecked.
+  /// The version of the step's encoding. 0.10.0 accepts only format 1 and ignores unknown members, so format 2 prevents
+  /// it from restoring a backup without the newer checks.
   private var format: Int { [.plan, .replace].contains(kind) ? 2 : 1 }
 
   func run(in directory: HostDirectory, report: @escaping (Report) -> Void) throws(CommandError) {
@@ -133,7 +135,7 @@ extension BackupStep.Report {
     }
   }
 
-  /// Nil for other lines, such as a login script's.
+  /// Parses a report. Returns nil for other lines, such as the output of a login script.
   init?(line: String) {
     let kind = line.prefix { $0 != " " }
     let rest = String(line.dropFirst(kind.count + 1))

@@ -5,7 +5,7 @@ import KVStore
 
 /// Reads one host's backup in full, and compares every file with its checksum. It changes nothing.
 struct BackupVerification {
-  /// So many damaged files are named.
+  /// The maximum number of damaged files to list by name for each store.
   private static let namedMax = 20
 
   let host: String
@@ -37,7 +37,7 @@ struct BackupVerification {
     try StoreFiles.forEach(in: place, needsValues: true) { path, file, status throws(SystemError) in
       _ = try census.add(path, file, status)
       defer { bar.moved(status.byteCount) }
-      // What is in quarantine is known to be damaged. Tombstones and the marks of such files are empty.
+      // Quarantined files are known to be damaged. Tombstones and the markers of quarantined files are empty.
       guard path.count > 1, path[0] != StoreName.quarantine, status.byteCount > 0 else { return }
       guard let contents = try RecordedContents(of: file, status, key: StoreCensus.key(at: path)) else {
         return unverifiedCount += 1

@@ -1,11 +1,13 @@
 import KVStore
 
-/// Finds out whether a host's last backups have many values that the new one lacks, because they were deleted or overwritten.
+/// Detects mass deletions: checks whether many values in a host's latest backups are missing from the new one, because
+/// they were deleted or overwritten.
 struct Depletion {
-  /// A deletion that was under way during the last backup shows only in a comparison with the one before.
+  /// The number of earlier backups to compare with. A deletion that was in progress during the last backup is only
+  /// visible in comparison with the one before.
   private static let comparedCount = 2
 
-  /// The oldest comes first.
+  /// The samples of the earlier backups, oldest first.
   private var samples: [(name: BackupName, sample: ValueSample)] = []
   private var missing: Set<UInt64>
 
@@ -20,13 +22,13 @@ struct Depletion {
     missing = Set(samples.flatMap(\.sample.fingerprints))
   }
 
-  /// Records that the new backup has a value.
+  /// Records that the new backup contains the value with `fingerprint`.
   mutating func noteSurvivor(_ fingerprint: UInt64) { missing.remove(fingerprint) }
 
-  /// The last backup that has lost a tenth of its values or more.
+  /// The latest backup of which at least a tenth of the values are missing from the new one.
   var lastDepleted: BackupName? { samples.last { $0.sample.hasLostATenth(missing) }?.name }
 
-  /// For a backup of 0.10.0, which has no inventory.
+  /// Samples the values of a backup made by 0.10.0, which has no inventory.
   private static func drawSample(of name: BackupName, in archive: BackupArchive) throws(CommandError) -> ValueSample {
     var sample = ValueSample()
     for store in try archive.manifest(of: name).stores {

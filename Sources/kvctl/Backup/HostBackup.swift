@@ -3,11 +3,11 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// This host's steps of a backup.
+/// Performs the steps of a backup on this host.
 struct HostBackup {
   /// The manifest's name until all hosts have copied their stores.
   private static let pendingName = "\(BackupManifest.name).new"
-  /// So many runs that broke off are kept, so that the next one need not send their files again.
+  /// The number of interrupted backups to keep, so that the next run need not send their files again.
   private static let unfinishedMax = 3
 
   private let step: BackupStep
@@ -35,7 +35,7 @@ struct HostBackup {
       guard last < name else {
         throw CommandError(.failure, "\(archive.place[last]) is dated after now; correct the clock, or move it away")
       }
-      // A reinstalled host must not push out the backups that it needs.
+      // A reinstalled host must not cause the backups that it needs to be pruned.
       guard try !archive.manifest(of: last).origins.isDisjoint(with: origins()) else {
         throw CommandError(
           .failure,
@@ -70,7 +70,7 @@ struct HostBackup {
     let settings = try SavedSettings(directory, dataPath: configuration.dataDirectory)
     var manifest = BackupManifest(origins: try origins(), peers: configuration.peers, settings: settings.listed)
     var snapshots: [StoreCensus] = []
-    // The disks that the host had at the snapshot.
+    // Copy the disks that the host had when the snapshot was taken.
     for var store in try stores(listedIn: try snapshotPath(in: configuration.dataDirectory)) {
       let census = try StoreCensus(at: try snapshotPath(in: store.directory))
       (store.tally, store.distinctBytes) = (census.tally, census.distinctBytes)
@@ -109,17 +109,18 @@ struct HostBackup {
     let guessed: Set<String>
     do throws(CommandError) { guessed = try copy(linkingBelow: "../../") } catch {
       guard error.cause == .parentPathRefused, let path = archive.place.remote?.path else { throw error }
-      // rrsync takes an absolute path as one below its directory.
+      // rrsync interprets an absolute path as relative to its restricted directory.
       guessed = try copy(linkingBelow: path.hasPrefix("/") ? path : "/\(path)")
     }
-    // Two values may have the same size and time, and then only the checksums in their attributes differ.
+    // Send the reused files whose attributes differ again: two values may have the same size and time, and differ only
+    // in the checksums in their attributes.
     guard !guessed.isEmpty else { return }
     try Rsync.run(
       Rsync.ofStores + ["--ignore-times", "--files-from=-"] + ends, input: [UInt8](lines: guessed.sorted()))
   }
 
-  /// Reads the copy back, and returns its digests. Those of the snapshot would not do: it shares its files with the node, which goes
-  /// on changing their attributes.
+  /// Reads the copy back, compares it with the snapshot, and returns the copy's digests. The snapshot's digests cannot
+  /// be used, because the snapshot shares its files with the node, which keeps changing their attributes.
   private func verify(_ copy: BackupPlace, against snapshot: StoreCensus, onValue: (UInt64) -> Void)
     throws(CommandError)
     -> BackupInventory.Digests
@@ -136,7 +137,8 @@ struct HostBackup {
     return found.digests
   }
 
-  /// The marks come first: once the new backup counts, the next run no longer compares with the earlier ones.
+  /// Marks the backup as complete. The hold is set first, because once the new backup is complete, the next run no
+  /// longer compares with the earlier ones.
   func commit() throws(CommandError) {
     var archive = try BackupArchive(of: step.host, in: step.place)
     let candidates = [archive[.held], step.held].compactMap(\.self)
@@ -156,7 +158,7 @@ struct HostBackup {
     if let whole, !kept.contains(whole) {
       report(.text("warning: --keep removes \(whole), the last backup with all hosts"))
     }
-    // On a host that runs alone, every run has all hosts.
+    // On a standalone host every run includes all hosts, so no mark is needed.
     if configuration.peers.count > 1 { try archive.set(.allHosts, on: whole.flatMap { kept.contains($0) ? $0 : nil }) }
     try archive.remove((archive.complete + archive.unfinished).filter { $0 < name && !kept.contains($0) })
     guard try archive.place.neighbour(among: try stores().map(\.directory)) == nil else { return }
@@ -166,7 +168,8 @@ struct HostBackup {
     }
   }
 
-  /// The last backup that the target has of all hosts. It stands in for the mark, which 0.10.0 did not set.
+  /// Returns the latest backup that the target has for all hosts. It substitutes for the `allHosts` mark, which 0.10.0
+  /// did not set.
   private func lastSharedName() -> BackupName? {
     let archives = (try? BackupArchive.all(in: step.place)) ?? [:]
     return archives[step.host]?.complete.last { name in
@@ -184,7 +187,7 @@ struct HostBackup {
     try BackupManifest.origins(ofStore: configuration.dataDirectory)
   }
 
-  /// The data directory and all disks. Fails if one of them is not there.
+  /// Returns the data directory and all disks, as listed now or in `snapshot`. Fails if a disk is missing.
   private func stores(listedIn snapshot: String? = nil) throws(CommandError) -> [BackupManifest.Store] {
     let path = snapshot ?? configuration.dataDirectory
     let table = try CommandError.naming(path) { () throws(SystemError) in

@@ -2,9 +2,9 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// This host's steps of a restore. After a run that broke off, they can be repeated.
+/// Performs the steps of a restore on this host. The steps can be repeated after an interrupted run.
 struct HostRestore {
-  /// As kvnode.service has it.
+  /// Must match the user and group in kvnode.service.
   private static let owner = "kvnode:kvnode"
 
   private let directory: HostDirectory
@@ -47,7 +47,7 @@ struct HostRestore {
     try archive.place.check(isOutside: targets.directories)
   }
 
-  /// Verifies that the backup is whole, and says what would be done.
+  /// Verifies that the backup is intact, and reports what a restore would do.
   func plan() throws(CommandError) {
     try oldAddresses.checkSilent()
     var lines: [String] = []
@@ -85,7 +85,8 @@ struct HostRestore {
     return [line, "warning: \(place) has lost attributes" + (census.bareCount > 0 ? ", and has none on \(bare)" : "")]
   }
 
-  /// The node refuses the data directory from the first change to the last, so it never runs on a mixture.
+  /// Replaces the stores and the configuration with those of the backup. From the first change to the last, the node
+  /// refuses to open the data directory, so it never runs on a mixture of old and restored data.
   func replace() throws(CommandError) {
     let lock = try directory.lock()
     let replacements = try targets.directories.map(HostStores.replacement)
@@ -117,11 +118,12 @@ struct HostRestore {
     try Program.run(["chown", "--recursive", "--no-dereference", owner, "--"] + names.map { "\(path)/\($0)" })
   }
 
-  /// Copies all but the file that makes the directory a store, and returns that.
+  /// Copies a store from the backup, except for the file that marks the directory as a store, and returns that file's
+  /// contents.
   private func fetch(_ store: BackupManifest.Store, into path: String) throws(CommandError) -> [UInt8] {
     let last = StoreReplacement.lastName
     let format = try archive.contents(of: "\(store.name)/\(last)", in: name)
-    // A file of the same size and time may be damaged, so each is written again.
+    // A file with the same size and time may be damaged, so every file is written again.
     let options =
       ["--ignore-times", "--delete-before", "--exclude=/\(last)"]
       + StoreReplacement.directoryNames.map { "--filter=risk /\($0)/" } + ["--filter=protect /*/"]

@@ -2,18 +2,19 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// The addresses that a restore takes from its hosts. A node that still runs at one of them has a later state of the same cluster,
-/// and must never meet the restored hosts.
+/// The former addresses of hosts that a restore moves to new ones. A node that still runs at an old address has a later
+/// state of the same cluster, and must never communicate with the restored hosts.
 struct OldAddresses {
   /// The hosts that move, as the backup lists them.
   let peers: [Peer]
   /// The ids of the cluster and of the store.
   let origins: Set<String>
-  /// The authorities by which the hosts know each other; nil if they use no TLS.
+  /// The certificate authorities with which the hosts authenticate each other, or nil if they do not use TLS.
   let authorities: [UInt8]?
   let limits: Limits
 
-  /// Fails if a node answers there, unless it proves to be of another cluster. No access key is sent.
+  /// Fails if a node responds at an old address, unless it demonstrably belongs to another cluster. No access key is
+  /// sent.
   func checkSilent() throws(CommandError) {
     guard !peers.isEmpty else { return }
     let (manner, (peers, origins, limits)) = (try manner(), (peers, origins, limits))
@@ -40,7 +41,8 @@ struct OldAddresses {
     }
   }
 
-  /// With TLS, a node of another cluster fails the handshake. Without, it names its cluster, unless it refuses to answer.
+  /// Returns whether a node of the backed-up cluster may be running at `endpoint`. With TLS, a node of another cluster
+  /// fails the handshake. Without TLS, a node reports its cluster, unless it refuses the request.
   private static func mayBeOfCluster(_ endpoint: Endpoint, _ origins: Set<String>, _ limits: Limits) async -> Bool {
     if case .down(_, let code, _) = await ClusterQuestion.answer(of: endpoint, limits) {
       return ![.hostDown, .hostSilent].contains(code)

@@ -2,9 +2,10 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Another program that must succeed.
+/// Runs external programs, and turns their failures into `CommandError`s.
 enum Program {
-  /// Linking, listing or removing millions of files on a rotating disk takes hours.
+  /// How long a program may produce no output. Linking, listing or removing millions of files on a rotating disk takes
+  /// hours.
   static let silenceMax = Duration.seconds(12 * 3600)
 
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
@@ -12,7 +13,7 @@ enum Program {
     try check(try start(arguments, input: input, onLine: onLine), named: arguments[0])
   }
 
-  /// Runs it to its end, whatever its exit status is.
+  /// Runs a program to completion, and returns it without checking its exit status.
   static func start(_ arguments: [String], input: [UInt8], onLine: (String) -> Void) throws(CommandError)
     -> ChildProcess
   {
@@ -25,14 +26,15 @@ enum Program {
 
   static func check(_ child: ChildProcess, named name: String) throws(CommandError) {
     guard child.status != 0 else { return }
-    // The cause comes first, and its consequences follow.
+    // The first lines name the cause, and later ones only its consequences.
     let lines = child.errors.settingLines.filter { !$0.hasPrefix("--link-dest arg") }.prefix(2)
     let reason = PrintableText.escape(Array(lines.joined(separator: "; ").utf8))
     throw CommandError(
       .failure, "\(name) failed with status \(child.status)\(lines.isEmpty ? "" : ": ")\(reason)")
   }
 
-  /// Does work in a new directory that only this user can enter, and removes it. Without a `parent`, it is in `TMPDIR` or `/tmp`.
+  /// Calls `work` with a new private directory, and removes the directory afterwards. If `parent` is nil, it is created
+  /// in `TMPDIR` or `/tmp`.
   static func withTemporaryDirectory<Outcome>(
     in parent: String? = nil, _ work: (String) throws(CommandError) -> Outcome
   ) throws(CommandError)

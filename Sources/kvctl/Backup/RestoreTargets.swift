@@ -3,16 +3,17 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The directories of this host that a restore replaces. Finding them changes nothing.
+/// The directories on this host that a restore replaces. Determining them changes nothing on disk.
 struct RestoreTargets {
-  /// Each store of the backup, and its directory here.
+  /// Each store of the backup, with the local directory into which it is restored.
   private(set) var filled: [(store: BackupManifest.Store, directory: String)]
-  /// The stores of disks that the host has taken since the backup. They would bring later values back.
+  /// The stores on disks that were added since the backup. They are emptied, because they would bring back newer
+  /// values.
   private(set) var emptied: [String] = []
 
   var directories: [String] { filled.map(\.directory) + emptied }
 
-  /// `configuration` is that of the backup.
+  /// Assigns the backup's stores to this host's disks. `configuration` is the one saved in the backup.
   init(_ manifest: BackupManifest, _ configuration: Configuration) throws(CommandError) {
     filled = [(manifest.stores[0], configuration.dataDirectory)]
     var (free, waiting) = (
@@ -40,6 +41,7 @@ struct RestoreTargets {
     for directory in directories { try Self.checkOrigin(of: directory, manifest) }
   }
 
+  /// A mounted disk into which a store can be restored.
   private struct Disk {
     let path: String
     let label: String?
@@ -47,7 +49,7 @@ struct RestoreTargets {
     let sizeBytes: Int
   }
 
-  /// The file systems of `Disks=` that are empty or this host's, the largest first.
+  /// Returns the file systems of `Disks=` that are empty or belong to this host, largest first.
   private static func disks(_ configuration: Configuration) throws(CommandError) -> [Disk] {
     let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
     var (devices, disks) = (Set([mounts.mount(holding: configuration.dataDirectory)?.device]), [Disk]())
@@ -55,7 +57,7 @@ struct RestoreTargets {
       try CommandError.naming(mount.path) { () throws(SystemError) in
         let isResumed =
           (try? StoreReplacement.isUnfinished(Directory(path: DiskFiles.storePath(on: mount.path)))) == true
-        // A crash may have left half a label.
+        // A crash may have left a partly written label.
         let content =
           isResumed ? (try? DiskFiles.content(of: mount.path)) ?? .otherFiles : try DiskFiles.content(of: mount.path)
         guard
@@ -78,7 +80,7 @@ struct RestoreTargets {
       "\(path) holds \(Quantity.bytes(space.totalBytes)), too little for \(Quantity.bytes(store.distinctBytes))")
   }
 
-  /// The directories that have values, or files that are not kvnode's.
+  /// Returns the target directories that contain values, or files that do not belong to kvnode.
   func occupied() throws(CommandError) -> [String] {
     var paths: [String] = []
     for path in directories where try !Self.isExpendable(path) { paths.append(path) }
@@ -98,7 +100,8 @@ struct RestoreTargets {
     }
   }
 
-  /// Fails if the directory has values or other files that are not a later state of the backup.
+  /// Fails if the directory contains values or other files, unless it comes from the same cluster or store as the
+  /// backup.
   private static func checkOrigin(of path: String, _ manifest: BackupManifest) throws(CommandError) {
     guard try !isExpendable(path),
       (try? BackupManifest.origins(ofStore: path))?.isDisjoint(with: manifest.origins) ?? true

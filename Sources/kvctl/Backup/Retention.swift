@@ -1,19 +1,19 @@
 import KVStore
 
-/// Which of a host's backups stay, apart from the marked ones.
+/// The policy that decides which of a host's backups are kept, in addition to the marked ones.
 struct Retention: Equatable, Sendable {
-  /// So many of the latest.
+  /// The number of most recent backups to keep.
   var lastCount = 2
-  /// The latest backup of each of so many days and weeks. Only those that have a backup count, so neither a pause in the backups
-  /// nor a wrong clock removes more.
+  /// The number of days and of weeks for which the latest backup is kept. Only days and weeks that have a backup count,
+  /// so neither a pause in the backups nor a wrong clock causes more to be removed.
   var dayCount = 0
   var weekCount = 0
-  /// True for `--keep` alone, which keeps no backup for any other reason, unless it is held already.
+  /// True if only `--keep` was given. No backup is then kept for any other reason, unless it is already held.
   var isExact = false
 
   var isByAge: Bool { dayCount > 0 || weekCount > 0 }
 
-  /// `names` are in ascending order.
+  /// Returns the backups to keep. `names` must be in ascending order.
   func kept(of names: [BackupName]) -> Set<BackupName> {
     func latest(ofLast count: Int, _ period: (_ day: Int) -> Int) -> [BackupName] {
       let byPeriod = Dictionary(names.compactMap { name in name.dayNumber.map { (period($0), name) } }) { $1 }

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The calls of rsync(1). Nothing else changes a backup, so a directory and `HOST:PATH` behave the same.
+/// Runs rsync(1). All changes to a backup go through rsync, so a local directory and `HOST:PATH` behave the same.
 enum Rsync {
   /// A line of a listing.
   struct Entry {
@@ -13,17 +13,19 @@ enum Rsync {
     var isFile: Bool { mode.hasPrefix("-") }
   }
 
-  /// Owners are left out: the node's user has another number on each machine.
+  /// The options for a copy that only its owner can read. Ownership is not preserved, because the node's user ID
+  /// differs between machines.
   static let privately = ["--recursive", "--perms", "--chmod=D700,F600"]
-  /// Stores need their attributes, and a version may be a second name of its value's file.
+  /// The options for copying a store, which needs its extended attributes and its hard links: a version may be a link
+  /// to its value's file.
   static let ofStores = privately + ["--times", "--hard-links"] + withAttributes
   static let withAttributes = ["--xattrs", "--filter=-x! user.*"]
 
-  /// rrsync(1) prints these before it has done anything.
+  /// Error messages that rrsync(1) prints before it has changed anything.
   private static let refusalOfParent = "do not use .. in"
   private static let refusalOfSecondRun = "Another instance of rrsync"
 
-  /// The last two arguments are the source and the destination.
+  /// Runs rsync, and throws unless it succeeds. The last two arguments are the source and the destination.
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
   {
     let login = arguments.suffix(2).lazy.compactMap { (try? BackupPlace(parsing: $0))?.remote?.login }.first.map(
@@ -52,7 +54,8 @@ enum Rsync {
     }
   }
 
-  /// Has the receiver compare times to the nanosecond. rsync would pass the plain option on as `-@-1`, which rrsync refuses.
+  /// Returns the option that makes the receiver compare times to the nanosecond. For a remote target, rsync would
+  /// forward the plain option as `-@-1`, which rrsync refuses.
   static func exactTimes(at target: BackupPlace) -> String {
     (target.localPath == nil ? "--remote-option=" : "") + "--modify-window=-1"
   }

@@ -1,7 +1,7 @@
 import KVCore
 import KVLinux
 
-/// The files of `/etc/kvnode*`, on their way into a backup or out of it.
+/// An in-memory copy of the files of `/etc/kvnode*`, for saving them to a backup or restoring them from one.
 struct SavedSettings {
   private typealias Saved = (readers: HostFile.Readers, contents: [UInt8])
 
@@ -10,7 +10,7 @@ struct SavedSettings {
   private static let bytesMax = 64 << 20
 
   private let directory: HostDirectory
-  /// By their paths below `parent`.
+  /// The files, keyed by their paths relative to `parent`.
   private var files: [String: Saved] = [:]
 
   private var parent: String { Self.split(directory.main).directory }
@@ -21,7 +21,7 @@ struct SavedSettings {
     }
   }
 
-  /// Reads those of this host. Symbolic links are followed: a new machine lacks what they lead to.
+  /// Reads this host's files. Symbolic links are followed, because a new machine would lack their targets.
   init(_ directory: HostDirectory, dataPath: String) throws(CommandError) {
     self.directory = directory
     let names = { (path: String) throws(CommandError) in
@@ -43,7 +43,8 @@ struct SavedSettings {
       }
       let isNodes = (status.isOpenToOthers || !status.isOwn) && node.map(status.isReadable(byOwnerOf:)) == true
       let readers = status.isReadableByAll ? limit : isNodes && limit != .root ? .node : .root
-      // The package makes `/etc/kvnode`. A restore makes the other directories, so their files keep their protection.
+      // The package creates `/etc/kvnode`. A restore creates the other directories, so their files inherit the
+      // directory's restrictions.
       if status.isDirectory {
         pending += try names(path).map { ("\(name)/\($0)", path == directory.keys ? .all : readers) }
       }
@@ -51,7 +52,7 @@ struct SavedSettings {
     }
   }
 
-  /// Fetches those of a backup, and verifies them.
+  /// Fetches the listed files from a backup, and verifies them.
   init(_ directory: HostDirectory, from backup: BackupPlace, _ listed: [BackupManifest.Setting]) throws(CommandError) {
     self.directory = directory
     if let other = listed.first(where: { !covers($0.path) }) {
@@ -62,7 +63,7 @@ struct SavedSettings {
     }
   }
 
-  /// The verified contents of these files of a backup, in their order.
+  /// Fetches and verifies the listed files from a backup, and returns their contents in the same order.
   static func fetch(_ listed: [BackupManifest.Setting], from backup: BackupPlace) throws(CommandError) -> [[UInt8]] {
     try Program.withTemporaryDirectory { path throws(CommandError) in
       try Rsync.run(Rsync.privately + ["--max-size=\(bytesMax)", "\(backup[name])", "\(path)/"])
@@ -75,12 +76,13 @@ struct SavedSettings {
     }
   }
 
-  /// The contents of the file with that absolute path, if it is among these.
+  /// The contents of the file at the absolute `path`, or nil if it is not among the saved files.
   subscript(path: String) -> [UInt8]? { path.hasPrefix("\(parent)/") ? files[relative(path)]?.contents : nil }
 
   private func relative(_ path: String) -> String { String(path.dropFirst(parent.count + 1)) }
 
-  /// Gives hosts other addresses in `[Peers]`, and this host a certificate for its address. Returns what the files say then.
+  /// Changes the hosts' addresses in `[Peers]` and, if this host moves, issues a certificate for its new address.
+  /// Returns the resulting configuration.
   mutating func apply(_ move: HostMove) throws(CommandError) -> Configuration {
     for (name, file) in files where "\(parent)/\(name)" == directory.main || isDropIn("\(parent)/\(name)") {
       let (list, moved) = (ClusterList(file.contents), ClusterList(file.contents).moving(move.moved))
@@ -103,14 +105,15 @@ struct SavedSettings {
     return configuration
   }
 
-  /// Beside another configuration than the standard one, similar names may be anything.
+  /// Returns whether the relative path `name` belongs to the configuration. Next to a non-standard configuration, files
+  /// with similar names may be unrelated, so only exact names match.
   private func covers(_ name: String) -> Bool {
     let top = "\(parent)/\(name.prefix { $0 != "/" })"
     return directory.isStandard
       ? top.hasPrefix(directory.keys) : [directory.main, directory.dropIns, directory.keys].contains(top)
   }
 
-  /// The files that a configuration needs, and that are not among these.
+  /// Returns the paths that `configuration` refers to but that are not among the saved files.
   func lacking(for configuration: Configuration) -> [String] {
     let tls = configuration.tls
     let named = [
@@ -120,7 +123,7 @@ struct SavedSettings {
     return Set(named.compactMap(\.self)).subtracting(files.keys.map { "\(parent)/\($0)" }).sorted()
   }
 
-  /// Makes the backup's directory, with these in it.
+  /// Creates the backup's directory, and copies the files into it.
   func send(to backup: BackupPlace) throws(CommandError) {
     try Program.withTemporaryDirectory { path throws(CommandError) in
       try Program.run(["mkdir", "\(path)/\(Self.name)"])
@@ -129,7 +132,8 @@ struct SavedSettings {
     }
   }
 
-  /// What these files say. If they leave the name to the machine, and that has another one, a drop-in is added.
+  /// Parses the saved configuration. If it would not give this machine the name `host`, a drop-in that sets the name is
+  /// added.
   mutating func configuration(of host: String) throws(CommandError) -> Configuration {
     if try parse().nodeName != host {
       files["\(Self.split(directory.dropIns).name)/restored-name.conf"] = (
@@ -154,7 +158,8 @@ struct SavedSettings {
     return place == directory.dropIns && name.hasSuffix(".conf") && !name.hasPrefix(".")
   }
 
-  /// Writes them, and removes later drop-ins and later files of `kvctl init`. A file with the right contents stays as it is.
+  /// Writes the files, and removes the drop-ins and the files of `kvctl init` that are not in the backup. A file that
+  /// already has the right contents is not rewritten.
   func install() throws(CommandError) {
     for (name, file) in files {
       let path = "\(parent)/\(name)"

@@ -2,29 +2,30 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// What the files of a store or of its copy add up to, including their extended attributes.
+/// Counts and digests of the files of a store or its copy, including their extended attributes. Comparing them shows
+/// whether a copy is complete.
 struct StoreCensus {
   private static let ownFileBytesMax = 16 << 20
 
   private(set) var tally = StoreTally()
-  /// The bytes of all files. In a directory of this host, a file with two names counts once.
+  /// The total size of all files. In a local directory, a file with two hard links counts once.
   private(set) var distinctBytes = 0
-  /// The keys of clients that have a value. Tombstones, old versions and parts do not count.
+  /// The number of client keys that have a value. Tombstones, old versions and parts do not count.
   private(set) var liveCount = 0
-  /// The files in `values/` without any attribute of kvnode's.
+  /// The number of files in `values/` that have none of kvnode's extended attributes.
   private(set) var bareCount = 0
   /// Whether the file `id` has its attribute, which shows that the copy was made with attributes.
   private(set) var hasMarkedIdentifier = false
   private(set) var digests = BackupInventory.Digests()
-  /// The inodes with several names in the directory that is being read.
+  /// The inodes with several hard links that have been seen in the current directory.
   private var linked = (directory: [String](), inodes: Set<UInt>())
 
-  /// Counts a directory of this host.
+  /// Counts the store in a local directory.
   init(at path: String) throws(CommandError) {
     try StoreFiles.forEach(at: path) { path, file, status throws(SystemError) in _ = try add(path, file, status) }
   }
 
-  /// Counts a store in a backup, and passes the fingerprint of each live value on.
+  /// Counts a store in a backup, and calls `onValue` with the fingerprint of each live value.
   init(of place: BackupPlace, onValue: (UInt64) -> Void = { _ in }) throws(CommandError) {
     try StoreFiles.forEach(in: place, needsValues: false) { path, file, status throws(SystemError) in
       try add(path, file, status).map(onValue)
@@ -59,17 +60,18 @@ struct StoreCensus {
     if status.linkCount == 1 || linked.inodes.insert(status.inode).inserted { distinctBytes &+= status.byteCount }
   }
 
-  /// The key of a file such as `values/3f/photo`.
+  /// Returns the key that is stored at a path such as `values/3f/photo`.
   static func key(at path: [String]) -> Key? { path.count > 2 ? ValuePath.key(names: Array(path.dropFirst(2))) : nil }
 
   private static func hash(_ parts: [UInt8]...) -> UInt64 {
     UInt64(bitPattern: BigEndian.integer(SHA256.digest(Array(parts.joined(separator: [0]))).prefix(8)))
   }
 
-  /// Such as `12 values, 3.4 GiB`.
+  /// A summary for the user, such as `12 values, 3.4 GiB`.
   var summary: String { "\(Quantity.values(liveCount)), \(Quantity.bytes(distinctBytes))" }
 
-  /// Fails if a store in a backup lacks files, or if those at its top have changed. Its attributes are not compared.
+  /// Fails if a store in a backup differs from the manifest's counts, or if its top-level files have changed. Extended
+  /// attributes are not compared.
   func verify(against store: BackupManifest.Store, _ recorded: BackupInventory.Digests?, in place: BackupPlace)
     throws(CommandError)
   {
@@ -83,8 +85,9 @@ struct StoreCensus {
       + "copy the backup again with rsync -aHX, cp -a or tar --xattrs"
   }
 
-  /// Whether a store in a backup has lost attributes. Without `recorded` digests, as in a backup of 0.10.0, that must be inferred:
-  /// only values that an administrator has put into a store by hand have no attributes.
+  /// Returns whether a store in a backup has lost extended attributes. Without `recorded` digests, as in a backup made
+  /// by 0.10.0, the loss is inferred: normally only values that an administrator placed in a store by hand have no
+  /// attributes.
   func hasLostAttributes(recorded: BackupInventory.Digests?) -> Bool {
     recorded.map { $0.attributes != digests.attributes } ?? (2 * bareCount > tally.valueCount && !hasMarkedIdentifier)
   }

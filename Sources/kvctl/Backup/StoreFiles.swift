@@ -4,16 +4,17 @@ import KVStore
 
 /// Opens the regular files of a store or of its copy one after the other, with their extended attributes.
 enum StoreFiles {
-  /// Is given a file's path below the store, and the open file.
+  /// A function that receives a file's path relative to the store, the open file and its status.
   typealias Visit = (_ path: [String], _ file: borrowing File, _ status: File.Status) throws(SystemError) -> Void
 
-  /// How much of another host's store is in the temporary directory at a time. One file may be larger.
+  /// The limits on how much of a remote store is in the temporary directory at a time. A single file may exceed them.
   private static let batchMax = (fileCount: 20_000, byteCount: 1 << 30)
 
-  /// Without `needsValues`, a file below a directory may be a hole of the right length. Those at the top always have their bytes.
+  /// Visits each file of a local or remote store. If `needsValues` is false, a file in a subdirectory may be a sparse
+  /// placeholder of the right length. Top-level files always have their contents.
   static func forEach(in place: BackupPlace, needsValues: Bool, _ visit: Visit) throws(CommandError) {
     if let path = place.localPath { return try forEach(at: path, visit) }
-    // /tmp is often in memory, where there are no extended attributes either.
+    // /tmp is often in memory, and then does not support extended attributes either.
     try Program.withTemporaryDirectory(in: Process.environment("TMPDIR") ?? "/var/tmp") {
       scratch throws(CommandError) in
       for batch in 0..<(try listBatches(of: place, in: scratch, needsValues: needsValues)) {
@@ -25,7 +26,7 @@ enum StoreFiles {
     }
   }
 
-  /// The same for a directory of this host.
+  /// Visits each file of the store in a local directory.
   static func forEach(at path: String, _ visit: Visit) throws(CommandError) {
     var current: [String] = []
     func walk(_ directory: borrowing Directory, _ above: [String]) throws(SystemError) {
@@ -67,7 +68,8 @@ enum StoreFiles {
     return batchCount
   }
 
-  /// rsync has no way to list attributes. But it gives them to a file that has the right size already, and sends no bytes for it.
+  /// Fetches one batch of files. rsync cannot list extended attributes, but it applies them to an existing file of the
+  /// right size without sending its contents, so placeholders are created unless `needsValues` is true.
   private static func fetch(listedIn list: String, from place: BackupPlace, to path: String, needsValues: Bool)
     throws(CommandError)
   {

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// How rsync logs in with ssh at the host of a backup's target.
+/// The ssh login that rsync uses to reach a remote backup target.
 struct TargetLogin {
   /// A backup's steps on a host are separate processes, so the shared connection must outlast each of them.
   private static let idleSecondsMax = 60
@@ -20,7 +20,8 @@ struct TargetLogin {
     return ["--rsh=ssh" + options.map { " -o \($0)" }.joined()]
   }
 
-  /// A directory that only this user can enter; nil if there is none, or if rsync or ssh would misread its path.
+  /// A private directory for ssh's control sockets. Nil if none is available, or if rsync or ssh would misparse its
+  /// path.
   private static var socketDirectory: String? {
     guard let parent = Process.isRoot ? "/run" : Process.environment("XDG_RUNTIME_DIR"), parent.utf8.count < 32,
       parent.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "/" })
@@ -33,7 +34,7 @@ struct TargetLogin {
     return path
   }
 
-  /// The error and its remedy if ssh was not let in; nil if rsync has ended for any other reason.
+  /// Returns an error with advice if rsync failed because the ssh login failed, and nil otherwise.
   func refusal(in rsync: ChildProcess) -> CommandError? {
     guard rsync.status != 0 else { return nil }
     if rsync.errors.contains("Host key verification failed".utf8) {
@@ -51,7 +52,7 @@ struct TargetLogin {
         + "on this host, run as root: \(making)\(["ssh-copy-id", "-i", key, name].commandLine)")
   }
 
-  /// The public half of the first key that ssh offers there, if it has any.
+  /// The path of the public key for the first existing identity that ssh offers to the target, if any.
   private var publicKey: String? {
     let settings =
       (try? ChildProcess(running: ["ssh", "-G", "--", name], within: .seconds(60)))?.output.settingLines ?? []

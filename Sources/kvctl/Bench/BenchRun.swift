@@ -2,19 +2,20 @@ import ArgumentParser
 import KVCore
 import KVLinux
 
-/// The phases of a bench: store something to fetch, measure, clean up; a signal goes straight to the last.
+/// Runs the phases of a benchmark: store values to fetch, measure, and clean up. A signal skips to the cleanup.
 struct BenchRun: Sendable {
-  /// What it came to.
+  /// The outcome of a benchmark.
   struct Result: Sendable {
     var tally = BenchTally()
     var duration = Duration.zero
-    /// Keys that could not be deleted, and why.
+    /// The number of keys that could not be deleted, and the first error.
     var leftKeys = 0
     var cleanUpError: CommandError?
-    /// Why it ended before its time.
+    /// The error that ended the benchmark early, if any.
     var error: CommandError?
   }
 
+  /// The results of the concurrent tasks that `run` waits for.
   private enum Event: Sendable {
     case finished(Result)
     case signal(Signals.Signal?)
@@ -39,7 +40,8 @@ struct BenchRun: Sendable {
     self.control = control
   }
 
-  /// Runs all phases. The first SIGINT or SIGTERM ends the measuring, the second everything: then it returns nil.
+  /// Runs all phases. The first SIGINT or SIGTERM ends the measurement. A second one also aborts the cleanup, and the
+  /// result is then nil.
   func run(_ signals: Signals, showsProgress: Bool) async -> Result? {
     let executor = IOExecutor.current
     return await withTaskGroup(of: Event.self) { events in
@@ -101,29 +103,29 @@ struct BenchRun: Sendable {
   }
 }
 
-/// What a bench does.
+/// The parameters of a benchmark.
 struct BenchPlan: Sendable {
   /// The size of each value.
   let valueBytes: Int
   /// How many operations run at once.
   let concurrency: Int
-  /// How many keys there are; each worker has its own, so that no two write the same.
+  /// The total number of keys. Each worker has its own keys, so that no two workers write the same key.
   let keyCount: Int
   let mix: BenchMix
-  /// When it ends; nil for after `operationsMax` alone.
+  /// How long to measure, or nil if only `operationsMax` ends the measurement.
   let duration: Duration?
-  /// How many operations there are at most.
+  /// The maximum number of operations, or nil for no limit.
   let operationsMax: Int?
-  /// What its keys begin with: different from run to run, so that no bench meets another's keys.
+  /// The prefix of all keys. It differs between runs, so that no benchmark touches another's keys.
   let prefix: String
 
-  /// The keys of a worker.
+  /// Returns the keys that belong to `worker`.
   func keys(ofWorker worker: Int) -> [Key] {
     stride(from: worker, to: keyCount, by: concurrency).compactMap { try? Key(Array("\(prefix)\($0)".utf8)) }
   }
 }
 
-/// How many PUTs come to how many GETs: `--mix 1/3`.
+/// The ratio of PUTs to GETs, as in `--mix 1/3`.
 struct BenchMix: ExpressibleByArgument, Equatable, Sendable, CustomStringConvertible {
   let puts: Int
   let gets: Int
@@ -140,7 +142,7 @@ struct BenchMix: ExpressibleByArgument, Equatable, Sendable, CustomStringConvert
     (puts, gets) = (parts[0], parts[1])
   }
 
-  /// Whether the operation of that number, counted from 0, is a PUT. They are spread evenly.
+  /// Returns whether the operation with the zero-based `number` is a PUT. PUTs are spread evenly among the GETs.
   func isPut(_ number: Int) -> Bool {
     let inCycle = number % (puts + gets)
     return (inCycle + 1) * puts / (puts + gets) > inCycle * puts / (puts + gets)

@@ -1,19 +1,19 @@
-/// What the operations of a bench came to.
+/// The counts, sizes and latencies of a benchmark's operations.
 struct BenchTally: Equatable, Sendable {
-  /// Operations of one kind.
+  /// The statistics for one kind of operation.
   struct Kind: Equatable, Sendable {
     private(set) var operations = 0
     private(set) var bytes = 0
     private(set) var latency = LatencyHistogram()
 
-    /// Counts an operation that went well.
+    /// Records a successful operation.
     mutating func record(bytes: Int, microseconds: Int) {
       operations += 1
       self.bytes += bytes
       latency.record(microseconds: microseconds)
     }
 
-    /// Takes another tally's counts in.
+    /// Adds the counts of `other`.
     mutating func add(_ other: Kind) {
       operations += other.operations
       bytes += other.bytes
@@ -24,16 +24,16 @@ struct BenchTally: Equatable, Sendable {
   var puts = Kind()
   var gets = Kind()
 
-  /// Takes another tally's counts in.
+  /// Adds the counts of `other`.
   mutating func add(_ other: BenchTally) {
     puts.add(other.puts)
     gets.add(other.gets)
   }
 }
 
-/// Counts how long things took, exactly to about 1.6 %, in memory that does not grow with the number of things.
+/// A histogram of latencies that is accurate to about 1.6 %, and whose memory does not grow with the number of samples.
 ///
-/// Up to 127 µs each microsecond has a bucket of its own; from there on each power of two is divided into 64.
+/// Up to 127 µs, each microsecond has its own bucket. Above that, each power of two is divided into 64 buckets.
 struct LatencyHistogram: Equatable, Sendable {
   private static let exactBuckets = 128
   private static let bucketsPerPower = 64
@@ -42,7 +42,7 @@ struct LatencyHistogram: Equatable, Sendable {
   private(set) var count = 0
   private(set) var maximumMicroseconds = 0
 
-  /// Counts a duration; a negative one as none.
+  /// Records a duration. A negative one counts as zero.
   mutating func record(microseconds: Int) {
     let value = max(microseconds, 0)
     let index = Self.index(of: value)
@@ -52,7 +52,7 @@ struct LatencyHistogram: Equatable, Sendable {
     maximumMicroseconds = max(maximumMicroseconds, value)
   }
 
-  /// Takes another histogram's counts in.
+  /// Adds the counts of `other`.
   mutating func add(_ other: LatencyHistogram) {
     if other.buckets.count > buckets.count {
       buckets += [Int](repeating: 0, count: other.buckets.count - buckets.count)
@@ -62,7 +62,7 @@ struct LatencyHistogram: Equatable, Sendable {
     maximumMicroseconds = max(maximumMicroseconds, other.maximumMicroseconds)
   }
 
-  /// What so many percent of the durations did not exceed; 0 where there are none.
+  /// Returns the duration that `percent` percent of the samples did not exceed, or 0 if there are no samples.
   func percentileMicroseconds(_ percent: Int) -> Int {
     let wanted = max((count * percent + 99) / 100, 1)
     var seen = 0

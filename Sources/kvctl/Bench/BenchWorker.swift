@@ -3,12 +3,12 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// One of the clients of a bench: a task that does one operation after the other on keys of its own.
+/// One client of a benchmark, which performs operations sequentially on its own keys.
 struct BenchWorker: Sendable {
   let plan: BenchPlan
   let nodes: Nodes
   let control: BenchControl
-  /// Bytes that no file system compresses; values are made of them.
+  /// The random bytes from which values are built, so that no file system can compress them.
   let noise: [UInt8]
   let keys: [Key]
 
@@ -20,7 +20,7 @@ struct BenchWorker: Sendable {
     }
   }
 
-  /// Does operations until it is told to stop.
+  /// Performs operations until `control` ends the measurement.
   func run() async -> BenchTally {
     let connections = ConnectionCache(nodes)
     var tally = BenchTally()
@@ -42,7 +42,7 @@ struct BenchWorker: Sendable {
     return tally
   }
 
-  /// Deletes the keys and returns how many it could not.
+  /// Deletes the worker's keys, and returns the number of failures and the first error.
   func cleanUp() async -> (failed: Int, error: CommandError?) {
     let connections = ConnectionCache(nodes)
     var failed = 0

@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// What `kvctl adopt` is to do. Keys are nil for all that there are.
+/// The action that `kvctl adopt` performs. A nil list of keys means all refused values.
 enum AdoptionWork: Sendable {
   case list
   case remove([Key]?)
@@ -41,14 +41,16 @@ enum AdoptionWork: Sendable {
     try report.finish(isJSON: isJSON)
   }
 
-  /// An old version becomes a value of its own. Other reserved keys keep their names: below a prefix, clients could read the access keys.
+  /// Returns the key under which a refused value is retried. Below a prefix, an old version becomes a value of its own.
+  /// Other reserved keys keep their names, because below a prefix clients could read the access keys.
   static func name(of key: Key, below prefix: [UInt8]) -> [UInt8] {
     guard key.isReserved else { return prefix + key.bytes }
     guard !prefix.isEmpty, case (let owner, let number?)? = key.versionOf else { return key.bytes }
     return prefix + owner.bytes + "@\(number)".utf8
   }
 
-  /// Nil if no expiry would take what is to be stored. What cannot be read is reported by `run`.
+  /// Returns a warning if an expiry rule would delete values that are about to be stored, or nil otherwise. Unreadable
+  /// files are skipped here, and reported by `run`.
   func expiryWarning(_ adoption: borrowing Adoption, dataDirectory: String) -> String? {
     switch self {
     case .list, .remove: return nil
@@ -76,7 +78,8 @@ enum AdoptionWork: Sendable {
     }
   }
 
-  /// Does something with each key. What fails is told, and the rest goes on.
+  /// Calls `act` for each of `keys`, or for all refused values if `keys` is nil. A failure is reported, and the
+  /// remaining keys are still processed.
   private static func forEach(
     _ keys: [Key]?, of adoption: borrowing Adoption, _ report: ManyReport, _ act: (Key) throws(SystemError) -> Bool
   ) throws(CommandError) {
@@ -132,7 +135,7 @@ enum AdoptionWork: Sendable {
     if isFirst, waitingCount == 0 { try output.write("there is no value that the cluster has not taken\n") }
   }
 
-  /// Hands the node each file below a directory.
+  /// Hands each file below `directory` to the node.
   private static func take(
     _ directory: String, _ prefix: [UInt8], _ reserve: DiskAmount, _ adoption: borrowing Adoption,
     _ awaited: inout AwaitedValues
@@ -183,12 +186,12 @@ enum AdoptionWork: Sendable {
   }
 }
 
-/// Values that the node is storing, and what becomes of them.
+/// Tracks the values that were handed to the node, until it has stored or refused each.
 struct AwaitedValues {
-  /// So many wait at most before further ones are handed to the node.
+  /// The maximum number of values that may be pending before more are handed to the node.
   private static let countMax = 256
   private static let pause = Duration.milliseconds(50)
-  /// How long the node may take for the next one.
+  /// How long the node may go without finishing any pending value.
   private static let patience = Duration.seconds(300)
 
   let report: ManyReport
@@ -196,13 +199,13 @@ struct AwaitedValues {
 
   init(report: ManyReport) { self.report = report }
 
-  /// A further one.
+  /// Adds a pending value, and waits while too many are pending.
   mutating func add(_ key: Key, _ adoption: borrowing Adoption) async throws(CommandError) {
     keys.append(key)
     try await wait(adoption, downTo: Self.countMax)
   }
 
-  /// Waits until so many are left at most.
+  /// Waits until at most `count` values are pending, and reports the outcome of the others.
   mutating func wait(_ adoption: borrowing Adoption, downTo count: Int) async throws(CommandError) {
     var deadline = Instant.after(Self.patience)
     while keys.count > count {

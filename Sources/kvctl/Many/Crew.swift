@@ -15,14 +15,14 @@ struct ManyOptions: ParsableArguments {
     guard (1...256).contains(jobs) else { throw ValidationError("--jobs must be from 1 to 256") }
   }
 
-  /// For one value.
+  /// The retry policy for a command on a single value.
   var forOne: Retries { retryOptions.forOne }
 
-  /// For each of many.
+  /// The retry policy for each value of a command on many values.
   var forMany: Retries { Retries(retriesMax: retryOptions.retries ?? Retries.manyDefault) }
 }
 
-/// How often what fails is tried again.
+/// The option that sets how often a failed request is retried.
 struct RetryOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -38,11 +38,11 @@ struct RetryOptions: ParsableArguments {
     }
   }
 
-  /// For one value.
+  /// The retry policy for a command on a single value.
   var forOne: Retries { Retries(retriesMax: retries ?? 0, isTold: true) }
 }
 
-/// Tasks that do jobs side by side, each over connections of its own, while another finds out what there is to do.
+/// A pool of tasks that run jobs concurrently, each over its own connections, while another task plans the jobs.
 struct Crew: Sendable {
   private static let progressPeriod = Duration.milliseconds(250)
   private static let queueCapacity = 128
@@ -52,7 +52,7 @@ struct Crew: Sendable {
   let report: ManyReport
   let showsProgress: Bool
 
-  /// Does all jobs that `plan` adds. What fails is told and counted, and the rest goes on.
+  /// Runs all jobs that `plan` adds to the queue. A failed job is reported and counted, and the others continue.
   func run<Job: Sendable>(
     _ label: String, plan: @escaping @Sendable (JobQueue<Job>) async throws(CommandError) -> Void,
     work: @escaping @Sendable (Job, ConnectionCache) async throws(CommandError) -> Void

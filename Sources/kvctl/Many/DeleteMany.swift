@@ -2,23 +2,25 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Deletes many values: those that are named, or all below a prefix.
+/// Deletes many values: the named ones, or all below a prefix.
 struct DeleteMany: Sendable {
+  /// The source of the keys to delete.
   enum Source: Sendable {
     case keys([Key])
     case prefix([UInt8])
-    /// A file with keys that end in that byte each, or standard input (`-`).
+    /// A file, or standard input (`-`), in which each key is terminated by the byte `end`.
     case file(String, end: UInt8, isEncoded: Bool)
   }
 
+  /// The deletion of one key.
   struct Job: Sendable {
     let key: Key
-    /// The value that was listed: another one that came since is left alone.
+    /// The entity tag of the listed value. A value that has replaced it since the listing is not deleted.
     let entityTag: EntityTag?
   }
 
   private static let readBytes = 64 * 1024
-  /// Every byte of a key as `%XX`.
+  /// The length of the longest key with every byte encoded as `%XX`.
   private static let lineBytesMax = 3 * Key.bytesMax
 
   let source: Source
@@ -28,7 +30,7 @@ struct DeleteMany: Sendable {
   let isDryRun: Bool
   let permission: PermissionCheck
 
-  /// What is wrong if there is nothing to delete.
+  /// The error to report if there is nothing to delete, or nil if that is no error.
   var emptiness: CommandError? {
     if case .prefix(let prefix) = source, !prefix.isEmpty { .noKeys("DEL", below: prefix) } else { nil }
   }
@@ -73,7 +75,7 @@ struct DeleteMany: Sendable {
       }
       if count == 0 { break }
     }
-    // A list that breaks off may end amid a key, which is another key then.
+    // A truncated list may end in the middle of a key, and the fragment would name a different key.
     if !line.isEmpty, !isOver {
       throw CommandError(.usage, "\(name): the last key, \(PrintableText.escape(line)), has no end: it is not deleted")
     }
@@ -91,7 +93,7 @@ struct DeleteMany: Sendable {
     }
   }
 
-  /// Whether nothing more is to be deleted.
+  /// Whether the command was interrupted or has failed as a whole, so that no further deletion may start.
   private var isOver: Bool { report.isStopped || report.hasEnded }
 
   func run(_ job: Job, _ connections: ConnectionCache) async throws(CommandError) {

@@ -1,6 +1,6 @@
 import KVLinux
 
-/// Ctrl-C while many values are worked on: it is told how many are done before the process ends.
+/// Handles Ctrl-C during a command on many values, by printing how many are done before the process exits.
 struct Interruption: Sendable {
   private static let (hangup, interrupt) = (1, 2)
 
@@ -8,8 +8,8 @@ struct Interruption: Sendable {
   private let signals: Signals
   private let ignoresHangup: Bool
 
-  /// To be made before `Runtime` starts threads, which must inherit the blocked signals. Nil if this process was started so
-  /// that it takes no notice of Ctrl-C, as in the background of a script.
+  /// Must be called before `Runtime` starts threads, which must inherit the blocked signals. Returns nil if the process
+  /// was started with SIGINT ignored, as in a script's background job.
   init?(_ label: String) {
     let ignored = Self.ignoredSignals
     guard ignored & 1 << (Self.interrupt - 1) == 0, let signals = try? Signals() else { return nil }
@@ -17,7 +17,8 @@ struct Interruption: Sendable {
     ignoresHangup = ignored & 1 << (Self.hangup - 1) != 0
   }
 
-  /// Waits for signals until it is cancelled. The first one has nothing more begin, the second ends the process.
+  /// Starts a task that handles signals until it is cancelled. The first signal prevents new jobs from starting. The
+  /// second ends the process, as does the first if `endsAtOnce` is true.
   func watch(_ report: ManyReport, endsAtOnce: Bool) -> Task<Void, Never> {
     Task(executorPreference: IOExecutor.current) {
       while let signal = await signals.next() {
@@ -27,7 +28,7 @@ struct Interruption: Sendable {
     }
   }
 
-  /// Says what was done, and ends the process.
+  /// Prints a summary of the completed work, and ends the process.
   func end(_ report: ManyReport) -> Never {
     let counts = report.counts
     let summary = counts.done > 0 ? String(ManyReport.summary(counts).dropLast()) : "nothing was done"
@@ -35,7 +36,7 @@ struct Interruption: Sendable {
     Process.endByInterrupt()
   }
 
-  /// A bit for each signal that this process was started to ignore, the first for signal 1 (proc_pid_status(5)).
+  /// The mask of the signals that this process ignores. The lowest bit is signal 1 (proc_pid_status(5)).
   private static var ignoredSignals: UInt64 {
     let status = (try? File(path: "/proc/self/status").contents(bytesMax: 1 << 14)) ?? []
     let line = String(decoding: status, as: UTF8.self).split(separator: "\n").first { $0.hasPrefix("SigIgn:") }

@@ -1,7 +1,9 @@
 import Synchronization
 
-/// Hands jobs from one task to several, in order. It holds a few; a task that adds to a full one waits.
+/// A bounded FIFO queue that passes jobs from one producer task to several consumers. The producer waits while the
+/// queue is full.
 final class JobQueue<Job: Sendable>: Sendable {
+  /// The queued jobs and the waiting tasks.
   private struct State {
     var jobs: [Job] = []
     var hasBegun = false
@@ -37,7 +39,7 @@ final class JobQueue<Job: Sendable>: Sendable {
     }
   }
 
-  /// Takes the next job, or nil if there will be none.
+  /// Waits for the next job. Returns nil once the queue is finished and empty.
   func take() async -> Job? {
     await withCheckedContinuation { continuation in
       state.withLock { state in
@@ -54,7 +56,7 @@ final class JobQueue<Job: Sendable>: Sendable {
     }
   }
 
-  /// Says that no job will follow.
+  /// Signals that no more jobs will be added.
   func finish() {
     state.withLock { state in
       state.isFinished = true

@@ -2,25 +2,26 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// What an operation on many values has come to so far. All its tasks tell it.
+/// Collects the outcomes and failures of a command on many values from all its tasks, and prints the summary.
 final class ManyReport: Sendable {
-  /// What became of a value.
+  /// The outcome for one value.
   enum Outcome: String, CaseIterable, Sendable {
     case stored, fetched, restored, deleted, removed, unchanged, kept, absent
   }
 
+  /// The totals so far.
   struct Counts: Equatable, Sendable {
     var outcomes: [Outcome: Int] = [:]
     var leftOut = 0
     var failed = 0
-    /// Bytes of values that have moved.
+    /// The number of value bytes transferred.
     var bytes = 0
-    /// How many values there are to be seen to, once that is known.
+    /// The total number of values to process, once it is known.
     var total: Int?
     var totalBytes: Int?
     var statuses: Set<ExitStatus> = []
     var lastFailure: CommandError?
-    /// Why the command as a whole cannot go on.
+    /// The error that prevents the whole command from continuing.
     var obstacle: CommandError?
 
     var done: Int { outcomes.values.reduce(failed, +) }
@@ -34,10 +35,10 @@ final class ManyReport: Sendable {
 
   var counts: Counts { state.withLock { $0 } }
 
-  /// Whether nothing more is to begin.
+  /// Whether `stop` was called, so that no new job may start.
   var isStopped: Bool { stopped.load(ordering: .relaxed) }
 
-  /// Has nothing more begin. False if that was said before.
+  /// Prevents new jobs from starting. Returns false if the command was already stopped.
   func stop() -> Bool { !stopped.exchange(true, ordering: .relaxed) }
 
   func add(_ outcome: Outcome) { state.withLock { $0.outcomes[outcome, default: 0] += 1 } }
@@ -46,7 +47,7 @@ final class ManyReport: Sendable {
 
   func isPlanned(_ total: Int, bytes: Int? = nil) { state.withLock { ($0.total, $0.totalBytes) = (total, bytes) } }
 
-  /// Something is left out, which is no failure.
+  /// Counts and reports an item that is skipped, which is not a failure.
   func leaveOut(_ what: String, _ reason: String) {
     state.withLock { $0.leftOut += 1 }
     tell("\(what): \(reason), left out")
@@ -61,7 +62,8 @@ final class ManyReport: Sendable {
     if isTold { tell(error.message) }
   }
 
-  /// The command as a whole cannot go on: that is one failure with one line, not one for each value.
+  /// Records an error that ends the whole command. It counts as one failure with one message, rather than one for each
+  /// value.
   func end(with error: CommandError) {
     state.withLock { state in
       guard state.obstacle == nil else { return }
@@ -74,21 +76,21 @@ final class ManyReport: Sendable {
   /// Whether the command as a whole cannot go on.
   var hasEnded: Bool { state.withLock { $0.obstacle != nil } }
 
-  /// Something that is worth knowing and no failure.
+  /// Prints a warning, which does not count as a failure.
   func warn(_ what: String) { tell("warning: \(what)") }
 
-  /// Writes a line to standard error, in the place of a progress bar if there is one.
+  /// Writes a line to standard error, replacing the progress bar if there is one.
   func tell(_ line: String) {
     Process.writeError("\(Terminal.isStandardError ? "\r\u{1B}[K" : "")kvctl: \(line)\n")
   }
 
-  /// The one number for all failures, if there are any.
+  /// Returns the exit status that all failures share, `.failure` if they differ, or nil if nothing failed.
   static func status(_ counts: Counts) -> ExitStatus? {
     guard let first = counts.statuses.first else { return nil }
     return counts.statuses.count == 1 ? first : .failure
   }
 
-  /// `3 values stored (1.2 MiB), 1 value unchanged, 1 failed`.
+  /// Formats the totals, such as `3 values stored (1.2 MiB), 1 value unchanged, 1 failed`.
   static func summary(_ counts: Counts, isDryRun: Bool = false) -> String {
     var parts: [String] = []
     for outcome in Outcome.allCases {
@@ -105,7 +107,7 @@ final class ManyReport: Sendable {
 
   static func json(_ counts: Counts) -> String {
     var object = JSONObject()
-    // No command with JSON restores anything.
+    // No command with JSON output restores values.
     for outcome in Outcome.allCases where outcome != .restored {
       object.add(outcome.rawValue, counts.outcomes[outcome] ?? 0)
     }
@@ -115,8 +117,11 @@ final class ManyReport: Sendable {
     return "\(object)\n"
   }
 
-  /// Prints the summary, and ends with an error where something failed. `emptiness` is what is wrong if there was nothing
-  /// to do. If it `isHarmless`, only people are given it as an error, and programs as a line beside what they rely on.
+  /// Prints the summary, and throws if anything failed.
+  ///
+  /// `emptiness` is the error to throw if there was nothing to do. If `isHarmless` is true and standard output is not a
+  /// terminal, it is only printed to standard error, so that scripts still get the summary and exit status that they
+  /// rely on.
   func finish(isJSON: Bool, emptiness: CommandError? = nil, isHarmless: Bool = true) throws(CommandError) {
     let counts = counts
     if let obstacle = counts.obstacle {

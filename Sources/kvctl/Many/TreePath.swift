@@ -1,16 +1,16 @@
 import KVHTTP
 import KVLinux
 
-/// Where a key has its place below a directory: one name for each part between slashes.
+/// The relative file path that corresponds to a key, with one name for each part between slashes.
 struct TreePath: Equatable, Sendable, CustomStringConvertible {
-  /// What downloads are called until they are whole.
+  /// The prefix of the file names of incomplete downloads.
   private static let partialBeginning = ".kvctl-part-"
 
   let names: [FileName]
 
   init(_ names: [FileName]) { self.names = names }
 
-  /// The place of a key, given without the prefix; or why it has none.
+  /// Returns the path for a key without its prefix, or the reason why the key cannot be a file path.
   static func parse(_ key: ArraySlice<UInt8>) -> Result<TreePath, Refusal> {
     var names: [FileName] = []
     for part in key.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
@@ -28,10 +28,10 @@ struct TreePath: Equatable, Sendable, CustomStringConvertible {
     return "'\(PrintableText.escape(Array(part)))' would lead out of its directory"
   }
 
-  /// Whether a file is a download that is not complete.
+  /// Returns whether `name` is that of an incomplete download.
   static func isPartial(_ name: FileName) -> Bool { name.bytes.starts(with: Self.partialBeginning.utf8) }
 
-  /// What the download to a name is called until it is whole.
+  /// Returns the temporary name that a download to `name` has until it is complete.
   static func partial(of name: FileName) -> FileName? {
     FileName(Array(partialBeginning.utf8) + Array(Hexadecimal.digits(MD5.digest(name.bytes)).utf8))
   }
@@ -42,18 +42,19 @@ struct TreePath: Equatable, Sendable, CustomStringConvertible {
   var description: String { PrintableText.escape(key) }
 }
 
-/// Why something is left out, as the end of a line.
+/// The reason why a key cannot be a file path, phrased as the end of a message.
 struct Refusal: Error, Equatable, Sendable {
   let reason: String
 
   init(_ reason: String) { self.reason = reason }
 }
 
-/// Finds keys that would need another key's file to be a directory, among keys in byte order.
+/// Detects keys that would need another key's file to be a directory, such as `a/b` after `a`. Keys must be passed in
+/// byte order.
 struct KeyNesting {
   private var beginnings: [[UInt8]] = []
 
-  /// The earlier key whose file is in the way of this one.
+  /// Returns the earlier key whose file would have to be a parent directory of `key`, if any.
   mutating func obstacle(to key: [UInt8]) -> [UInt8]? {
     while let last = beginnings.last, !key.starts(with: last) { beginnings.removeLast() }
     if let obstacle = beginnings.first(where: { key.count > $0.count && key[$0.count] == UInt8(ascii: "/") }) {
@@ -64,7 +65,7 @@ struct KeyNesting {
   }
 }
 
-/// A prefix as the beginning of keys that lie in it as files in a directory: it ends in a slash, or is empty.
+/// Normalizes a key prefix so that it corresponds to a directory: it ends in a slash, or is empty.
 enum TreePrefix {
   static func bytes(_ prefix: [UInt8]) -> [UInt8] {
     prefix.isEmpty || prefix.last == UInt8(ascii: "/") ? prefix : prefix + [UInt8(ascii: "/")]

@@ -2,11 +2,13 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What is to be made the same: the files below a directory, and the values below a prefix.
+/// Plans the synchronization of the files below a directory with the values below a prefix. `TreeWorker` performs the
+/// jobs.
 struct TreeSync: Sendable {
-  /// Which side is changed.
+  /// The side that is changed: `up` changes the cluster, and `down` changes the directory.
   enum Direction: Sendable { case up, down }
 
+  /// One transfer or deletion that may be needed.
   enum Job: Sendable {
     /// A file that may differ from the value.
     case upload(TreePath, Key, ListedValue?)
@@ -17,24 +19,24 @@ struct TreeSync: Sendable {
   }
 
   let root: TreeRoot
-  /// Empty, or with a slash at the end.
+  /// The key prefix, which is empty or ends in a slash.
   let prefix: [UInt8]
   let direction: Direction
   let nodes: Nodes
   let retries: Retries
   let report: ManyReport
   let permission: PermissionCheck
-  /// Whether what only the other side has is removed.
+  /// Whether files or values that exist only at the destination are deleted.
   var deletes = false
-  /// Whether an empty prefix is meant, whatever there is.
+  /// Whether the user has confirmed with `--all` that an empty prefix is intended.
   var coversAll = false
   var isDryRun = false
-  /// Whether values that are there already stay as they are, also those that are stored meanwhile.
+  /// Whether existing values are never overwritten, including those that other clients store during the sync.
   var keepsValues = false
-  /// What the values that are stored are said to be; nil to say nothing.
+  /// The content type for the stored values, or nil to guess it from each key's name.
   var contentType: String?
 
-  /// Goes through both sides in the order of the keys and adds what may have to be done.
+  /// Walks both sides in key order, and queues a job for each possible difference.
   func plan(_ queue: JobQueue<Job>) async throws(CommandError) {
     try await guardAgainstStrangers()
     var files = try FilesInOrder(self)
@@ -57,13 +59,14 @@ struct TreeSync: Sendable {
     report.isPlanned(planned)
   }
 
-  /// Where a source that should have something has nothing, most likely it is the wrong one, or not mounted.
+  /// Refuses to delete if the source is empty, because it is then most likely the wrong one, or not mounted.
   private func guardAgainstNothing(hasFiles: Bool, hasValues: Bool) throws(CommandError) {
     guard deletes, direction == .up ? !hasFiles && hasValues : hasFiles && !hasValues else { return }
     throw CommandError(.failure, "SYNC: the source is empty, so nothing is deleted")
   }
 
-  /// An empty prefix is most likely a variable that is not set if the directory and the cluster have no file in common.
+  /// Refuses to delete with an empty prefix if the directory and the cluster have no file in common, because the prefix
+  /// is then most likely an unset shell variable.
   private func guardAgainstStrangers() async throws(CommandError) {
     guard deletes, prefix.isEmpty, !coversAll, !isDryRun else { return }
     var hasValues = false
@@ -107,9 +110,9 @@ struct TreeSync: Sendable {
   }
 }
 
-/// The files of a side in the order of their keys; what is left out on the way is told.
+/// Iterates over the local files of a sync in key order, and reports the entries that it skips.
 struct FilesInOrder {
-  /// The keys of what is there and is no value: nothing of them is deleted on the other side.
+  /// The keys of the skipped entries. Values at or below these keys are never deleted.
   private(set) var leftOut: Set<[UInt8]> = []
   private let sync: TreeSync
   private var walk: TreeWalk
@@ -136,19 +139,20 @@ struct FilesInOrder {
     return nil
   }
 
-  /// Whether a key is, or lies below, something that was left out.
+  /// Returns whether `key` is a skipped entry or is below one.
   func protects(_ key: [UInt8]) -> Bool {
     if leftOut.contains(key) { return true }
     return key.indices.contains { key[$0] == UInt8(ascii: "/") && leftOut.contains(Array(key[..<$0])) }
   }
 
-  /// The place for the file of a key that was checked before.
+  /// Returns the file path for a key that `ValuesInOrder` has already validated.
   func place(of key: [UInt8]) -> TreePath? {
     if case .success(let path) = TreePath.parse(key[sync.prefix.count...]) { path } else { nil }
   }
 }
 
-/// The values of a side in the order of their keys, without those that no file can hold; these are told.
+/// Iterates over the values of a sync in key order. When downloading, it reports and skips the values whose keys cannot
+/// be file paths.
 struct ValuesInOrder {
   private let sync: TreeSync
   private let listing: KeyListing

@@ -1,19 +1,22 @@
 import KVLinux
 
-/// Goes through the files below a directory in the byte order of their paths, as a listing of keys does.
+/// Iterates over the files below a directory in the byte order of their paths, which is also the order of a key
+/// listing.
 struct TreeWalk {
+  /// An entry that the walk has found.
   enum Item: Sendable {
     case file(TreePath)
-    /// Something that is no value, or cannot be looked at.
+    /// An entry that cannot be stored as a value, or cannot be read.
     case leftOut(TreePath, reason: String, isFailure: Bool)
   }
 
   private static let depthMax = 512
 
   private let root: TreeRoot
-  /// What is still to be gone through: the deepest directory last, its next entry last.
+  /// The entries still to visit, as a stack with the deepest directory last. In each directory, the next entry is last.
   private var levels: [[Level]] = []
 
+  /// A directory entry that is still to be visited.
   private struct Level {
     let path: TreePath
     let kind: Directory.Entry.Kind
@@ -24,7 +27,7 @@ struct TreeWalk {
     levels = [try CommandError.naming(root.path) { () throws(SystemError) in try Self.level(root, TreePath([])) }]
   }
 
-  /// The next one, or nil after the last.
+  /// Returns the next item, or nil after the last.
   mutating func next() -> Item? {
     while var level = levels.popLast() {
       guard let entry = level.popLast() else { continue }
@@ -53,14 +56,14 @@ struct TreeWalk {
 
   private static func level(_ root: TreeRoot, _ path: TreePath) throws(SystemError) -> [Level] {
     let entries = try root.directory.descend(path.names).entries()
-    // A directory comes where its files do: among names that go on with a slash.
+    // A directory sorts as if its name ended in a slash, as the keys of its files do.
     let sorted = entries.map { ($0, $0.name.bytes + ($0.kind == .directory ? [UInt8(ascii: "/")] : [])) }
       .sorted { $1.1.lexicographicallyPrecedes($0.1) }
     return sorted.map { Level(path: TreePath(path.names + [$0.0.name]), kind: $0.0.kind) }
   }
 }
 
-/// The directory that a tree is below.
+/// The open root directory of a tree, with its path for messages.
 final class TreeRoot: Sendable {
   let path: String
   let directory: Directory
@@ -70,10 +73,10 @@ final class TreeRoot: Sendable {
     directory = try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path, making: making) }
   }
 
-  /// A path below it, for messages.
+  /// Returns `path` joined to the root's path, for messages.
   func name(of path: TreePath) -> String { self.path.hasSuffix("/") ? "\(self.path)\(path)" : "\(self.path)/\(path)" }
 
-  /// Whether a file has the place of a key.
+  /// Returns whether a regular file exists at the path that corresponds to `key`.
   func hasFile(at key: [UInt8]) -> Bool {
     guard case .success(let path) = TreePath.parse(key[...]), let name = path.names.last else { return false }
     return (try? directory.descend(path.names.dropLast()).status(of: name))?.isRegular == true

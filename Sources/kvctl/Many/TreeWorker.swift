@@ -3,7 +3,7 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Does what a `TreeSync` has planned, one job at a time.
+/// Performs the jobs that a `TreeSync` has planned, one per call.
 struct TreeWorker: Sendable {
   let sync: TreeSync
 
@@ -28,7 +28,7 @@ struct TreeWorker: Sendable {
     if sync.isDryRun { return tell("put \(key)", .stored) }
     if let refusal = await sync.permission.refusal(of: .store, key) { return report.end(with: refusal) }
     var terms = Upload.Terms(contentType: sync.contentType ?? ContentTypeGuess.type(ofName: key.bytes))
-    // An attempt whose answer was lost must not count as the value of another client.
+    // With an idempotency key, a retry after a lost response does not mistake its own value for another client's.
     if sync.keepsValues { (terms.isNew, terms.idempotencyKey) = (true, .random()) }
     do throws(CommandError) {
       try await send(path, key, terms, connections)
@@ -44,7 +44,7 @@ struct TreeWorker: Sendable {
   ) async throws(CommandError) {
     let name = root.name(of: path)
     try await sync.retries.run { () async throws(CommandError) in
-      // Anew for each attempt, from its beginning.
+      // Each attempt opens the file again, and reads it from the beginning.
       let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
       let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
       guard status.isRegular else { throw CommandError(.failure, "\(name): it is not a file any more") }

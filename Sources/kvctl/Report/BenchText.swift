@@ -1,7 +1,7 @@
 import KVCore
 import KVLinux
 
-/// How the result of a bench is written.
+/// Formats the result of a benchmark as a table or as JSON.
 enum BenchText {
   private static let header = ["", "OPERATIONS", "PER SECOND", "THROUGHPUT", "P50", "P90", "P99", "MAX"]
 

@@ -2,9 +2,9 @@ import KVCore
 import KVHTTP
 import KVStore
 
-/// How what a check found is written.
+/// Formats the findings of `kvctl check` as text or JSON.
 enum CheckText {
-  /// `damaged: values/12/hashme (key hashme): …`
+  /// Formats one finding, such as `damaged: values/12/hashme (key hashme): …`.
   static func line(_ event: ScrubEvent) -> String {
     switch event {
     case .damaged(let finding): "damaged: \(finding.path) (key \(finding.key)): \(finding.fault)\(move(of: finding))\n"
@@ -23,7 +23,7 @@ enum CheckText {
     }
   }
 
-  /// Why a check does not end well, or nil if it does.
+  /// Returns the exit status and message for a check that found problems, or nil if it found none.
   static func verdict(_ summary: ScrubSummary) -> (ExitStatus, String)? {
     var parts: [String] = []
     if summary.damaged > 0 { parts.append("\(summary.damaged) of \(Quantity.values(summary.values)) damaged") }
@@ -49,7 +49,7 @@ enum CheckText {
     """
   }
 
-  /// What is told of values that belong to other nodes, where there are any.
+  /// Returns a line about the values that belong to other nodes, or an empty string if there are none.
   static func line(_ stranded: Stranded?) -> String {
     guard let stranded, stranded.total > 0 else { return "" }
     return "stranded     \(stranded.total) (that belong to others: \(stranded.description)), which no GET finds\n"

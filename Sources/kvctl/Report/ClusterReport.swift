@@ -1,13 +1,15 @@
 import KVCluster
 import KVCore
 
-/// What the nodes of a cluster told of themselves, and what of it does not go together.
+/// The status that each node of a cluster reported, and the problems and inconsistencies derived from them.
 struct ClusterReport: Equatable, Sendable {
-  /// A node and its answer.
+  /// A node and its response to the status request.
   struct Entry: Equatable, Sendable {
+    /// A node's status, or the reason why it is unavailable.
     enum Answer: Equatable, Sendable {
       case up(NodeStatus)
-      /// Why there is no answer, in a sentence that names the node; or why it says nothing, although it runs.
+      /// The node did not respond, or is running but refused to report its status. `reason` explains this in a
+      /// sentence.
       case down(reason: String, code: Problem.Code = .hostDown, cause: CommandError.Cause? = nil)
     }
 
@@ -16,10 +18,11 @@ struct ClusterReport: Equatable, Sendable {
 
     var status: NodeStatus? { if case .up(let status) = answer { status } else { nil } }
 
-    /// What the node is called where we know it, or what it calls itself.
+    /// The node's configured name or, failing that, the name that it reports or its address.
     var name: String { endpoint.name ?? status?.node ?? "\(endpoint.address)" }
 
-    /// Why it does not tell this client; nil if it does, or does not answer.
+    /// The reason why the node refused to report its status to this client. Nil if it reported its status or did not
+    /// respond.
     var refusal: String? { if case .down(let reason, .statusDenied, _) = answer { reason } else { nil } }
 
     var problems: [Problem] {
@@ -33,26 +36,26 @@ struct ClusterReport: Equatable, Sendable {
     }
   }
 
-  /// In the order of the peer list.
+  /// One entry for each node, in the order of the peer list.
   let entries: [Entry]
-  /// The fingerprint of the configuration that names the nodes, where there is one.
+  /// The fingerprint of the peer list in kvctl's configuration, if there is one.
   let fingerprint: String?
-  /// Which hosts store what, as one of them knows it.
+  /// The layout, as one of the hosts reported it.
   var layout: LayoutReport?
-  /// A command that has broken off on the host on which kvctl runs.
+  /// The problem for a command that was interrupted on the host where kvctl runs.
   var unfinishedCommand: Problem?
-  /// That host with an address that its machine has, if it lacks the listed one.
+  /// If the machine where kvctl runs no longer has its listed address, its entry with an address that it does have.
   var movedOwnHost: Peer?
   /// Whether this user was refused only because root's access key is not readable.
   var needsRoot = false
 
-  /// What is wrong, for people.
+  /// The problems, prepared for display to the user.
   var alarms: [Alarm] {
     let problems = [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(explaining) + disagreements
     return Alarm.all(problems, entries.compactMap(\.status), availability)
   }
 
-  /// Adds to a host's problem what only this machine knows of its cause.
+  /// Adds information about the cause of a host's problem that only the local machine has.
   private func explaining(_ problem: Problem) -> Problem {
     if needsRoot, problem.code == .statusDenied {
       return Problem(.statusDenied, problem.reason, figures: ["needs_root": 1], host: problem.host)
@@ -61,13 +64,14 @@ struct ClusterReport: Equatable, Sendable {
     return Problem(.hostDown, host: moved.name, targets: [ClusterList.line(moved)])
   }
 
-  /// What is wrong, for scripts: a sentence each; empty if all is well.
+  /// The problems for scripts, one sentence each. Empty if the cluster is healthy.
   var problems: [String] {
     downNodes + unhealthyNodes + attention(isOnlyNoted: false)
       + disagreements.filter { !Self.isOnlyNoted($0) }.map(\.line)
   }
 
-  /// What does not change the exit status. Scripts rely on 0 while a disk is only nearly full, or a host is slow.
+  /// The messages that do not affect the exit status. Scripts rely on status 0 while a disk is only nearly full, or a
+  /// host is slow.
   var notes: [String] {
     let warnings = entries.flatMap { entry in
       entry.problems.filter {
@@ -79,12 +83,13 @@ struct ClusterReport: Equatable, Sendable {
       + [unfinishedCommand.map { "\($0.host ?? ""): \($0.line)" }].compactMap(\.self)
   }
 
-  /// An application that fills its prefix must not make the administrator's scripts fail.
+  /// Returns whether `problem` is only a note, which does not affect the exit status. An application that nearly fills
+  /// its quota must not make the administrator's scripts fail.
   private static func isOnlyNoted(_ problem: Problem) -> Bool {
     problem.severity == .note || problem.code == .prefixNearlyFull
   }
 
-  /// Nil if it is not known which values the hosts have.
+  /// The availability of the slots, given which hosts and disks respond. Nil if the layout is unknown.
   private var availability: Availability? {
     guard let layout = layout?.layout else { return nil }
     var (answering, writable) = (Set(layout.members.map(\.member)), Set(layout.members.map(\.member)))
@@ -103,10 +108,10 @@ struct ClusterReport: Equatable, Sendable {
     return slots
   }
 
-  /// The room that is left for values, by the host whose disk fills first; nil if no host says.
+  /// The free space for values, as limited by the host whose disk will fill first. Nil if no host reports it.
   var roomBytes: Int? { entries.compactMap { $0.status?.roomBytes }.min().map { max($0, 0) } }
 
-  /// The same in words.
+  /// The free space for values, as a sentence for the user.
   var room: String? {
     let rooms = entries.compactMap { entry in entry.status?.roomBytes.map { (name: entry.name, bytes: $0) } }
     guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }
@@ -124,7 +129,8 @@ struct ClusterReport: Equatable, Sendable {
   /// Whether every node answered.
   var isReached: Bool { downNodes.isEmpty }
 
-  /// How a change of the layout gets on, in the words of the nodes, each line once; what waits for the operator is a problem.
+  /// The nodes' messages about the progress of a layout change, without duplicates. Messages that need the operator's
+  /// attention are reported as problems instead.
   var progress: [String] {
     let lines = entries.compactMap { entry in
       entry.status?.progress.flatMap { entry.status?.attention?.contains($0) == true ? nil : $0 }
@@ -132,7 +138,8 @@ struct ClusterReport: Equatable, Sendable {
     return Array(Set(blockedMove == nil ? lines : lines.map(Self.withoutEstimate))).sorted()
   }
 
-  /// The host that cannot move values, and why; nil if there is none. The others do not know, and still estimate the time left.
+  /// The host that cannot move values and the reason, or nil if there is none. The other hosts are unaware of this, and
+  /// still estimate the remaining time.
   var blockedMove: String? {
     for entry in entries {
       if let move = entry.problems.first(where: { $0.code == .moveBlocked }) { return "\(entry.name): \(move.line)" }
@@ -145,7 +152,7 @@ struct ClusterReport: Equatable, Sendable {
     return String(line[..<comma])
   }
 
-  /// How repair gets on, a line for each node that has something to do.
+  /// The progress of repair, with one line for each node that has work to do.
   var repairs: [String] {
     entries.compactMap { entry in entry.status?.repair.map { "\(entry.name): \($0)" } }
   }

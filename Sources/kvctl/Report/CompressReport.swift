@@ -2,13 +2,13 @@ import KVCore
 import KVHTTP
 import KVStore
 
-/// The result of `kvctl compress`, for people and for programs.
+/// The result of `kvctl compress`, which can be formatted as text or JSON.
 enum CompressReport {
   case forecast(PackingForecast)
   case packed(PackingSummary)
   case unpacked(PackingSummary)
 
-  /// `left: values/12/hashme: …`
+  /// Formats a file that was skipped after an error, such as `left: values/12/hashme: …`.
   static func line(_ problem: PackingSelection.Problem) -> String {
     "left: \(PrintableText.escape(Array(problem.path.utf8))): \(problem.error.reason)\n"
   }
@@ -77,7 +77,7 @@ enum CompressReport {
     return object
   }
 
-  /// Why the command does not end well; nil if it does.
+  /// Returns the error with which the command ends, or nil if it succeeded.
   func failure(_ progress: PackingProgress) -> CommandError? {
     var reasons = [
       (progress.damagedCount, "damaged: run kvctl check --repair"), (progress.failedCount, "left after errors"),

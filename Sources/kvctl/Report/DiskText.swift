@@ -1,6 +1,6 @@
 import KVCore
 
-/// How `kvctl disk list` writes the disks of all hosts.
+/// Formats the disks of all hosts for `kvctl disk list`.
 enum DiskText {
   private static let header = ["DISK", "STATE", "VALUES", "SIZE", "FREE", "SYNC", "ERRORS", "PATH", "DEVICE", "SERIAL"]
 
@@ -20,7 +20,7 @@ enum DiskText {
       + [disk.path, disk.device, disk.serialNumber].map { $0.isEmpty ? "-" : $0 }
   }
 
-  /// Its values, their size, and what is free.
+  /// Returns the table cells for a disk's number of values, their size, and its free space.
   static func figures(_ disk: DiskStatus) -> [String] {
     guard disk.totalBytes > 0 else { return ["-", "-", "-"] }
     let percent = Int(min(max(Double(disk.freeBytes) / Double(disk.totalBytes), 0), 1) * 100)

@@ -1,22 +1,22 @@
 import KVCluster
 import KVCore
 
-/// How the forecast of a change is written.
+/// Formats the forecast of how many values a change to the list of hosts would move.
 struct ForecastText {
   private static let header = ["HOST", "VALUES", "BYTES", "LEAVING", "ARRIVING", "FREE"]
 
   private let forecast: MoveForecast
   private let wish: DesiredMembers
-  /// By name, where it is known.
+  /// The free bytes by host name, for the hosts that reported them.
   private let free: [String: Int]
-  /// Nil for no limit.
+  /// The rate limit for moves, or nil if there is none.
   private let bytesPerSecond: Int?
 
   init(_ forecast: MoveForecast, _ wish: DesiredMembers, free: [String: Int], bytesPerSecond: Int?) {
     (self.forecast, self.wish, self.free, self.bytesPerSecond) = (forecast, wish, free, bytesPerSecond)
   }
 
-  /// The wished hosts in order, then those that leave.
+  /// The desired hosts in order, followed by the hosts that leave.
   private var names: [String] { wish.names + forecast.hosts.keys.filter { !wish.names.contains($0) }.sorted() }
 
   var table: String {
@@ -72,7 +72,7 @@ struct ForecastText {
     sum.values == 0 ? "-" : "\(sum.values), \(Quantity.bytes(sum.bytes))"
   }
 
-  /// What the limit on moves alone makes of it.
+  /// The minimum duration of the move, based on the rate limit alone.
   private var seconds: Int? {
     bytesPerSecond.map { (forecast.hosts.values.map(\.arriving.bytes).max() ?? 0) / $0 }
   }

@@ -1,7 +1,7 @@
 import KVCluster
 import KVCore
 
-/// How a layout is written for people.
+/// Formats a layout as text for the user.
 enum LayoutText {
   private static let header = ["HOST", "MEMBER", "WEIGHT", "ZONE", "SHARE", "ADDRESS"]
 
@@ -23,7 +23,7 @@ enum LayoutText {
     return text + wishes(report)
   }
 
-  /// What would be lost with some hosts.
+  /// Describes the values that would be lost by giving up the named hosts.
   static func loss(of names: [String], _ report: LayoutReport, _ layout: Layout) -> String {
     var counts: [String: Int] = [:]
     for number in 0..<Slot.count { counts[layout.coordinator(of: Slot(number: number)).name, default: 0] += 1 }
@@ -39,7 +39,7 @@ enum LayoutText {
     }.joined()
   }
 
-  /// What would be lost with some members where there are copies.
+  /// Describes what would be lost by giving up the members in `gone`, in a cluster that keeps several copies.
   static func lossOfCopies(_ gone: Set<Member>, _ layout: Layout) -> String {
     var (allCount, mostCount) = (0, 0)
     for number in 0..<Slot.count {
@@ -52,7 +52,7 @@ enum LayoutText {
       + "had when it was deleted will be there again\n"
   }
 
-  /// `rendezvous, 1 copy`.
+  /// Formats the placement rule and the number of copies, such as `rendezvous, 1 copy`.
   private static func terms(_ wish: DesiredMembers) -> String {
     "\(wish.rule.rawValue), \(Counted(wish.copies, "copy", "copies"))"
   }
@@ -77,7 +77,7 @@ enum LayoutText {
     return "\(tenths / 10).\(tenths % 10) %"
   }
 
-  /// Who wishes what, where that is not the same everywhere, or not what is in force.
+  /// Lists each host's desired members, if the hosts disagree with each other or with the layout.
   private static func wishes(_ report: LayoutReport) -> String {
     let wishes = Dictionary(
       grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.wish)
@@ -102,7 +102,7 @@ enum LayoutText {
   }
 }
 
-/// Rows of cells in columns.
+/// Formats rows of cells as left-aligned columns.
 enum TableText {
   static func text(_ rows: [[String]]) -> String {
     let widths = (rows.first ?? []).indices.map { column in rows.map { $0[column].count }.max() ?? 0 }

@@ -1,13 +1,14 @@
 import KVCore
 import KVHTTP
 
-/// How a listing is written.
+/// Formats a listing of keys incrementally, and keeps the totals for its end.
 struct ListingText: Sendable {
+  /// The output format of the keys.
   enum Style: Equatable, Sendable {
     case plain
     /// Percent-encoded keys.
     case encoded
-    /// The keys' own bytes, each followed by a NUL.
+    /// The raw bytes of each key, followed by a NUL.
     case null
     case json
   }
@@ -19,7 +20,7 @@ struct ListingText: Sendable {
   let isLong: Bool
   /// Whether sizes have units.
   var isForPeople = false
-  /// Whether the end says how much it was.
+  /// Whether the listing ends with the total number and size of the values.
   var hasTotal = false
   private var count = 0
   private var byteCount = 0
@@ -31,10 +32,10 @@ struct ListingText: Sendable {
     self.isLong = isLong
   }
 
-  /// What comes before the first key.
+  /// The text that precedes the first key.
   var opening: String { style == .json ? "{\"keys\":[" : "" }
 
-  /// What comes after the last.
+  /// The text that follows the last key.
   var closing: String {
     let total = "\(Quantity.values(count)), \(isForPeople ? Quantity.bytes(byteCount) : Quantity.exactBytes(byteCount))"
     return switch (style, hasTotal) {
@@ -45,7 +46,7 @@ struct ListingText: Sendable {
     }
   }
 
-  /// What is to be said beside the listing; nil if all is well.
+  /// A warning about undecided or damaged values in the listing, or nil if there were none.
   var warning: String? {
     var texts: [String] = []
     if undecidedCount > 0 {
@@ -61,7 +62,7 @@ struct ListingText: Sendable {
     return texts.isEmpty ? nil : "warning: \(texts.joined(separator: "; "))"
   }
 
-  /// What came on a page, values and groups in the order of their keys.
+  /// Formats the values and common prefixes of one page, merged in key order.
   mutating func entries(_ page: KeyListing.Part) -> [UInt8] {
     var groups = page.prefixes[...]
     var bytes: [UInt8] = []
@@ -73,7 +74,7 @@ struct ListingText: Sendable {
     return bytes
   }
 
-  /// What several keys begin with, which are not listed one by one.
+  /// Formats a common prefix, which stands for keys that are not listed individually.
   private func line(_ group: [UInt8]) -> [UInt8] {
     let figures = isLong ? String(repeating: " ", count: Self.sizeCharacters + Self.timeCharacters + 4) : ""
     let name =
@@ -81,7 +82,7 @@ struct ListingText: Sendable {
     return Array("\(figures)\(name)\n".utf8)
   }
 
-  /// A value, with what is known of it in a long listing.
+  /// Formats one value, with its details in a long listing, and adds it to the totals.
   mutating func entry(_ value: ListedValue) -> [UInt8] {
     let isFirst = count == 0
     count += 1

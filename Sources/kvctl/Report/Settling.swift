@@ -5,7 +5,8 @@ extension ClusterReport {
   /// The codes with which a host refuses this client's access key, or refuses every client.
   private static let permissionCodes: [Failure.Code] = [.accessKeyRequired, .accessKeyRejected, .permissionDenied]
 
-  /// Which host does not tell this client how it is, and why, if waiting does not change that.
+  /// A message about the first host that denies this client its status for lack of permission, which waiting will not
+  /// resolve. Nil if there is none.
   var lackOfPermission: String? {
     for entry in entries {
       guard case .down(let reason, .statusDenied, .node(let code)?) = entry.answer, Self.permissionCodes.contains(code)
@@ -15,8 +16,8 @@ extension ClusterReport {
     return nil
   }
 
-  /// Why not all copies are where they belong, or nil if they are and nothing moves. A script that replaces disks one by one
-  /// must not go on before.
+  /// The reason why not all copies are in place, or nil if they are and no values are moving. A script that replaces
+  /// disks one by one must wait until this is nil.
   var unsettled: String? {
     if let entry = entries.first(where: { $0.status?.isHealthy != true }) {
       if case .down(let reason, .certificate, _) = entry.answer { return reason }
@@ -41,7 +42,8 @@ extension ClusterReport {
     return unknownDisk(layout).map { "\($0) has another disk than the cluster knows" }
   }
 
-  /// A host that was given an empty disk, which the others are still to hear of.
+  /// Returns the name of a member whose reported disk is not the one in the layout, as when a host got an empty disk
+  /// and the others have not learned of it yet.
   private func unknownDisk(_ known: Layout) -> String? {
     let hosts = layout?.hosts ?? []
     return known.current.members.first { member in

@@ -1,9 +1,9 @@
 import KVCluster
 import KVCore
 
-/// A report on the cluster as people read it on a terminal: trouble first, then a line for each host.
+/// Formats a cluster report for a terminal: problems first, then a line for each host.
 struct StatusScreen {
-  /// The columns by importance: those that do not fit are left out.
+  /// The columns in order of importance. Trailing columns that do not fit are omitted.
   private static let header = ["HOST", "STATE", "VALUES", "SIZE", "FREE", "UPTIME", "ADDRESS", "VERSION"]
   private static let columnsMax = 80
   private static let detailsMax = 5
@@ -18,7 +18,7 @@ struct StatusScreen {
 
   var text: String { lines.map { "\($0)\n" }.joined() }
 
-  /// The same in so many lines at most: what is left out are hosts at the end, which do well.
+  /// Returns `text` truncated to `lineCount` lines. The last lines, which list the healthy hosts, are dropped first.
   func text(lines lineCount: Int) -> String {
     let all = lines
     guard all.count > lineCount else { return text }
@@ -27,7 +27,7 @@ struct StatusScreen {
 
   private var lines: [String] {
     let alarms = report.alarms
-    // What several hosts have done together is said ahead of them.
+    // The combined effect of several alarms is shown once, above them.
     let effects = alarms.compactMap(\.effect)
     let jointEffect = effects.count > 1 ? effects[0] : nil
     let trouble = alarms.flatMap { alarm in
@@ -47,7 +47,7 @@ struct StatusScreen {
       + table
   }
 
-  /// Each command stands on a line of its own and is never wrapped, so that it can be copied.
+  /// Formats a remedy. Each command gets its own line and is never wrapped, so that it can be copied.
   private func lines(of remedy: Remedy) -> [String] {
     func lines(_ sentences: String, _ command: Remedy.Command) -> [String] {
       Self.wrapped(sentences, width - 2) + ["  \(command.words.commandLine)"]
@@ -56,7 +56,7 @@ struct StatusScreen {
       + remedy.alternatives.flatMap { lines("\($0.condition) \($0.command.introduction)", $0.command) }
   }
 
-  /// The one line if nothing is wrong. It promises all copies only if `--wait` would end now.
+  /// The headline for a cluster without problems. It claims that all copies exist only if `--wait` would return now.
   private var praise: String {
     let count = report.entries.count
     let answers = count == 1 ? "the host answers" : "all \(count) hosts answer"
@@ -98,7 +98,7 @@ struct StatusScreen {
     ["  disk \(disk.number)", disk.state.words] + DiskText.figures(disk) + ["", disk.path, ""]
   }
 
-  /// Breaks a text between words so that no line is longer, unless a word is.
+  /// Wraps `text` between words, so that no line is longer than `width` unless a single word is.
   static func wrapped(_ text: String, _ width: Int) -> [String] {
     var lines: [String] = []
     for word in text.split(separator: " ") {

@@ -1,6 +1,6 @@
 import KVCore
 
-/// How a report on the cluster is written.
+/// Formats a cluster report as a plain table or as JSON.
 enum StatusText {
   private static let header = [
     "NODE", "ADDRESS", "UP", "VERSION", "VALUES", "BYTES", "FREE", "UPTIME", "PEER LIST", "HEALTH",
@@ -19,7 +19,8 @@ enum StatusText {
       }.joined()
   }
 
-  /// A line for the room that old versions take, and one for each means by which the hosts save something.
+  /// Returns lines for the space used by old versions and for the savings from compression and caches, where they
+  /// apply.
   static func savings(_ report: ClusterReport) -> [String] {
     let hosts = report.entries.compactMap(\.status)
     let sum = { (measure: (NodeStatus) -> Int) in hosts.reduce(0.0) { $0 + Double(measure($1)) } }
@@ -55,7 +56,8 @@ enum StatusText {
       }
   }
 
-  /// A line with what the cluster follows for good, if anything. Each host's time is true, so the latest counts.
+  /// Returns a line about the store that this cluster follows permanently as a second site, if any. Each host's time of
+  /// the last complete copy is valid, so the latest is shown.
   static func secondSite(_ report: ClusterReport) -> [String] {
     let hosts = report.entries.compactMap(\.status)
     guard
@@ -80,7 +82,7 @@ enum StatusText {
     ]
   }
 
-  /// One object: the nodes, as they told of themselves, and the problems.
+  /// Returns a JSON object with the status that each node reported, and the problems.
   static func json(_ report: ClusterReport) -> String {
     var object = JSONObject()
     object.add("nodes", report.entries.map(json))

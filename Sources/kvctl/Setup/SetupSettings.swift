@@ -1,12 +1,12 @@
 import KVCore
 import KVLinux
 
-/// What `kvctl init` writes, apart from the list of hosts.
+/// Generates the files that `kvctl init` writes, apart from the list of hosts.
 enum SetupSettings {
   private static let copiesWanted = 3
   private static let rootName = "root"
 
-  /// `host.conf`: what differs between hosts, and where the files lie.
+  /// Returns the contents of `host.conf`: the settings that differ between hosts, and the paths of the host's files.
   static func host(_ bundle: Bundle, _ directory: HostDirectory) -> [UInt8] {
     var lines = ["# For this host alone.", "[Node]", "Name=\(bundle.host)"] + disks(bundle.disks)
     guard bundle.files[.authority] != nil else { return [UInt8](lines: lines) }
@@ -16,12 +16,12 @@ enum SetupSettings {
     return [UInt8](lines: lines + ["PeerAuthorities=\(directory.path(of: .authority))"])
   }
 
-  /// The lines of `[Node]` for these patterns.
+  /// Returns the lines of `[Node]` that select the disks matching `patterns`.
   static func disks(_ patterns: [String]) -> [String] {
     patterns.isEmpty ? [] : patterns.map { "Disks=\($0)" } + ["DisksOnly=yes"]
   }
 
-  /// `access.conf`.
+  /// Returns the contents of `access.conf`.
   static func access(isOpen: Bool, requiresTLS: Bool) -> [UInt8] {
     let head = ["# Keep it the same on all hosts. A new host gets a copy.", "[Access]"]
     guard !isOpen else { return [UInt8](lines: head + ["Open=yes"]) }
@@ -30,8 +30,8 @@ enum SetupSettings {
     return [UInt8](lines: head + access + tls + ["", "[HTTP]", "Page=yes"])
   }
 
-  /// `names.conf` for a host with these files; nil if it would set nothing. A host with the page serves clients without a key
-  /// only under names that it knows.
+  /// Returns the contents of `names.conf` for a host with `files`, or nil if the host needs no such file. A host that
+  /// serves the web page accepts clients without an access key only under the names that it knows.
   static func names(of host: String, _ files: [HostFile: [UInt8]], _ directory: HostDirectory) throws(CommandError)
     -> [UInt8]?
   {
@@ -43,11 +43,12 @@ enum SetupSettings {
     return [UInt8](lines: [head, "[HTTP]"] + allowed + sites)
   }
 
-  /// The keys of a closed cluster: those that an earlier run has made, and the missing ones.
+  /// Returns the authority and root's access key for a closed cluster, reusing those of an earlier run and generating
+  /// the missing ones.
   static func keys(completing present: [HostFile: [UInt8]], cluster: String) throws(CommandError) -> [HostFile: [UInt8]]
   {
     var files = present.filter { HostFile.shared.contains($0.key) }
-    // Once there is a list, other hosts may trust this authority.
+    // Once the list of hosts exists, other hosts may already trust the existing authority.
     if files[.authorityKey] == nil, files[.list] == nil {
       let pair = try HostCertificate.newAuthority(named: "kvnode cluster \(cluster.prefix(8))")
       (files[.authority], files[.authorityKey]) = (pair.certificate, pair.key)
@@ -58,7 +59,7 @@ enum SetupSettings {
     return files
   }
 
-  /// A file of tokens in which root has this one.
+  /// Returns the tokens file `contents` with root's secret set to `text`.
   static func tokens(_ contents: [UInt8], withRoot text: String) -> [UInt8] {
     var lines = TextFile.lines(of: contents).map { String(decoding: $0, as: UTF8.self) }
     if lines.last == "" { lines.removeLast() }
@@ -70,7 +71,8 @@ enum SetupSettings {
     return [UInt8](lines: lines)
   }
 
-  /// Whether root's line in a file of tokens is for that `root.token`; nil if it has no such line.
+  /// Returns whether root's line in the tokens file `contents` matches `token`, the contents of `root.token`. Returns
+  /// nil if there is no line for root.
   static func isRoot(_ token: [UInt8]?, in contents: [UInt8]) -> Bool? {
     contents.settingLines.first(where: isOfRoot).map { $0 == rootLine(token?.settingLines.first ?? "") }
   }
@@ -81,12 +83,13 @@ enum SetupSettings {
     Token(name: rootName, digest: SHA256.digest(Array(text.utf8)), grants: .all).line
   }
 
-  /// Three, if there are as many places. Of the other hosts' disks it is only known that each has one.
+  /// Returns the default number of copies: three, or fewer if there are fewer disks. Each other host that stores values
+  /// is assumed to have one disk.
   static func copies(_ peers: [Peer], ownDiskCount: Int) -> Int {
     min(copiesWanted, max(1, peers.count { $0.weight > 0 } + max(ownDiskCount - 1, 0)))
   }
 
-  /// What so many copies mean for a failure; nil if any one host may fail.
+  /// Returns a warning about the failures that `copies` cannot tolerate, or nil if any one host may fail.
   static func caution(copies: Int, _ peers: [Peer]) -> String? {
     let command = ["kvctl", "init"] + peers.map(ClusterList.line) + ["--copies", "\(copiesWanted)", "--ssh"]
     let more =

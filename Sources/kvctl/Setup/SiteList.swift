@@ -2,22 +2,25 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The text of `sites.pem`: certificates for clients, each with its key. Any host may change it. Of two entries for one site the
-/// later counts, so all hosts come to the same list in whatever order they hear of the changes.
+/// The contents of `sites.pem`: the certificates presented to clients, each with its private key.
+///
+/// Any host may change the list. Of two entries for one site the later wins, so all hosts converge regardless of the
+/// order in which they receive the changes.
 struct SiteList: Equatable {
+  /// A site's certificate, or a tombstone if it was removed.
   private struct Entry: Equatable {
     let changedAtSeconds: Int
-    /// Empty once it is removed.
+    /// The certificate and its key in PEM, or empty if the entry is a tombstone.
     var lines: [String] = []
 
-    /// Nil once it is removed.
+    /// Nil if the entry is a tombstone.
     var chain: CertificateChain? { try? CertificateChain([UInt8](lines: lines), named: "") }
   }
 
   private static let opening = "# Site "
   private static let bytesMax = 512 << 10
 
-  /// By `key(for:)`. Releases before 0.11.0 used the first name in the certificate.
+  /// The entries, keyed by `key(for:)`. Releases before 0.11.0 used the first name in the certificate as the key.
   private var entries: [String: Entry] = [:]
 
   init(_ contents: [UInt8]?) {
@@ -40,7 +43,7 @@ struct SiteList: Equatable {
 
   var certificates: [CertificateChain] { entries.sorted { $0.key < $1.key }.compactMap(\.value.chain) }
 
-  /// Whether it has a certificate for exactly the same names.
+  /// Returns whether the list has a certificate for exactly the same names as `chain`.
   func isRenewed(by chain: CertificateChain) -> Bool {
     certificates.contains { Set($0.domainNames) == Set(chain.domainNames) }
   }
@@ -53,7 +56,7 @@ struct SiteList: Equatable {
     return list
   }
 
-  /// Adds a certificate. It replaces only those whose names it covers.
+  /// Adds a certificate, and removes the existing certificates whose names it fully covers.
   mutating func add(_ chain: CertificateChain, atSeconds now: Int) throws(CommandError) {
     guard !chain.domainNames.isEmpty else {
       throw CommandError(.failure, "the certificate has no DNS name, by which clients would ask for it")
@@ -72,7 +75,8 @@ struct SiteList: Equatable {
     }
   }
 
-  /// Removes the certificate that has exactly these names, or else the only one that begins with them or has them.
+  /// Removes the certificate that has exactly `names` or, failing that, the only one whose names start with or include
+  /// them.
   mutating func remove(_ names: [String], atSeconds now: Int) throws(CommandError) {
     let all = entries.compactMapValues { $0.chain?.domainNames }.sorted { $0.key < $1.key }
     let matches: [([String]) -> Bool] = [
@@ -91,12 +95,13 @@ struct SiteList: Equatable {
     remove(key: found[0].key, atSeconds: now)
   }
 
-  /// The key depends on all names, so that certificates which only share their first name have entries of their own.
+  /// Returns the key of an entry. It depends on all names, so that certificates that share only their first name get
+  /// separate entries.
   private static func key(for names: [String]) -> String {
     "\(names.min() ?? "")/\(Hexadecimal.digits(SHA256.digest([UInt8](lines: Set(names).sorted()))).prefix(16))"
   }
 
-  /// The time rises even if the clock was set back.
+  /// Replaces an entry with a tombstone. The entry's timestamp increases even if the clock was set back.
   private mutating func remove(key name: String, atSeconds now: Int) {
     entries[name] = Entry(changedAtSeconds: max(now, (entries[name]?.changedAtSeconds ?? 0) + 1))
   }

@@ -1,23 +1,26 @@
 import KVCore
 import KVLinux
 
-/// The steps by which `kvctl init` takes over a cluster that was made by hand. Each is complete on all hosts before the next
-/// begins, so the hosts always accept each other. None goes back, so all can be repeated.
+/// The steps by which `kvctl init` takes over a cluster that was configured by hand. Each step completes on all hosts
+/// before the next begins, so the hosts always accept each other. No step undoes a later one, so all can be repeated.
 struct TakeOver {
+  /// One step of a take-over. The steps run in the order of the cases.
   enum Step: String, Sendable, CaseIterable {
-    /// The list moves to `cluster.conf`, and the hosts trust the new authority beside theirs.
+    /// The list of hosts moves to `cluster.conf`, and the hosts trust the new authority in addition to their old ones.
     case trust
-    /// They show certificates from it.
+    /// The hosts present certificates from the new authority.
     case certify
-    /// They encrypt what they send each other.
+    /// The hosts encrypt their traffic to each other.
     case encrypt
-    /// They require that, and keys of clients. They accept requests that are not signed with `Secret=`.
+    /// The hosts require TLS from each other and access keys from clients. They start accepting peer requests that are
+    /// not signed with `Secret=`.
     case close
-    /// They give up the earlier authorities, `Secret=` and `AllowedPeers=`.
+    /// The hosts drop the old authorities, `Secret=` and `AllowedPeers=`.
     case finish
-    /// They take the disks of `--disks`. All do so before the copies rise, or these would fill the system's disks.
+    /// The hosts start using the disks of `--disks`. All hosts do so before the number of copies rises, or the new
+    /// copies would fill the system disks.
     case addDisks = "add-disks"
-    /// They get the list with more copies.
+    /// The hosts receive the list with the higher number of copies.
     case addCopies = "add-copies"
 
     /// The steps that follow `trust` unless the cluster stays open.
@@ -25,14 +28,14 @@ struct TakeOver {
   }
 
   let ownName: String
-  /// This host's come first in each step: it keeps the keys for a second run.
+  /// The deliveries of each step. This host's comes first, so that the generated secrets are saved for a second run.
   let steps: [[Rollout.Delivery]]
-  /// What clients will notice, for people.
+  /// A description for the user of the changes that clients will notice.
   let consequences: [String]
-  /// Whether the cluster gets disks or copies.
+  /// Whether the cluster gains disks or copies.
   let movesValues: Bool
 
-  /// Without an `authority`, a new one is made.
+  /// Plans the steps. If `authority` is nil, a new one is generated.
   init(_ wish: Founding.Wish, authority: CertificateAuthority.Pair?, in directory: HostDirectory) throws(CommandError) {
     let (found, current) = (try directory.read(), try directory.configuration())
     let peers = try Self.peers(wish, current)
@@ -43,7 +46,7 @@ struct TakeOver {
       ?? ClusterList(peers: peers, copies: current.cluster.copies, placement: current.cluster.placement)
     var files = wish.isOpen ? [:] : try Self.keys(wish, authority, present, rootToken: found[.rootToken], cluster)
     files[.list] = list.bytes
-    // Its clients have no keys, and so must be changed in any case.
+    // The clients of such a cluster have no access keys, so they must be reconfigured in any case.
     let getsUsualAccess = !wish.disks.isEmpty && !wish.isOpen && !current.access.hasTokens
     if getsUsualAccess { files[.accessSettings] = SetupSettings.access(isOpen: false, requiresTLS: false) }
     let growth = try Growth(wish, peers, current)
@@ -68,14 +71,15 @@ struct TakeOver {
       + (forClients + forMonitors).map { "- \($0)" }
   }
 
-  /// What `--disks` and `--copies` make of the cluster. With disks it becomes like a new one, since all values move in any case.
+  /// The changes that `--disks` and `--copies` make to the cluster. With `--disks`, the cluster also gets the defaults
+  /// of a new one, since all values move in any case.
   private struct Growth {
     let copies: Int
-    /// Nil if it stays as it is.
+    /// Nil if the placement rule does not change.
     let placement: PlacementRule?
     let summary: String
 
-    /// Nil if neither option is given.
+    /// Returns nil if neither option is given.
     init?(_ wish: Founding.Wish, _ peers: [Peer], _ current: Configuration) throws(CommandError) {
       guard !wish.disks.isEmpty || wish.copies != nil else { return nil }
       copies = wish.copies ?? max(current.cluster.copies, wish.usualCopies(for: peers, current))
@@ -94,7 +98,8 @@ struct TakeOver {
     }
   }
 
-  /// The authority, root's token and the further names: those of an earlier run, or new ones.
+  /// Returns the authority, root's access key and the additional certificate names, reusing those of an earlier run if
+  /// there are any.
   private static func keys(
     _ wish: Founding.Wish, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]], rootToken: [UInt8]?,
     _ cluster: String

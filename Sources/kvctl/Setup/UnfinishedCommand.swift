@@ -12,12 +12,13 @@ struct UnfinishedCommand: Equatable, Sendable {
   /// The host on which the command was typed, and its working directory.
   let host: String
   let workingDirectory: String
-  /// The words after `kvctl`.
+  /// The arguments after `kvctl`.
   let arguments: [String]
 
   private var isRestore: Bool { Invocation.command(in: arguments) == RestoreCommand._commandName }
 
-  /// The command of this process. A restore destroys data, so its repetition must ask for confirmation.
+  /// Returns the command of this process. `--yes` is dropped from a restore, which destroys data and must ask for
+  /// confirmation when it is repeated.
   static func current(on host: String) -> UnfinishedCommand {
     let arguments = Array(CommandLine.arguments.dropFirst())
     let isRestore = Invocation.command(in: arguments) == RestoreCommand._commandName
@@ -36,16 +37,18 @@ struct UnfinishedCommand: Equatable, Sendable {
     try HostDirectory.write([UInt8](lines: [line]), as: Self.name, in: directory.keys, for: .root)
   }
 
-  /// If the file cannot be removed, the status only advises a repetition that finds nothing to do.
+  /// Removes the record. A failure is ignored, because the status then only suggests repeating a command that has
+  /// nothing left to do.
   static func forget(in directory: HostDirectory) { try? Process.remove("\(directory.keys)/\(name)") }
 
-  /// The problem for the status; nil if no command is unfinished.
+  /// Returns the problem that `kvctl status` reports, or nil if no command is unfinished.
   static func problem(in directory: HostDirectory, dataDirectory: String) -> Problem? {
     let path = "\(directory.keys)/\(name)"
     guard let line = try? File(path: path).contents(bytesMax: bytesMax).settingLines.first,
       let command = UnfinishedCommand(line: line), let recorded = try? File.status(ofPath: path)
     else { return nil }
-    // A running node writes to `staging/`. If it has run since, the administrator has given the restore up.
+    // A running node writes to `staging/`. If the node has run since the record was written, the administrator has
+    // abandoned the restore.
     let staging = try? File.status(ofPath: "\(dataDirectory)/\(StoreName.staging)")
     if command.isRestore, staging?.modifiedAtNanoseconds ?? 0 > recorded.modifiedAtNanoseconds { return nil }
     return Problem(
@@ -56,7 +59,7 @@ struct UnfinishedCommand: Equatable, Sendable {
 }
 
 extension UnfinishedCommand {
-  /// Nil if it is damaged, or has characters that a terminal would not show as they are.
+  /// Parses a record. Returns nil if it is damaged or contains unprintable characters.
   init?(line: String) {
     let encoded = line.split(separator: " ", omittingEmptySubsequences: false)
     let words = encoded.compactMap { try? PercentCoding.decode($0.utf8.span) }.map {

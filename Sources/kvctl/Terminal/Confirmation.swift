@@ -1,8 +1,9 @@
 import KVLinux
 
-/// A question that a person answers at the terminal.
+/// Asks the user for confirmation at the terminal.
 enum Confirmation {
-  /// Says what a change of the rules would destroy. If it `asks`, it throws unless the answer is yes.
+  /// Prints `loss`, which describes what a change to the rules would destroy. If `asks` is true, throws unless the user
+  /// confirms.
   static func announce(_ loss: String, asks: Bool, _ question: String, orElse refusal: String) throws(CommandError) {
     guard asks else { return Process.writeError("kvctl: \(loss)\n") }
     guard Terminal.isStandardInput else {
@@ -11,7 +12,8 @@ enum Confirmation {
     try ask("\(loss). \(question)", orElse: refusal)
   }
 
-  /// Throws unless the answer is yes. `refusal` says what was not done.
+  /// Asks `question`, and throws unless the user answers yes. `refusal` is the error message, which says what was not
+  /// done.
   static func ask(_ question: String, orElse refusal: String) throws(CommandError) {
     Process.writeError("\(question) [y/N] ")
     guard let answer = readLine(), ["y", "yes"].contains(answer.lowercased()) else {

@@ -1,33 +1,34 @@
 import KVCore
 import KVLinux
 
-/// Shows on standard error how far a transfer is, where that is a terminal. It belongs to one task.
+/// Shows the progress of a transfer on standard error, if that is a terminal. An instance must be used by one task at a
+/// time.
 final class ProgressBar {
   private static let period = Duration.milliseconds(100)
   /// Carriage return, then "erase to the end of the line" (ECMA-48 EL).
   private static let lineStart = "\r\u{1B}[K"
 
-  /// How many bytes there will be, where that is known.
+  /// The expected total number of bytes, if known.
   var totalBytes: Int?
   private let isShown: Bool
-  /// What moves.
+  /// The text that describes the transfer.
   var label: String
-  /// How many there are.
+  /// The number of bytes transferred so far.
   private(set) var doneBytes = 0
   private var start = Instant.now
   private var shownAt: Instant?
   private var meter = RateMeter()
 
-  /// No bar at all.
+  /// A bar that is never shown.
   static var none: ProgressBar { ProgressBar("", isWanted: false) }
 
-  /// A bar that is not shown until something has moved for a moment.
+  /// Creates a bar that appears only after the transfer has run for a moment.
   init(_ label: String, isWanted: Bool) {
     self.label = label
     isShown = isWanted && Terminal.isStandardError
   }
 
-  /// Begins another piece of work, part of which may be done already.
+  /// Restarts the bar for another transfer, of which `doneBytes` may already be done.
   func begin(_ label: String, totalBytes: Int? = nil, doneBytes: Int = 0) {
     self.label = label
     self.totalBytes = totalBytes
@@ -37,7 +38,7 @@ final class ProgressBar {
     meter.record(bytes: doneBytes, atSeconds: 0)
   }
 
-  /// Counts bytes, and shows the line if the last time is long enough ago.
+  /// Adds `byteCount` to the progress, and redraws the line at most once per `period`.
   func moved(_ byteCount: Int) {
     doneBytes += byteCount
     guard isShown else { return }
@@ -50,21 +51,21 @@ final class ProgressBar {
     Process.writeError(Self.lineStart + line.text(columns: Terminal.columns))
   }
 
-  /// Takes the line away.
+  /// Erases the line.
   func end() {
     if isShown, shownAt != nil { Process.writeError(Self.lineStart) }
     shownAt = nil
   }
 }
 
-/// How fast bytes move, by what moved in the last seconds. Times are seconds since some start.
+/// Measures the transfer rate over the last few seconds. Times are in seconds since an arbitrary start.
 struct RateMeter {
   private static let windowSeconds = 5.0
   private static let samplesMax = 64
 
   private var samples: [(seconds: Double, bytes: Int)] = []
 
-  /// Takes note of how many bytes have moved so far.
+  /// Records the total number of bytes transferred so far.
   mutating func record(bytes: Int, atSeconds seconds: Double) {
     samples.append((seconds, bytes))
     let isOld = { (sample: (seconds: Double, bytes: Int)) in seconds - sample.seconds > Self.windowSeconds }
@@ -72,30 +73,31 @@ struct RateMeter {
     while samples.count > 2, isOld(samples[1]) || samples.count > Self.samplesMax { samples.removeFirst() }
   }
 
-  /// Bytes a second, or nil while there is nothing to measure.
+  /// The rate in bytes per second, or nil until two samples span some time.
   var bytesPerSecond: Double? {
     guard let first = samples.first, let last = samples.last, last.seconds > first.seconds else { return nil }
     return Double(last.bytes - first.bytes) / (last.seconds - first.seconds)
   }
 }
 
-/// A progress bar as one line of text: what, how far, how fast and how much longer.
+/// Formats a progress bar as one line: the label, the progress, the rate and the remaining time.
 struct ProgressLine {
   private static let barCharactersMin = 10
   private static let barCharactersMax = 40
 
   let label: String
   let doneBytes: Int
-  /// nil if the end is not known.
+  /// Nil if the total is unknown.
   let totalBytes: Int?
   let bytesPerSecond: Double?
 
-  /// The line for a terminal of so many columns; it never fills the last one, which would make some wrap.
+  /// Returns the line for a terminal that is `columns` wide. The last column stays empty, because some terminals wrap
+  /// when it is filled.
   func text(columns: Int) -> String {
     let room = max(columns - 1, 1)
     let figures = figures
     guard let share else { return Self.cut("\(label)  \(figures)", room) }
-    // The label gives way first, then the bar.
+    // If space is short, the label is shortened or dropped first, then the bar.
     let labelRoom = room - figures.count - Self.barCharactersMin - 6
     let label = labelRoom >= 8 ? Self.cut(label, labelRoom) + "  " : ""
     let barRoom = room - label.count - figures.count - 4

@@ -1,6 +1,6 @@
 import KVLinux
 
-/// What a command prints. It fails if the other end does not take it, unlike a plain `print`.
+/// Writes a command's output. Unlike `print`, it throws if the write fails.
 struct StandardOutput: ~Copyable {
   private let file: File
 
