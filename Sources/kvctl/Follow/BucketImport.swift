@@ -2,20 +2,22 @@ import KVCore
 import KVFollow
 import KVLinux
 
-/// The work by a `BucketPlan`: pass after pass, until one finds nothing to change. That one is the comparison.
+/// Carries out a `BucketPlan` by running passes until one finds nothing to change. That last pass serves as the final
+/// comparison of both stores.
 struct BucketImport {
-  /// After so many passes that have all changed something, the source's writers are taken to be still at work.
+  /// If this many passes have all made changes, the source is assumed to be still receiving writes.
   private static let passesMax = 4
 
   private let plan: BucketPlan
-  /// What the last pass has found, with the changes of all passes.
+  /// The findings of the last pass, with the changes of all passes added up.
   private var total = ImportTally()
 
   init(_ plan: BucketPlan) { self.plan = plan }
 
   private var order: ImportOrder { plan.order }
 
-  /// Returns the comparison. Only then can other clients write there again.
+  /// Runs the import and returns the final comparison. Other clients cannot write to the prefix until the import has
+  /// succeeded.
   mutating func run(verifies: Bool) async throws(CommandError) -> ImportTally {
     let target = TargetBucket(order: order)
     try await target.beginFollowing()

@@ -3,20 +3,20 @@ import KVFollow
 import KVHTTP
 import KVS3
 
-/// What the import of a bucket, or of a prefix in one, would do.
+/// The changes that importing a bucket, or a prefix within a bucket, would make.
 struct BucketPlan: Sendable {
   let order: ImportOrder
   let survey: ImportTally
-  /// The source's.
+  /// The settings of the source bucket.
   let settings: BucketSettings
   let changes: (made: [BucketSettings.Kind], differing: [BucketSettings.Kind])
   let createsBucket: Bool
   let hasWork: Bool
-  /// Whether a second site would have to do without them.
+  /// Whether the source provides no slot digests, so that a follower would have to compare full listings.
   private var lacksDigests = false
   let named = KeyWork.NamedKeys()
 
-  /// Looks at both stores, and changes nothing.
+  /// Builds the plan by comparing both stores, without changing either.
   init(_ wanted: ImportOrder) async throws(CommandError) {
     var order = wanted
     let (bucket, connections) = (order.listing.bucket, ConnectionCache(order.nodes))
@@ -46,7 +46,8 @@ struct BucketPlan: Sendable {
       try await order.source.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections) == nil
   }
 
-  /// That of `--keep`, which is 0 without it; else that of the rule that is there; else the default.
+  /// Returns how long old versions are kept: `wanted` (from `--keep`, or 0 without that option), else the period of the
+  /// existing rule, else the default. Throws if `wanted` would shorten the existing period.
   private static func keepSeconds(wanted: Int, _ order: ImportOrder) throws(CommandError) -> Int {
     let present = order.rules?.seconds[order.prefix]
     guard wanted > 0 else { return present ?? Follow.keepDaysDefault * 86_400 }

@@ -5,28 +5,30 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// What all the work on one prefix has in common.
+/// The settings and resources shared by all work on importing or following one prefix.
 struct ImportOrder: Sendable {
-  /// All keys that are to be imported. Whether they have versions is found out first.
+  /// The listing request that selects all keys to import. Its `isOfVersions` is set once the source's versioning is
+  /// known.
   var listing: SourceListRequest
   var source: SourceStore
   let nodes: Nodes
   let rate: RateLimit
   let taskCount: Int
-  /// Whether ETags that look like digests are taken for such.
+  /// Whether ETags that look like digests are used to verify the bytes.
   let verifiesTags: Bool
   let showsProgress: Bool
 
-  /// This cluster's, before the import or the pass.
+  /// This cluster's rules, as read before the import or the current pass.
   var rules: PrefixRules?
-  /// Nil for an import. The rules may keep some keys for longer.
+  /// The follower's retention policy, or nil for a one-time import. The rules may keep the versions of some keys for
+  /// longer.
   var policy: SitePolicy?
-  /// Only a running follower has these.
+  /// Set only in a running follower, as is `deletionGuard`.
   var missing: MissingVersions?
   var deletionGuard: DeletionGuard?
 
   var prefix: [UInt8] { listing.wholePrefix }
-  /// The ETags of parts are computed on these threads.
+  /// The number of threads, which compute the ETags of multipart objects.
   var threadCount: Int { min(taskCount, 4) }
   var name: String { PrintableText.escape(prefix) }
 
@@ -38,7 +40,7 @@ struct ImportOrder: Sendable {
   }
 }
 
-/// The source and this cluster, over the connections of one task.
+/// Access to the source store and to this cluster for the import logic of KVFollow, over the connections of one task.
 struct ClusterSites: SlotSites {
   var order: ImportOrder
   let connections: ConnectionCache
@@ -86,12 +88,13 @@ struct ClusterSites: SlotSites {
     let (bucket, isOfVersions) = (order.listing.bucket, order.listing.isOfVersions)
     var request = SourceListRequest(
       bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), isOfVersions: isOfVersions)
-    // Longer keys follow, and are not wanted.
+    // The listing continues with longer keys, which are not needed, so keep the page small.
     request.limit = isOfVersions ? 200 : 1
     return try await HistoryReader(nextPage: SourceListing(request, order.source, connections).next).take(key)
   }
 
-  /// By GET, since a HEAD cannot tell a missing key from a missing bucket or a proxy's own 404.
+  /// Returns whether the source confirms that it has no such key. Uses GET, because a HEAD response cannot distinguish
+  /// a missing key from a missing bucket or a proxy's own 404.
   func sourceLacks(_ key: [UInt8]) async throws(CommandError) -> Bool {
     let (source, subject) = (order.source, "GET \(PrintableText.escape(key))")
     return try await source.retrying { () async throws(CommandError) in
@@ -107,7 +110,7 @@ struct ClusterSites: SlotSites {
     try await head(of: try Self.key(key), nil).flatMap { try? ValueFields($0) }?.importMark
   }
 
-  /// The fields of a version here; nil if it is gone.
+  /// Returns the header fields of a version in this cluster, or nil if the version no longer exists.
   func head(of key: Key, _ version: VersionName?) async throws(CommandError) -> HTTPFields? {
     try await connections.with(order.nodes.candidates(for: key), subject: "HEAD \(key)") {
       connection async throws(CommandError) in
@@ -153,25 +156,26 @@ struct ClusterSites: SlotSites {
       }
       _ = try await connection.receiveText(answer, method: "DELETE", bytesMax: PeerProtocol.errorTextBytesMax)
     }
-    // It was the key's last, so no listing will lead here again.
+    // The key's last version is gone, so no listing will visit the key again. Drop its record of missing versions.
     if version.isCurrent { _ = missingSince([], of: version.key) }
     tally.update { $0.removedCount += 1 }
   }
 
-  /// Reads the answer to a write. False if its condition does not hold.
+  /// Reads the response to a write. Returns false if the write's precondition failed.
   func isMade(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection) async throws(CommandError)
     -> Bool
   {
     guard (200...299).contains(answer.status) || answer.status == 412 else {
       let error = try await connection.failure(answer, method: method)
       if answer.status == 507, order.policy != nil {
-        // A second site goes on with the removals that make room.
+        // A follower continues the pass, because its removals free space.
         tally.update { $0.lackOfRoom = error }
       } else if [401, 403, 409, 507].contains(answer.status) {
-        // The access key is revoked, the rule removed, or the disks are full: no other key would fare better.
+        // The access key is revoked, the rule removed, or the disks are full, so all other keys would fail too.
         report.end(with: error)
       }
-      // A disk that fails is taken out of service, and a host gives up a body for which it has waited too long.
+      // These are worth a retry: a failing disk is taken out of service (500), and a host abandons a body that stalled
+      // (408).
       throw [408, 500].contains(answer.status) ? CommandError(.unreachable, error.message) : error
     }
     _ = try await connection.receiveText(answer, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
@@ -188,7 +192,7 @@ struct ClusterSites: SlotSites {
 }
 
 extension VersionListing {
-  /// The same listing for a follower.
+  /// A reader that returns this listing's versions key by key, in the form that a follower compares.
   var reader: HistoryReader<TargetVersion, CommandError> {
     HistoryReader { () async throws(CommandError) in try await self.next()?.map(TargetVersion.init) }
   }

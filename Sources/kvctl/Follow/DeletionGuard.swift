@@ -2,13 +2,15 @@ import KVCore
 import KVFollow
 import Synchronization
 
-/// Has a follower hold its old versions before it makes the deletion that is one too many, so that no kill loses the alarm.
+/// Detects mass deletions at the source. Before the deletion that exceeds the threshold is copied, the guard durably
+/// pauses the removal of old versions, so that the alarm survives if the follower is killed.
 final class DeletionGuard: Sendable {
+  /// The counters from which a mass deletion is detected.
   private struct State {
     var watch = DeletionWatch()
     /// How many values the source has, as far as is known.
     var valueCount: Int
-    /// How many deletions the user has seen in the plan, and are still to come.
+    /// The number of deletions that the user confirmed in the plan and that have not been made yet.
     var confirmedCount: Int
     var isHolding = false
   }
@@ -24,7 +26,8 @@ final class DeletionGuard: Sendable {
     state = Mutex(State(valueCount: numbers[2], confirmedCount: numbers[1]))
   }
 
-  /// What `init` reads.
+  /// Returns the contents of the `confirmed` file, which `init` reads: the time, the planned deletions and the source's
+  /// value count.
   static func confirmation(of survey: ImportTally) -> [String] {
     [
       "\(Moment.now.milliseconds)", "\(survey.deletedCount + survey.copied.markerCount)",
@@ -32,7 +35,8 @@ final class DeletionGuard: Sendable {
     ]
   }
 
-  /// Takes what a pass has proven. Until one has ended since the plan, the plan's figures are the better ones.
+  /// Updates the source's value count from a completed pass. The plan's figures are kept until a pass that started
+  /// after the plan has completed.
   func note(valueCount: Int, completeUpTo time: Moment?) {
     guard let time, time >= confirmedAt else { return }
     state.withLock { ($0.valueCount, $0.confirmedCount) = (valueCount > 0 ? valueCount : $0.valueCount, 0) }

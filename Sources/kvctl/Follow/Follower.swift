@@ -3,32 +3,34 @@ import KVFollow
 import KVHTTP
 import KVLinux
 
-/// Follows one prefix for good: pass after pass, until its rule is gone. It belongs to one task.
+/// Follows one prefix of a source store, running pass after pass until the prefix's rule is removed. An instance must
+/// be used by only one task.
 final class Follower {
   private static let pause = Duration.seconds(1)
   private static let pauseAfterFailure = Duration.seconds(5)
-  /// A store without digests is left alone for as long as a pass has taken, within these bounds.
+  /// The bounds of the pause between passes over a source without digests. Within them, the pause is as long as the
+  /// last pass took.
   private static let listingPauses = (min: Duration.seconds(10), max: Duration.seconds(300))
   /// How often this host's configuration and the source's versioning are read again.
   private static let refreshPeriod = Duration.seconds(60)
 
   private let directory: FollowerDirectory
   private let reporter: ProgressReporter
-  /// Nil if many deletions are usual.
+  /// Nil if mass deletions are expected and therefore not watched.
   private let deletionGuard: DeletionGuard?
   private let load: () throws(CommandError) -> ImportOrder
   private let named = KeyWork.NamedKeys()
   private var order: ImportOrder
   private var connections: ConnectionCache
-  /// Nil until the source has been asked for its settings.
+  /// The time of the next refresh, or nil until the source's settings have been read.
   private var nextRefresh: Instant?
   private var notes: (terms: String, notes: SlotNotes)?
   private var completeUpTo: Moment?
-  /// Whether the cluster's report of its predecessors has been read.
+  /// Whether the progress that earlier followers reported to the cluster has been read.
   private var hasBegun = false
-  /// How many values the last whole listing of the source has had.
+  /// The number of values in the last complete listing of the source.
   private var listedValueCount = 0
-  /// The entries of slots since the last line of the log.
+  /// The number of entries in slot listings since the last log line.
   private var listedCount = 0
   private var failure: String?
 
@@ -43,7 +45,7 @@ final class Follower {
     deletionGuard = watchesDeletions ? try DeletionGuard(in: directory) : nil
   }
 
-  /// Returns when the prefix follows that source no more.
+  /// Runs passes, and returns when the prefix no longer follows this source.
   func run() async throws(CommandError) {
     while true {
       let pause: Duration
@@ -57,13 +59,13 @@ final class Follower {
       }
       _ = await IOExecutor.current.wait(until: .after(pause))
     }
-    // So that no access key is left behind.
+    // Remove all files, so that no access key is left behind.
     for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
     try CommandError.naming(directory.missing.path) { () throws(SystemError) in try directory.missing.forgetAll() }
     Process.writeOutput("\(order.name) follows \(order.source.address) no more (kvctl history)\n")
   }
 
-  /// One pass. Returns the pause until the next; nil if the rule is gone.
+  /// Runs one pass. Returns the pause before the next pass, or nil if the rule has been removed.
   private func step() async throws(CommandError) -> Duration? {
     let isRefreshed = nextRefresh.map { Instant.now >= $0 } ?? true
     if isRefreshed { try reload() }
@@ -79,7 +81,7 @@ final class Follower {
     (order.rules, order.policy) = (rules, try policy(by: rules, isHolding: isHolding))
     if isRefreshed { try await refreshSettings() }
     let hasDigests = try await pass()
-    // By the earlier of the two clocks.
+    // Use the earlier of this host's clock and the cluster's.
     let proven = min(start, rules.now)
     completeUpTo = proven
     reporter.update { $0.completeMilliseconds = proven.milliseconds }
@@ -92,7 +94,8 @@ final class Follower {
     (connections, nextRefresh) = (ConnectionCache(order.nodes), nil)
   }
 
-  /// A hold outlasts the follower that has begun it.
+  /// Returns whether the removal of old versions is paused. The hold is recorded both in a file and in the cluster, so
+  /// it outlasts the follower that started it.
   private func isHolding(_ rule: PrefixRules.Followed) throws(CommandError) -> Bool {
     if try directory.read(.holding) != nil { return true }
     if rule.isHolding { try directory.write(.holding, []) }
@@ -109,7 +112,8 @@ final class Follower {
     return policy
   }
 
-  /// Only what versions need is taken over. A thief at the source must not make the copy public, let it expire, or lock later writes.
+  /// Copies only the bucket settings that versions need. An attacker at the source must not be able to make the copy
+  /// public, let it expire, or lock later writes.
   private func refreshSettings() async throws(CommandError) {
     let (bucket, target) = (order.listing.bucket, TargetBucket(order: order))
     try await order.source.greet(
@@ -120,14 +124,15 @@ final class Follower {
     (order.listing.isOfVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
   }
 
-  /// The next pass asks again anyway.
+  /// The source with a single retry, which suffices because the next pass repeats the request anyway.
   private var impatientSource: SourceStore {
     var source = order.source
     source.retries = Retries(retriesMax: 1)
     return source
   }
 
-  /// Fails unless all is here that the source had when it began. Returns whether the source tells digests.
+  /// Runs a pass, and throws unless this cluster then has everything that the source had at the start. Returns whether
+  /// the source provides digests.
   private func pass() async throws(CommandError) -> Bool {
     let digests = try await impatientSource.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections)
     order.policy?.seesDetails = digests != nil

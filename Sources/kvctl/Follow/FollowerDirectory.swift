@@ -5,25 +5,26 @@ import KVLinux
 
 /// The files of one follower. docs/internals/following.md describes them.
 struct FollowerDirectory: Sendable {
+  /// The names of the files in the directory.
   enum Name: String, CaseIterable {
-    /// The arguments of `kvctl follow`, a line each, percent-encoded. It is written last and removed first.
+    /// The arguments of `kvctl follow`, one per line, percent-encoded. This file is written last and removed first.
     case order
-    /// Copies, since the service cannot read users' files.
+    /// Copies of the source's access key and certificate authorities, because the service cannot read users' files.
     case key, authorities
-    /// When the user has confirmed a plan, with how many deletions and values.
+    /// The time at which the user confirmed a plan, and the plan's numbers of deletions and values.
     case confirmed
-    /// There while no old version may be removed.
+    /// Exists while the removal of old versions is paused.
     case holding
     case notes
   }
 
-  /// As kvnode-follow@.service has it.
+  /// The default parent directory, which must match kvnode-follow@.service.
   static let standardParent = "/var/lib/kvnode-follow"
   private static let bytesMax = 1 << 20
 
   let path: String
 
-  /// The name of a prefix's directory, and of its service.
+  /// Returns the name of a prefix's directory, which is also the instance name of its service.
   static func name(of listing: SourceListRequest) -> String {
     listing.bucket
       + (listing.prefix.isEmpty ? "" : "_\(Hexadecimal.digits(Array(SHA256.digest(listing.prefix).prefix(4))))")
@@ -33,7 +34,7 @@ struct FollowerDirectory: Sendable {
 
   var missing: MissingVersions { MissingVersions(path: "\(path)/missing") }
 
-  /// Keeps other followers out while the result lives.
+  /// Locks the directory against other followers for as long as the returned file stays open.
   func lock() throws(CommandError) -> File {
     let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
     guard try CommandError.naming(path, { () throws(SystemError) in try file.lock() }) else {
@@ -48,7 +49,7 @@ struct FollowerDirectory: Sendable {
     }
   }
 
-  /// Durably. Nil removes it.
+  /// Writes a file durably, or removes it if `contents` is nil.
   func write(_ name: Name, _ contents: [UInt8]?) throws(CommandError) {
     if let contents { return try HostDirectory.write(contents, as: name.rawValue, in: path, for: .root) }
     try CommandError.naming(path(of: name)) { () throws(SystemError) in
@@ -71,7 +72,8 @@ struct FollowerDirectory: Sendable {
     }
   }
 
-  /// Notes are a cache, so nothing is synced, and a failure only costs listings after the next start.
+  /// Saves the notes of one group. Notes are a cache, so nothing is synced, and a failure only causes extra listings
+  /// after the next start.
   func save(_ notes: SlotNotes, ofGroup group: Int) {
     let bytes = notes.bytes(ofGroup: group)
     try? bytes.withBytes { span throws(SystemError) in

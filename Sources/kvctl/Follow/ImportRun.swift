@@ -1,14 +1,14 @@
 import KVCore
 import KVLinux
 
-/// One run of `kvctl follow`: the plans of all buckets, one question, and then one bucket after the other. A bucket that fails
-/// does not hold up the others.
+/// One run of `kvctl follow`, which plans all buckets, asks for confirmation once, and then processes the buckets in
+/// turn. A bucket that fails does not hold up the others.
 struct ImportRun: Sendable {
   let nodes: Nodes
   let asks: Bool
   let isDryRun: Bool
   let verifies: Bool
-  /// Nil for an import.
+  /// The setup of the followers, or nil for a one-time import.
   let site: SiteSetup?
 
   func run(_ orders: [ImportOrder]) async throws(CommandError) {
@@ -51,7 +51,7 @@ struct ImportRun: Sendable {
     try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.order)
   }
 
-  /// Throws unless all is there.
+  /// Prints the result of an import, or throws if some keys could not be imported.
   private static func conclude(_ comparison: ImportTally, _ order: ImportOrder) throws(CommandError) {
     guard comparison.leftCount > 0 else {
       return try StandardOutput().write("\(order.name): all is there: \(comparison.sourceText)\n")
@@ -61,7 +61,8 @@ struct ImportRun: Sendable {
       "\(order.name): all is there but \(Counted(comparison.leftCount, "key")), named above; clients can write there")
   }
 
-  /// It only warns: a copy may replace a value, and so need no room.
+  /// Warns if the import may exceed a quota. This is not an error, because a copy may replace a value and so need no
+  /// additional space.
   private static func checkSizes(for plans: [BucketPlan]) throws(CommandError) {
     var forecast = SizeForecast(plans.last?.order.rules?.sizes ?? [])
     for plan in plans where plan.survey.copied.valueCount > 0 {

@@ -2,9 +2,9 @@ import KVCore
 import KVFollow
 import Synchronization
 
-/// What one pass over the keys has found and done.
+/// The findings and changes of one pass over the keys.
 struct ImportTally: Sendable {
-  /// Some values and delete markers.
+  /// A count of values and delete markers, with their total size.
   struct Amount: Sendable {
     var valueCount = 0
     var markerCount = 0
@@ -20,39 +20,40 @@ struct ImportTally: Sendable {
 
     mutating func add(_ other: Amount) {
       (valueCount, markerCount) = (valueCount + other.valueCount, markerCount + other.markerCount)
-      // The source states the sizes.
+      // The sizes come from the source and are not trusted, so cap the sum to prevent an overflow.
       byteCount = min(byteCount + other.byteCount, .max / 4)
     }
 
-    /// `3 objects (1.2 MiB) and 1 delete marker`.
+    /// Returns a text such as `3 objects (1.2 MiB) and 1 delete marker`.
     func text(_ noun: String) -> String {
       "\(Counted(valueCount, noun)) (\(Quantity.bytes(byteCount)))"
         + (markerCount > 0 ? " and \(Counted(markerCount, "delete marker"))" : "")
     }
   }
 
-  /// What the source lists.
+  /// The current objects that the source lists. `oldVersions` counts its other versions and its delete markers.
   var objects = Amount()
   var oldVersions = Amount()
-  /// The first of its values.
+  /// The first value that the source lists.
   var sample: SourceVersion?
-  /// What was changed here; in a survey, what would be.
+  /// The versions copied to this cluster, or in a survey those that would be copied.
   var copied = Amount()
   var deletedCount = 0
   var amendedCount = 0
   var removedCount = 0
-  /// The refusal after which this pass of a second site copies nothing more.
+  /// The out-of-space error after which this pass of a follower copies nothing more.
   var lackOfRoom: CommandError?
-  /// The entries of the listings of slots, of both clusters.
+  /// The number of entries in the slot listings of both clusters.
   var listedCount = 0
-  /// Only a survey counts these.
+  /// The number of keys that would be changed. Only a survey counts them.
   var changedKeyCount = 0
-  /// Values whose ETag proves nothing about their bytes.
+  /// The number of copied values whose bytes could not be verified by their ETag.
   var unverifiedCount = 0
-  /// Keys that differ because clients have written them here, and for other reasons that no retry ends.
+  /// The number of keys that differ because clients have written them here. `impossibleCount` counts the keys that
+  /// differ for other permanent reasons.
   var writtenHereCount = 0
   var impossibleCount = 0
-  /// Keys that the source has changed while they were verified.
+  /// The number of keys that changed at the source while they were being verified.
   var changingCount = 0
 
   var leftCount: Int { writtenHereCount + impossibleCount }
@@ -66,14 +67,14 @@ struct ImportTally: Sendable {
     }
   }
 
-  /// Adds the changes of the passes before.
+  /// Adds the changes made by earlier passes.
   mutating func add(changesOf earlier: ImportTally) {
     copied.add(earlier.copied)
     deletedCount += earlier.deletedCount
     unverifiedCount += earlier.unverifiedCount
   }
 
-  /// Nil if there were none.
+  /// A summary of the changes, or nil if there were none.
   var changesText: String? {
     let parts = [
       copied.isEmpty ? nil : "copied \(copied.text("value"))",
@@ -91,7 +92,7 @@ struct ImportTally: Sendable {
   }
 }
 
-/// The tally that all tasks of a pass write.
+/// An `ImportTally` behind a lock, which all tasks of a pass update.
 final class SharedTally: Sendable {
   private let tally = Mutex(ImportTally())
 

@@ -3,17 +3,18 @@ import KVFollow
 import KVHTTP
 import Synchronization
 
-/// The work of one pass on the keys that differ: each is counted, changed or verified.
+/// Processes the keys that one pass finds to differ. Depending on the mode, each key is counted, updated or verified.
 final class KeyWork: Sendable {
+  /// The kind of pass. The raw value labels the progress bar.
   enum Mode: String, Sendable {
-    /// Changes nothing.
+    /// Counts the differences without changing anything.
     case survey = "LIST"
     case copy = "COPY"
-    /// Reads all that is here already from the source again.
+    /// Reads everything that has already been copied from the source again, and compares it.
     case verify = "VERIFY"
   }
 
-  /// The keys that were named to the user, so that no later pass names them again.
+  /// The keys that have already been reported to the user, so that later passes do not report them again.
   final class NamedKeys: Sendable {
     private static let countMax = 1 << 20
     private let hashes = Mutex<Set<Int>>([])
@@ -23,7 +24,7 @@ final class KeyWork: Sendable {
     }
   }
 
-  /// A second site's next pass tries again anyway, and other keys must not wait for that.
+  /// A follower retries only briefly, because its next pass tries again anyway and other keys must not be delayed.
   private static let retriesOfSecondSite = Retries(retriesMax: 2)
 
   let order: ImportOrder
@@ -44,7 +45,7 @@ final class KeyWork: Sendable {
     ClusterSites(order: order, connections: connections, report: report, tally: tally)
   }
 
-  /// Returns whether the key is like the source's now. A failure is in the report.
+  /// Processes one key and returns whether it now matches the source. A failure is recorded in `report`.
   func take(_ key: [UInt8], listed: Histories?, _ sites: ClusterSites) async -> Bool {
     guard !report.hasEnded else { return false }
     var listed = listed
@@ -74,14 +75,15 @@ final class KeyWork: Sendable {
     return true
   }
 
-  /// Whether a failure is the key's own. If a store is away, each key would use up its retries.
+  /// Returns whether both stores can list the key, in which case a failure is specific to that key. If a store is down,
+  /// the pass must end, or every key would use up its retries.
   private func canBeListed(_ key: [UInt8], _ sites: ClusterSites) async -> Bool {
     var impatient = sites
     impatient.order.source.retries = .none
     return (try? await KeyImport(of: key, impatient).histories()) != nil
   }
 
-  /// Returns whether all of the key is here.
+  /// Records an outcome in the tally, and returns whether the key has been imported completely.
   private func count(_ outcome: KeyOutcome, of key: [UInt8]) throws(CommandError) -> Bool {
     switch outcome {
     case .reached(let plan):
@@ -111,7 +113,7 @@ final class KeyWork: Sendable {
     case .gap(let count):
       let lack = "it lacks \(Counted(count, "old version")) of the source, and nothing can be put before a newer one"
       leave(key, lack, \.impossibleCount)
-    // These may pass.
+    // The remaining obstacles may be temporary, so they are retried.
     case .unlisted:
       throw CommandError(.unreachable, "\(subject): the listing of \(order.source.address) lacks its current version")
     case .unreadable:

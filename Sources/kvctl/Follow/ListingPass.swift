@@ -1,15 +1,17 @@
 import KVCore
 import KVFollow
 
-/// One walk through both listings, side by side. It works with any store, and its cost grows with the number of keys.
+/// A pass that merges the full listings of the source and this cluster. This method works with any store, and its cost
+/// grows with the number of keys.
 struct ListingPass: Sendable {
+  /// A key that is queued for processing.
   private struct Job: Sendable {
     let key: [UInt8]
-    /// Nil if the key is to be listed by itself.
+    /// The key's versions in both listings, or nil if the key must be listed again individually.
     let listed: Histories?
   }
 
-  /// Longer histories do not wait in the queue.
+  /// The most versions that a queued job carries. A key with more is listed again when it is processed.
   private static let queuedVersionsMax = 64
 
   let work: KeyWork
@@ -44,7 +46,8 @@ struct ListingPass: Sendable {
         continue
       }
       guard verifies ? !histories.source.isEmpty : !isDone else { continue }
-      // The two listings are of different times. That does no harm if there is nothing here to lose, or nothing is to be replaced.
+      // The two listings were taken at different times. They can still be used if the key has nothing here to lose, or
+      // if nothing will be replaced.
       let isEnough =
         (verifies ? isDone : histories.target.isEmpty && isInOrder)
         && histories.source.count + histories.target.count <= Self.queuedVersionsMax

@@ -2,20 +2,20 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Since when the source has lacked the versions that a second site still keeps: a file for each key that has some. If one is lost or
-/// torn, their time only begins again. So nothing is synced.
+/// Records since when the source has lacked versions that the follower still keeps, in one file for each such key. A
+/// lost or torn file only restarts the retention period of those versions, so nothing is synced.
 struct MissingVersions: Sendable {
   private static let fileBytesMax = 8 << 20
 
   /// The directory of the files.
   let path: String
 
-  /// As `Sites.missingSince`. A version that the source has again is forgotten.
+  /// Implements `Sites.missingSince`. The record of a version that has reappeared at the source is dropped.
   func since(_ versions: [VersionName], of key: [UInt8], atMilliseconds now: Int64) -> [Int64] {
     let name = Hexadecimal.digits(Array(SHA256.digest(key).prefix(16)))
     let saved = (try? File(path: "\(path)/\(name)").contents(bytesMax: Self.fileBytesMax)) ?? []
     var known: [String: Int64] = [:]
-    // A line without its end may have lost digits.
+    // A line without a line feed may have lost digits, so it is ignored.
     for line in saved.split(separator: HTTPByte.lineFeed, omittingEmptySubsequences: false).dropLast() {
       let words = String(decoding: line, as: UTF8.self).split(separator: " ")
       if words.count == 2 { known[String(words[0])] = Int64(words[1]) }
@@ -26,7 +26,8 @@ struct MissingVersions: Sendable {
     return times
   }
 
-  /// For a follower that ends: it will not notice if the source has them again.
+  /// Removes all records. A follower calls this when it ends, because it would no longer notice versions reappearing at
+  /// the source.
   func forgetAll() throws(SystemError) {
     let directory = try Directory(path: path, making: true)
     for name in try directory.names() { _ = try directory.removeFile(name) }

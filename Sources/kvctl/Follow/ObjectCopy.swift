@@ -4,20 +4,20 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// Brings one version into this cluster, a piece at a time. Its last piece is sent only if all fits its ETag, so that wrong bytes are
-/// never stored.
+/// Copies one version from the source into this cluster, a piece at a time. The write completes only if the bytes match
+/// a verifiable ETag, so that wrong bytes are never stored.
 struct ObjectCopy {
-  /// How the bytes are known to be right.
+  /// The method by which the copied bytes are verified.
   private enum Proof {
-    /// The owners compute it.
+    /// An MD5, which the key's owners compute and check.
     case md5([UInt8])
     case parts(PartsDigest)
-    /// That of another kvnode cluster.
+    /// The checksum from a source that is another kvnode cluster.
     case checksum(ValueChecksum)
     case none
   }
 
-  /// Up to this size the bytes go along with the head, which saves a question and its answer.
+  /// Up to this size, the body is sent together with the head, which saves the round trip of `Expect: 100-continue`.
   private static let atOnceBytesMax = 256 << 10
 
   let key: Key
@@ -27,11 +27,11 @@ struct ObjectCopy {
   private var fingerprint: Fingerprint { download.version.fingerprint }
   private var subject: String { "PUT \(key)" }
 
-  /// As `Sites.copy`.
+  /// Implements `Sites.copy`.
   func run(over present: Expectation) async throws(CommandError) -> Expectation? {
     let isSmall = fingerprint.byteCount <= min(Self.atOnceBytesMax, sites.order.rate.sliceBytes)
     var whole: [UInt8] = []
-    // First, since the next questions can then use the same connection.
+    // Read a small body first, so that the following requests can reuse the connection.
     while isSmall, !download.isComplete { whole += try await download.next() }
     guard let tags = try await download.tags() else { return nil }
     let sizes = try await download.partSizes()
@@ -101,7 +101,7 @@ struct ObjectCopy {
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }
 
-  /// Ends early if the node answers: what it says explains more than a reset.
+  /// Sends the body. Returns early if the node has responded, because its response explains more than a reset.
   private func send(over connection: NodeConnection, _ checksum: borrowing Checksum, _ proof: Proof)
     async throws(CommandError)
   {
@@ -122,7 +122,7 @@ struct ObjectCopy {
     }
   }
 
-  /// Throws if these are the last bytes, and the proof fails.
+  /// Adds bytes to the checksum and the proof. Throws if these are the last bytes and they do not match the ETag.
   private func take(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: Proof) throws(CommandError) {
     bytes.withBytes { checksum.update($0) }
     switch proof {

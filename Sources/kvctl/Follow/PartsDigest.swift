@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// The ETag that S3 gives an object of parts, computed as its bytes come: the MD5 of the parts' MD5s, and their number.
+/// Computes S3's ETag of a multipart object incrementally: the MD5 of the parts' MD5s, followed by the number of parts.
 final class PartsDigest {
   private var sizes: ArraySlice<Int>
   private let request: ValueRequest
@@ -11,7 +11,7 @@ final class PartsDigest {
   private var partBytes = 0
   private var digests: [[UInt8]] = []
 
-  /// Nil if an ETag does not have that form.
+  /// Returns the number of parts in a multipart ETag, or nil if the tag does not have that form.
   static func partCount(in tag: String) -> Int? {
     let words = tag.split(separator: "-")
     guard words.count == 2, Hexadecimal.bytes(ArraySlice(words[0].utf8))?.count == 16 else { return nil }
@@ -39,6 +39,6 @@ final class PartsDigest {
     }
   }
 
-  /// Once all bytes have come.
+  /// The ETag, which is valid once all bytes have been passed to `update`.
   var entityTag: String { "\(Hexadecimal.digits(MD5.digest(Array(digests.joined()))))-\(digests.count)" }
 }

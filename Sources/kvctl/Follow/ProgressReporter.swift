@@ -2,14 +2,14 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// Tells the cluster every few seconds how far its follower is, also amid a long pass.
+/// Reports a follower's progress to the cluster every few seconds, even during a long pass.
 final class ProgressReporter: Sendable {
   private static let period = Duration.seconds(5)
 
-  /// Nil until the rule has been read.
+  /// The next report to send, or nil until the rule has been read.
   private let pending = Mutex<(report: FollowerReport, prefix: [UInt8], nodes: Nodes)?>(nil)
 
-  /// Names the rule that is reported on. What was proven under another one does not count.
+  /// Selects the rule to report on, identified by `since`. Progress made under a different rule is discarded.
   func use(_ since: Moment, of prefix: [UInt8], _ nodes: Nodes, isHolding: Bool) {
     pending.withLock { pending in
       let kept = pending.flatMap { $0.report.sinceMilliseconds == since.milliseconds ? $0.report : nil }
@@ -26,7 +26,8 @@ final class ProgressReporter: Sendable {
     }
   }
 
-  /// Until it is cancelled. The hosts notice themselves if reports stay away.
+  /// Sends reports until the task is cancelled. Failures are only logged, because the hosts detect missing reports
+  /// themselves.
   func run() async {
     var lastFailure: String?
     while await IOExecutor.current.wait(until: .after(Self.period)) == .timedOut {

@@ -2,12 +2,13 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// A pace that several tasks keep to together.
+/// A limit on the bytes per second that is shared by several tasks.
 final class RateLimit: Sendable {
   private let bytesPerSecond: Int?
-  /// How much a task may send at a time, so that its connection never rests for much more than a second.
+  /// The number of bytes that a task may send at a time, chosen so that its connection is never idle for much more than
+  /// a second.
   let sliceBytes: Int
-  /// When the bytes that have been allowed so far are paid for.
+  /// The time at which the bytes granted so far will have been sent at the permitted rate.
   private let paidAt = Mutex(Instant.now)
 
   init(bytesPerSecond: Int?, taskCount: Int) {

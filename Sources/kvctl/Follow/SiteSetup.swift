@@ -2,19 +2,21 @@ import KVCore
 import KVFollow
 import KVLinux
 
-/// Makes this cluster the second site of a `BucketPlan`: its rules and its bucket, and the files and the service of its follower.
+/// Sets this cluster up as a second site according to a `BucketPlan`: creates the rules, the bucket, and the follower's
+/// files and service.
 struct SiteSetup: Sendable {
-  /// The options of the command that its follower needs, without those that name files.
+  /// The command-line options that the follower needs, except those that name files.
   let arguments: [String]
   let files: [FollowerDirectory.Name: [UInt8]]
-  /// Nil for the standard one, whose followers are services.
+  /// The parent of the follower's directory, or nil for the standard directory, whose followers run as systemd
+  /// services.
   let parent: String?
-  /// Whether old versions that were held back may go.
+  /// Whether to resume the removal of old versions that was paused after a mass deletion.
   let endsHold: Bool
 
   private var parentPath: String { parent ?? FollowerDirectory.standardParent }
 
-  /// Fails before anything is changed if the files could not be written.
+  /// Checks that the follower's files can be written, so that the command fails before it changes anything.
   func prepare() throws(CommandError) {
     do throws(SystemError) { try Directory(path: parentPath, making: true).checkWritable() } catch {
       throw CommandError(.failure, "\(parentPath): \(error.reason)\(parent == nil ? "; run this as root" : "")")
@@ -58,7 +60,7 @@ struct SiteSetup: Sendable {
     guard let since = rule?.since, try directory.read(.holding) != nil || rule?.isHolding == true else { return }
     let report = FollowerReport(sinceMilliseconds: since.milliseconds)
     _ = try await SettingsQuestion(order.nodes).ask(.report(prefix: order.prefix, report))
-    // The notes would put off the removals that were held back.
+    // The notes are removed too, because they would postpone the removals that were held back.
     for name in [FollowerDirectory.Name.notes, .holding] { try directory.write(name, nil) }
   }
 }

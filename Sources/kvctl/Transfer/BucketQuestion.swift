@@ -2,16 +2,17 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Asks any host about S3's buckets, with a token in the place of a signature.
+/// A client for S3's bucket requests. Any host can answer them, and they are authenticated by a bearer token instead of
+/// a signature.
 struct BucketQuestion: Sendable {
   private static let pageCountMax = 1000
 
-  /// They make a request S3's.
+  /// The header fields that make a node treat a request as an S3 request.
   static let marks: HTTPFields = ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"]
 
   let nodes: Nodes
 
-  /// Those that the client may list, whose names begin so.
+  /// Returns the buckets that the client may list and whose names start with `prefix`.
   func list(prefix: [UInt8] = []) async throws(CommandError) -> [(name: String, created: String)] {
     var (buckets, next) = ([(name: String, created: String)](), String?.none)
     for _ in 0..<Self.pageCountMax {
@@ -31,7 +32,7 @@ struct BucketQuestion: Sendable {
     throw CommandError(.failure, "BUCKETS: the list does not end after \(Self.pageCountMax) pages")
   }
 
-  /// Whether a bucket is known not to exist.
+  /// Returns true only if the bucket is known not to exist. Any other failure yields false.
   func lacks(_ name: String) async -> Bool {
     do throws(CommandError) { _ = try await ask("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name) } catch {
       return error.status == .noSuchKey
@@ -39,7 +40,7 @@ struct BucketQuestion: Sendable {
     return false
   }
 
-  /// A bucket that exists stays as it is.
+  /// Creates a bucket. An existing bucket is left unchanged.
   func create(_ name: String) async throws(CommandError) {
     _ = try await ask("PUT", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
   }
@@ -48,7 +49,8 @@ struct BucketQuestion: Sendable {
     _ = try await ask("DELETE", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
   }
 
-  /// A slash would make it the name of an object.
+  /// Parses a bucket name, with an optional `s3://` and trailing slash. Any other slash is rejected, because it would
+  /// name an object.
   static func name(parsing text: String) throws(CommandError) -> String {
     let bare = text.hasPrefix("s3://") ? text.dropFirst("s3://".count) : text[...]
     guard let name = try? NodeName.parse(String(bare.hasSuffix("/") ? bare.dropLast() : bare)) else {
@@ -57,7 +59,7 @@ struct BucketQuestion: Sendable {
     return name
   }
 
-  /// Any request of S3 whose body and answer are documents.
+  /// Sends an S3 request whose body and response are small documents, and returns the response body.
   func ask(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
     async throws(CommandError) -> [UInt8]
   {

@@ -4,17 +4,19 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Asks how all hosts of the cluster do: those that are known, all at once, and one of them for the others.
+/// Collects the status of all hosts. The known hosts are queried concurrently, and one of them supplies the status of
+/// any others.
 struct ClusterQuestion: Sendable {
-  /// A node gives the others ten seconds.
+  /// Longer than the ten seconds for which a node waits for the other hosts.
   private static let answerTimeout = Duration.seconds(15)
   private static let answerBytesMax = 16 << 20
 
   let nodes: Nodes
-  /// This host's files, if the question is about its cluster and this user can read them.
+  /// This host's configuration directory, if the request concerns this host's cluster and the user can read the
+  /// directory.
   var directory: HostDirectory?
 
-  /// What they say. The hosts that were asked come first, in their order.
+  /// Returns the status of all hosts. The hosts that were queried directly come first, in their given order.
   func report() async -> ClusterReport {
     var report = await answers()
     report.needsRoot = nodes.manner.needsRoot
@@ -32,13 +34,13 @@ struct ClusterQuestion: Sendable {
       return ClusterReport(entries: asked, fingerprint: nodes.fingerprint)
     }
     let layout = try? await LayoutQuestion.report(of: spokesman, nodes)
-    // A list names all hosts; those that a user has named need not be all.
+    // A configured peer list names all hosts, whereas the nodes named by the user may be only some of them.
     let others = nodes.configuration.peers.isEmpty ? await hosts(as: spokesman) : []
     return ClusterReport(
       entries: Self.merged(asked, others, layout), fingerprint: nodes.fingerprint, layout: layout)
   }
 
-  /// What one node says of itself.
+  /// Requests one node's own status. A failure is returned as `.down`.
   static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
     var isSilent = false
     do throws(CommandError) {
@@ -59,7 +61,7 @@ struct ClusterQuestion: Sendable {
     }
   }
 
-  /// All hosts as one of them sees them; none if it does not tell.
+  /// Returns the status of all hosts as `spokesman` sees them, or an empty array if that request fails.
   private func hosts(as spokesman: Endpoint) async -> [ClusterAnswer.Host] {
     var limits = nodes.configuration.limits
     limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
@@ -68,12 +70,13 @@ struct ClusterQuestion: Sendable {
       let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("cluster".utf8)))
       return try ClusterAnswer(parsing: try await connection.text(head, bytesMax: Self.answerBytesMax)).hosts
     } catch {
-      // It is of an earlier release.
+      // Earlier releases do not support this request.
       return []
     }
   }
 
-  /// Adds the hosts that were not asked, and names those that were and did not answer.
+  /// Appends the hosts that were not queried directly, and fills in the names of the queried hosts that did not
+  /// respond.
   private static func merged(
     _ asked: [ClusterReport.Entry], _ others: [ClusterAnswer.Host], _ layout: LayoutReport?
   ) -> [ClusterReport.Entry] {
@@ -108,13 +111,15 @@ struct ClusterQuestion: Sendable {
   }
 }
 
-/// The answer to `GET /?cluster`: `{"nodes":[…]}`, with the status of each host, or why it gave none. Other members may follow.
+/// The response to `GET /?cluster`: `{"nodes":[…]}`, with each host's status or the reason why it is missing. Other
+/// members may follow.
 struct ClusterAnswer {
   struct Host: Sendable {
     let name: String
     let state: Result<NodeStatus, Silence>
   }
 
+  /// The reason why a host's status is unavailable.
   struct Silence: Error {
     let reason: String
     var code = Problem.Code.hostDown
@@ -150,7 +155,7 @@ struct ClusterAnswer {
       case .string(let text):
         object.add(member, text)
         if member == "code", text == Problem.Code.hostSilent.rawValue { code = .hostSilent }
-        // They go to a terminal.
+        // These strings are printed to a terminal, so they must be sanitized.
         if member == "node" { name = PrintableText.sanitize(text.utf8) }
         if member == "error" { reason = PrintableText.sanitize(text.utf8) }
       }

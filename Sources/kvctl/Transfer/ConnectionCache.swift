@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import Synchronization
 
-/// Connections of one task, kept for its next question to the same nodes.
+/// The idle connections of one task, kept for its next request to the same nodes.
 final class ConnectionCache {
   private let nodes: Nodes
   private var idle: [PeerAddress: NodeConnection] = [:]
@@ -11,8 +11,8 @@ final class ConnectionCache {
     self.nodes = nodes
   }
 
-  /// Asks the first of the nodes that can be reached. A kept connection that turns out to be closed is replaced, once:
-  /// so what is asked must be fit to be asked twice.
+  /// Runs `ask` on a connection to the first reachable candidate. If a cached connection turns out to be closed, `ask`
+  /// runs once more on a new connection, so the request must be idempotent.
   func with<Result>(
     _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {
@@ -36,7 +36,8 @@ final class ConnectionCache {
     return result
   }
 
-  /// The same for an answer that is read piece by piece. The connection is kept only if it is given back, after that answer's end.
+  /// Sends a request like `with`, and returns the connection so that the caller can stream the response body. The
+  /// connection is reused only if the caller passes it to `giveBack` after reading the whole body.
   func ask(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
     async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
   {
@@ -54,13 +55,14 @@ final class ConnectionCache {
   }
 }
 
-/// The nodes that have not answered this process. Each is waited for once, and from then on asked after the others.
+/// The nodes that have failed to respond to this process. They are tried last from then on, so that each costs only one
+/// timeout.
 enum SilentNodes {
   private static let addresses = Mutex<Set<PeerAddress>>([])
 
   static func add(_ endpoint: Endpoint) { addresses.withLock { _ = $0.insert(endpoint.address) } }
 
-  /// The same nodes, those that have not answered behind the others.
+  /// Returns `candidates` with the unresponsive nodes moved to the end.
   static func last(of candidates: [Endpoint]) -> [Endpoint] {
     let silent = addresses.withLock { $0 }
     guard !silent.isEmpty, candidates.count > 1 else { return candidates }

@@ -1,6 +1,6 @@
 import KVCore
 
-/// The Content-Type that a file's name says, so that browsers show a value instead of saving it.
+/// Derives a Content-Type from a file name's extension, so that browsers display a value instead of saving it.
 enum ContentTypeGuess {
   private static let types = [
     "avif": "image/avif", "bmp": "image/bmp", "css": "text/css", "csv": "text/csv", "flac": "audio/flac",
@@ -15,12 +15,12 @@ enum ContentTypeGuess {
     "yaml": "application/yaml", "yml": "application/yaml", "zip": "application/zip", "zst": "application/zstd",
   ]
 
-  /// The type by the name of the key, or else of the file that has its value.
+  /// Returns the type for the key's extension, or else for the extension of the source file.
   static func type(of key: Key, from path: String) -> String? {
     type(ofName: key.bytes) ?? type(ofName: Array(path.utf8))
   }
 
-  /// The type, or nil if the name has no ending that is known.
+  /// Returns the type for the name's extension, or nil if the extension is missing or unknown.
   static func type(ofName name: [UInt8]) -> String? {
     let file = name.split(separator: UInt8(ascii: "/")).last ?? []
     guard let dot = file.lastIndex(of: UInt8(ascii: ".")), dot > file.startIndex else { return nil }

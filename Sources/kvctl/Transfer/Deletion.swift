@@ -2,12 +2,12 @@ import KVCore
 import KVDialect
 import KVHTTP
 
-/// Deletes a value.
+/// A request to delete a key's value, or to remove one of its versions.
 struct Deletion {
   let key: Key
-  /// The key must have the value with this tag.
+  /// If set, the deletion succeeds only if the key's current value has this entity tag.
   var entityTag: EntityTag?
-  /// The version to remove for good.
+  /// If set, this version is removed permanently.
   var version: VersionName?
 
   private var head: HTTPRequestHead {
@@ -17,8 +17,8 @@ struct Deletion {
     return head
   }
 
-  /// Deletes it over connections that are kept. False if there was nothing to delete: that may be its own doing, where
-  /// a connection broke before the answer.
+  /// Performs the deletion over cached connections. Returns false if there was nothing to delete, which also happens if
+  /// a first attempt succeeded but its connection broke before the response.
   func run(_ nodes: Nodes, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
     let (candidates, subject) = (nodes.candidates(for: key), "DEL \(key)")
     do throws(CommandError) {
@@ -26,7 +26,7 @@ struct Deletion {
         try await run(over: connection)
       }
     } catch {
-      // A key without a value fails the condition too.
+      // The condition also fails if the key has no value, so check for that case.
       guard error.status == .preconditionFailed else { throw error }
       let status = try await connections.with(candidates, subject: subject) { connection async throws(CommandError) in
         try await connection.ask(HTTPRequestHead(method: "HEAD", target: head.target)).status
@@ -36,7 +36,7 @@ struct Deletion {
     }
   }
 
-  /// Deletes it. False if there was nothing to delete.
+  /// Performs the deletion. Returns false if there was nothing to delete.
   func run(over connection: NodeConnection) async throws(CommandError) -> Bool {
     let answer = try await connection.ask(head)
     guard answer.status == 204 || answer.status == 404 else {

@@ -2,24 +2,24 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Fetches a value from a node and makes sure that what arrived is what was stored.
+/// Downloads a value from a node and verifies the received bytes against the stored checksum.
 struct Download {
   let key: Key
   var connection: NodeConnection
   let progress: ProgressBar
-  /// Nil for the key's value.
+  /// The version to download, or nil for the key's current value.
   var version: VersionName?
-  /// Told of bytes as they come.
+  /// Called with the number of bytes in each piece that arrives.
   var moved: (Int) -> Void = { _ in }
 
-  /// What a value's bytes came to.
+  /// The result of verifying the downloaded bytes. A mismatch is thrown as an error.
   enum Verdict: Equatable {
     case verified
     /// The node has no checksum of the value to compare with.
     case unverified
   }
 
-  /// Fetches the whole value and hands it over as it comes. A mismatch is found out at its end.
+  /// Downloads the whole value and passes it to `write` as it arrives. A checksum mismatch is detected only at the end.
   func run(to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) -> Verdict {
     let answer = try await connection.ask(.reading(.get, key, version), about: version)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
@@ -28,15 +28,16 @@ struct Download {
     return try verdict(ValueDescription(answer).entityTag, checksum)
   }
 
-  /// Fetches what the partial file lacks; all, where the value has changed since.
+  /// Downloads the bytes that the partial file lacks, or the whole value if it has changed since the file was started.
   func run(into partial: inout PartialFile) async throws(CommandError) -> Verdict {
     let checksum = Checksum()
     let resumed = try partial.resume(updating: checksum, progress)
     return try await finish(&partial, of: resumed, checksum)
   }
 
-  /// The same from several hosts at once, if the value is in parts, or is large and has copies. What they leave undone comes over one
-  /// connection, which gets a value whole however often it is replaced.
+  /// Downloads into the partial file from several hosts in parallel, if the value is stored in parts, or is large and
+  /// has several copies. If the parallel download cannot finish, a single connection takes over, which receives a
+  /// consistent value however often the key is overwritten.
   func run(into partial: inout PartialFile, from nodes: Nodes) async throws(CommandError) -> Verdict {
     // Only current values can be read from each host that has a copy or a part.
     guard version == nil, nodes.all.count > 1, !nodes.configuration.hasCache else {
@@ -90,7 +91,8 @@ struct Download {
     return download
   }
 
-  /// Fetches the rest of a file whose bytes so far are of the value with that tag, and are in the checksum.
+  /// Downloads the rest of the partial file. Its existing bytes must belong to the value with the tag `resumed`, and
+  /// must already be included in `checksum`.
   private func finish(
     _ partial: inout PartialFile, of resumed: EntityTag?, _ checksum: consuming Checksum
   ) async throws(CommandError) -> Verdict {
@@ -110,11 +112,11 @@ struct Download {
         throw CommandError(.failure, "GET \(key): \(connection.endpoint) sent another range than the one requested")
       }
     case 416 where answer.fields["Content-Range"].flatMap(ContentRange.parseUnsatisfied) == partial.byteCount:
-      // Nothing is lacking but the last look at it. If-Range held, or the answer would have been 200.
+      // The file is complete and only needs to be verified. If-Range matched, or the status would have been 200.
       _ = try await connection.failure(answer, method: "GET")
       return try verdict(resumed, checksum)
     case 416 where resumed != nil:
-      // The file has grown past the value, by no doing of ours.
+      // Something else has made the file longer than the value, so start again.
       _ = try await connection.failure(answer, method: "GET")
       try partial.restart(entityTag: nil)
       return try await run(into: &partial)
@@ -152,17 +154,17 @@ struct Download {
   }
 }
 
-/// What a node's answer tells of a value ahead of its bytes.
+/// The metadata of a value, as stated in the head of a node's response.
 struct ValueDescription: Equatable, Sendable {
-  /// The size of the whole value; nil if the answer does not say.
+  /// The size of the whole value, or nil if the response does not state it.
   let byteCount: Int?
-  /// The tag with the checksum; nil if the node has none recorded.
+  /// The entity tag, which contains the checksum, or nil if the node has recorded no checksum.
   let entityTag: EntityTag?
-  /// When it was stored, as `2026-11-28T20:22:58Z`.
+  /// The time at which the value was stored, in the form `2026-11-28T20:22:58Z`.
   let modified: String?
   let contentType: String?
 
-  /// Reads the fields of an answer to GET, HEAD or PUT.
+  /// Reads the header fields of a response to GET, HEAD or PUT.
   init(_ head: HTTPResponseHead) {
     let range = head.fields["Content-Range"].flatMap(ContentRange.parse)
     byteCount = range?.byteCount ?? (try? head.fields.contentLength()) ?? nil

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVCore
 
-/// What tells one value of a key from another: `xxh3-` and the 32 hex digits of its checksum, or the digits alone.
+/// Identifies the content of a value: `xxh3-` followed by the 32 hex digits of its checksum, or the digits alone.
 struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConvertible {
   let checksum: ValueChecksum
   /// The tag as it was given, without the quotes that HTTP puts around it.
@@ -16,10 +16,10 @@ struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConver
     description = text
   }
 
-  /// The tag of bytes with that checksum.
+  /// Creates the tag of a value with the given checksum.
   init(_ checksum: ValueChecksum) { (self.checksum, description) = (checksum, checksum.entityTag) }
 
-  /// Adds it to what a program reads, and beside it the form that it has in answers over HTTP.
+  /// Adds the tag to JSON output, both as bare digits (`etag`) and in the form that HTTP responses use (`entityTag`).
   func add(to object: inout JSONObject) {
     object.add("etag", digits)
     object.add("entityTag", checksum.entityTag)
@@ -28,15 +28,15 @@ struct EntityTag: ExpressibleByArgument, Equatable, Sendable, CustomStringConver
   /// The checksum's digits.
   var digits: String { checksum.description }
 
-  /// The tag as it stands in a field.
+  /// The quoted tag, for use in a header field.
   var field: String { "\"\(description)\"" }
 
-  /// The field that a value with this checksum meets, whichever of the two ways its node writes the tag.
+  /// An If-Match value that lists both spellings of the tag, so that it matches whichever the node uses.
   var matchField: String { "\"\(checksum.entityTag)\", \"\(checksum)\"" }
 
-  /// Whether it is the tag of bytes with that checksum.
+  /// Returns whether the tag denotes the given checksum.
   func matches(_ other: ValueChecksum) -> Bool { checksum == other }
 
-  /// Tags of the same checksum are one tag.
+  /// Two tags are equal if their checksums are equal, regardless of spelling.
   static func == (left: EntityTag, right: EntityTag) -> Bool { left.checksum == right.checksum }
 }

@@ -1,8 +1,8 @@
 import KVCore
 
-/// The parts of which a node's answers in JSON are made.
+/// Helpers for parsing the JSON responses of a node.
 extension JSONReader {
-  /// Takes an object that has members. `take` gets each name, and must take its value.
+  /// Consumes a non-empty object. `take` is called with each member's name and must consume that member's value.
   mutating func takeMembers(_ take: (String, inout JSONReader) throws(JSONError) -> Void) throws(JSONError) {
     try self.take(UInt8(ascii: "{"))
     repeat {
@@ -24,14 +24,14 @@ extension JSONReader {
     return elements
   }
 
-  /// Takes any value, and returns whether it is `true`.
+  /// Consumes a value of any type, and returns whether it is `true`.
   mutating func takeFlag() throws(JSONError) -> Bool {
     var ahead = self
     try skipValue()
     return ahead.takeIfNext(UInt8(ascii: "t"))
   }
 
-  /// Takes a string that `parse` understands. `what` describes such a string.
+  /// Consumes a string and converts it with `parse`. `what` describes the expected string in the error.
   mutating func takeString<Value>(_ what: String, _ parse: ([UInt8]) -> Value?) throws(JSONError) -> Value {
     guard let value = parse(Array(try takeString().utf8)) else { throw expected(what) }
     return value

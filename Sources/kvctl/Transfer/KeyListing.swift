@@ -2,16 +2,16 @@ import KVCore
 import KVDialect
 import KVHTTP
 
-/// A value as a listing tells of it. All but the key may be unknown.
+/// One value in a listing. Everything except the key may be unknown.
 struct ListedValue: Equatable, Sendable {
   let key: [UInt8]
   var byteCount: Int?
   var entityTag: EntityTag?
-  /// When it was stored, as `2026-11-28T20:22:58Z`.
+  /// The time at which the value was stored, in the form `2026-11-28T20:22:58Z`.
   var time: String?
-  /// Whether too few of the key's hosts answer to decide what its value is. A GET fails until they do.
+  /// Whether too few of the key's hosts respond to determine its value. A GET fails until enough of them do.
   var isUndecided = false
-  /// Whether the value is known to be damaged. A GET fails until it is stored again.
+  /// Whether the value is known to be damaged. A GET fails until the value is stored again.
   var isDamaged = false
 }
 
@@ -24,20 +24,21 @@ extension ListedValue {
   }
 }
 
-/// Goes through the values of the cluster whose keys have a prefix, page by page. It belongs to one task.
+/// Iterates, page by page, over the cluster's values whose keys have a given prefix. An instance must be used by only
+/// one task.
 final class KeyListing {
-  /// What came on a page.
+  /// The entries of one page.
   struct Part: Sendable {
     /// The values in byte order of their keys.
     var values: [ListedValue] = []
-    /// What several keys begin with that are not listed one by one.
+    /// The common prefixes, each of which stands for keys that are not listed individually.
     var prefixes: [[UInt8]] = []
   }
 
-  /// How many values a page has at most.
+  /// The maximum number of values on a page.
   static let pageValuesMax = 10_000
 
-  /// The nodes whose values are not all listed.
+  /// The names of the nodes whose values are missing from the listing, wholly or in part.
   private var missing: Set<String> = []
   private var request: ListRequest
   private let nodes: Nodes
@@ -48,7 +49,8 @@ final class KeyListing {
   private var lastKey: [UInt8]?
   private var isOver = false
 
-  /// A page that lacks values makes it fail, unless it `mayLack` some: then `checkWhole` is to be called in the end.
+  /// Creates a listing that fails at the first incomplete page. If `mayLack` is true, incomplete pages are accepted,
+  /// and the caller must call `checkWhole` at the end.
   init(
     _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max, mayLack: Bool = false
   ) {
@@ -61,7 +63,7 @@ final class KeyListing {
     valuesLeft = valuesMax
   }
 
-  /// The next part, or nil after the last.
+  /// Returns the next page, or nil after the last page.
   func next() async throws(CommandError) -> Part? {
     guard !isOver, valuesLeft > 0 else { return nil }
     request.limit = min(valuesLeft, Self.pageValuesMax)
@@ -82,7 +84,7 @@ final class KeyListing {
     return part
   }
 
-  /// How many values there are from here on, and their bytes.
+  /// Consumes the rest of the listing, and returns the number and total size of the values that `counts` accepts.
   func total(_ progress: ProgressBar, where counts: (ListedValue) -> Bool = { _ in true }) async throws(CommandError)
     -> (values: Int, bytes: Int)
   {
@@ -97,7 +99,7 @@ final class KeyListing {
     return sum
   }
 
-  /// Fails if values were missing so far.
+  /// Throws if any page so far was incomplete.
   func checkWhole() throws(CommandError) {
     guard !missing.isEmpty else { return }
     let names = missing.sorted().joined(separator: ", ")
@@ -114,7 +116,8 @@ final class KeyListing {
     }
   }
 
-  /// A command that compares a listing with something relies on its order; and one that goes back would never end.
+  /// Checks that keys ascend and that the listing advances. Commands that compare listings rely on the order, and a
+  /// listing that went backwards would never end.
   private func check(_ part: Part, _ next: [UInt8]?) throws(CommandError) {
     for value in part.values {
       if let lastKey, !lastKey.lexicographicallyPrecedes(value.key) {
@@ -129,7 +132,7 @@ final class KeyListing {
 }
 
 extension NodeConnection {
-  /// A page of a listing. The request asks for lines.
+  /// Fetches one page of a listing. The request's format must be `.lines`.
   func page(_ request: ListRequest) async throws(CommandError) -> ListPage {
     let text = try await text(request.head(), bytesMax: ListPage.writtenBytesMax)
     do throws(HTTPSyntaxError) {
@@ -141,7 +144,7 @@ extension NodeConnection {
 }
 
 extension Key {
-  /// A key that a listing has.
+  /// Creates a key from the bytes of a listing entry.
   init(listed bytes: [UInt8]) throws(CommandError) {
     do throws(KeyError) { self = try Key(bytes) } catch { throw CommandError(.failure, "LIST: \(error)") }
   }

@@ -1,9 +1,9 @@
 import KVCluster
 import KVCore
 
-/// Who answers for a key.
+/// The host that is responsible for a key, together with the key's other owners.
 struct KeyOwner: Sendable {
-  /// Another host that does as well.
+  /// Another owner of the key.
   struct Other: Sendable {
     let name: String
     let address: String?
@@ -12,33 +12,34 @@ struct KeyOwner: Sendable {
   }
 
   let name: String
-  /// Nil if no node knows it.
+  /// The owner's address, or nil if no node knows it.
   let address: String?
-  /// Those that answer for the key too, in their order; while values move, also those that are to.
+  /// The key's other owners, in order. While values move, this includes the future owners.
   var others: [Other] = []
   /// The `MemberName` of each copy's disk, if some host has several.
   var disks: [String] = []
-  /// The version of the layout that says so; nil if the peer list does.
+  /// The version of the layout that names these owners, or nil if they were derived from the peer list.
   var version: UInt64?
 
-  /// `node2 (192.0.2.12:7776)`.
+  /// The name and address, such as `node2 (192.0.2.12:7776)`.
   var description: String { Self.description(name, address) }
 
   private static func description(_ name: String, _ address: String?) -> String {
     address.map { "\(name) (\($0))" } ?? name
   }
 
-  /// Asks all nodes, of which the one that knows most is right; where there is no layout, the list tells.
+  /// Queries all nodes and returns the owner according to the newest layout, or according to the peer list if there is
+  /// no layout.
   static func find(_ key: Key, _ nodes: Nodes) async -> KeyOwner? {
     let reports = await nodes.each { endpoint in try? await LayoutQuestion.report(of: endpoint, nodes) }
     let newest = reports.compactMap { $0 }.max { $0.layout?.version ?? 0 < $1.layout?.version ?? 0 }
     if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? listed(key, nodes) { return owner }
-    // The one node that was named may have no peers.
+    // The only node that was named may be a standalone node, which owns every key.
     guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.wish.names.count <= 1 }) else { return nil }
     return KeyOwner(Peer(name: newest.node, address: nodes.all[0].address))
   }
 
-  /// The same from one node, which has just answered.
+  /// Returns the owner according to a single node, which has just responded to another request.
   static func find(_ key: Key, at endpoint: Endpoint, _ nodes: Nodes) async -> KeyOwner? {
     let report = try? await LayoutQuestion.report(of: endpoint, nodes)
     return report.flatMap { KeyOwner(key, $0) } ?? listed(key, nodes)
@@ -51,7 +52,7 @@ struct KeyOwner: Sendable {
     if layout.lists.contains(where: \.hasDisks) { disks = layout.coordinators(of: key.slot).map(\.name) }
     address = report.address(of: name)
     version = layout.version
-    // A host whose disk is exchanged is meant twice.
+    // A host appears twice while one of its disks is being replaced.
     for other in names where other != name && !others.contains(where: { $0.name == other }) {
       others.append(Other(name: other, address: report.address(of: other)))
     }

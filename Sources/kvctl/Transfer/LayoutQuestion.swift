@@ -4,22 +4,22 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// What kvctl asks nodes about the layout, and has them do about it.
+/// The requests by which kvctl reads the layout from nodes and sends them admin commands.
 enum LayoutQuestion {
   private static let orderTextBytesMax = 4096
 
-  /// What the first node that can be reached tells.
+  /// Returns the layout report of the first reachable node.
   static func report(_ nodes: Nodes) async throws(CommandError) -> LayoutReport {
     try await report(
       NodeConnection.open(nodes.candidates, nodes.configuration.limits.forState, subject: "LAYOUT"))
   }
 
-  /// What one node tells.
+  /// Returns the layout report of one node.
   static func report(of endpoint: Endpoint, _ nodes: Nodes) async throws(CommandError) -> LayoutReport {
     try await report(NodeConnection.open([endpoint], nodes.configuration.limits.forState, subject: "LAYOUT"))
   }
 
-  /// The same over a connection that is open.
+  /// Requests the layout report over an open connection.
   static func report(_ connection: NodeConnection) async throws(CommandError) -> LayoutReport {
     let text = try await connection.text(
       LayoutRequest.head(to: connection.endpoint.address), bytesMax: LayoutReport.writtenBytesMax)
@@ -28,7 +28,7 @@ enum LayoutQuestion {
     }
   }
 
-  /// The same, and the layout that there must be.
+  /// Returns the first reachable node's report and its layout. Throws if that node has no layout.
   static func layout(_ nodes: Nodes) async throws(CommandError) -> (report: LayoutReport, layout: Layout) {
     let report = try await report(nodes)
     guard let layout = report.layout else {
@@ -37,7 +37,7 @@ enum LayoutQuestion {
     return (report, layout)
   }
 
-  /// Gives this host's node an order on its admin port, and returns what it says.
+  /// Sends a command to the admin port of this host's node, and returns the first line of the response.
   static func order(
     _ name: String, about topic: String = "layout", _ parameters: [(String, String)], _ manner: Endpoint.Manner,
     _ configuration: Configuration
@@ -56,7 +56,8 @@ enum LayoutQuestion {
     return PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") })
   }
 
-  /// Any local user can listen there while the node is stopped.
+  /// Returns the endpoint of the admin port. Any local user can listen on that port while the node is stopped, so an
+  /// access key that kvctl found by itself is sent only to a node that presents this host's certificate.
   private static func adminPort(_ configuration: Configuration, _ manner: Endpoint.Manner) -> Endpoint {
     let address = adminAddress(configuration)
     guard configuration.access.adminTakesTokens else { return Endpoint(address) }

@@ -4,19 +4,19 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// A connection to a node, which carries one question at a time. It belongs to the task that opened it.
+/// A connection to a node, which carries one request at a time. Only the task that opened the connection may use it.
 final class NodeConnection {
   let endpoint: Endpoint
-  /// What is being asked, for errors: `GET mykey`.
+  /// Describes the current request in error messages, such as `GET mykey`.
   var subject: String
-  /// Whether another question may follow once the answer has been read to its end.
+  /// Whether another request may be sent once the response has been read completely.
   private(set) var isReusable = true
   private var stream: Stream
-  /// Whether the node has sent anything.
+  /// Whether the node has sent a response on this connection.
   private var hasAnswered = false
   private(set) var hasTimedOut = false
 
-  /// How long a node is waited for if there are others to ask.
+  /// How long to wait for a node's first response if there are other candidates.
   private static let firstByteTimeout = Duration.seconds(3)
 
   private init(_ endpoint: Endpoint, _ stream: consuming Stream, subject: String) {
@@ -25,8 +25,9 @@ final class NodeConnection {
     self.subject = subject
   }
 
-  /// Connects to the first of the nodes that answers. One that hangs still accepts connections, so each is asked for a first
-  /// byte as long as there are others; if none sends it in time, the first is given all the time that there is.
+  /// Connects to the first candidate that responds. A hung node still accepts connections, so if there are several
+  /// candidates, each is probed with a short timeout. If none responds in time, the first that accepted the connection
+  /// is used, with the full timeout.
   static func open(
     _ candidates: [Endpoint], _ limits: Limits, subject: String
   ) async throws(CommandError) -> NodeConnection {
@@ -82,7 +83,7 @@ final class NodeConnection {
     }
   }
 
-  /// Whether the node answers a question that takes it no time.
+  /// Returns whether the node responds promptly to a trivial request.
   private func isAwake() async throws(CommandError) -> Bool {
     let idleTimeout = stream.idleTimeout
     stream.idleTimeout = min(idleTimeout, Self.firstByteTimeout)
@@ -96,8 +97,8 @@ final class NodeConnection {
     }
   }
 
-  /// Sends a request's head, and a small body where there is one, and reads the head of the answer; that is 100 where a
-  /// node that was asked wants the body.
+  /// Sends a request head and an optional small body, and returns the response head. The status is 100 if the request
+  /// has `Expect: 100-continue` and the node is ready for the body.
   func ask(_ head: HTTPRequestHead, _ body: [UInt8] = []) async throws(CommandError) -> HTTPResponseHead {
     var head = head
     if !head.fields.contains("Host") { head.fields.append("Host", "\(endpoint.address)") }
@@ -108,13 +109,13 @@ final class NodeConnection {
       try await stream.send(bytes, more: !body.isEmpty)
       if !body.isEmpty { try await stream.send(body) }
     } catch {
-      // A node that refuses a body answers and closes: what it said explains more than the reset.
+      // A node that refuses a body responds and closes the connection. Its response explains more than the reset.
       guard hasArrived else { throw failure(error) }
     }
     return try await receiveHead()
   }
 
-  /// Reads the head of an answer. A node that is at work for long says so now and then.
+  /// Reads a response head, skipping the 102 responses that a node sends periodically during long operations.
   func receiveHead() async throws(CommandError) -> HTTPResponseHead {
     while true {
       let head = try await receiveNextHead()
@@ -139,7 +140,7 @@ final class NodeConnection {
     }
   }
 
-  /// Whether the node has begun to answer, or closed the connection.
+  /// Whether the node has started to respond or has closed the connection.
   var hasArrived: Bool { stream.hasArrived }
 
   /// Sends bytes, waiting as often as needed.
@@ -147,7 +148,7 @@ final class NodeConnection {
     do throws(StreamError) { try await stream.send(bytes, more: more) } catch { throw failure(error) }
   }
 
-  /// Hands over the body that follows a head, to its end.
+  /// Reads the whole response body and passes it to `consume` in pieces.
   func receiveBody(
     _ head: HTTPResponseHead, method: String = "GET", to consume: (RawSpan) throws(CommandError) -> Void
   ) async throws(CommandError) {
@@ -171,7 +172,7 @@ final class NodeConnection {
     }
   }
 
-  /// The body that follows a head, to be received in pieces.
+  /// Returns a reader for the response body, for use with `receive(_:bytesMax:)`.
   func body(of head: HTTPResponseHead, method: String = "GET") throws(CommandError) -> BodyReader {
     do throws(HTTPSyntaxError) {
       return BodyReader(try head.bodyFraming(requestMethod: method))
@@ -180,7 +181,7 @@ final class NodeConnection {
     }
   }
 
-  /// The next piece of a body, or nil at its end.
+  /// Returns the next piece of a body, or nil at its end.
   func receive(_ body: inout BodyReader, bytesMax: Int) async throws(CommandError) -> [UInt8]? {
     var piece: [UInt8] = []
     while !body.isComplete, piece.count < bytesMax {
@@ -197,14 +198,14 @@ final class NodeConnection {
     return piece.isEmpty ? nil : piece
   }
 
-  /// The whole answer to a GET; any status but 200 is an error.
+  /// Sends a GET and returns the whole response body. Any status other than 200 is an error.
   func text(_ head: HTTPRequestHead, bytesMax: Int) async throws(CommandError) -> [UInt8] {
     let answer = try await ask(head)
     guard answer.status == 200 else { throw try await failure(answer, method: "GET") }
     return try await receiveText(answer, bytesMax: bytesMax)
   }
 
-  /// The body that follows a head; one that is longer is an error.
+  /// Returns the whole response body. Throws if the body is longer than `bytesMax`.
   func receiveText(
     _ head: HTTPResponseHead, method: String = "GET", bytesMax: Int
   ) async throws(CommandError) -> [UInt8] {
@@ -217,7 +218,7 @@ final class NodeConnection {
     return text
   }
 
-  /// Reads the text of an error and returns what kvctl says of it.
+  /// Reads the body of an error response and returns the error that kvctl reports for it.
   func failure(_ head: HTTPResponseHead, method: String) async throws(CommandError) -> CommandError {
     failure(try await receiveError(head, method: method))
   }
@@ -274,7 +275,8 @@ final class NodeConnection {
 extension Limits {
   private static let stateTimeout = Duration.seconds(5)
 
-  /// The same for questions that a node answers from its memory: only one that hangs takes long.
+  /// These limits with a short idle timeout, for requests that a node answers from memory. Only a hung node takes long
+  /// to answer them.
   var forState: Limits {
     var limits = self
     limits.idleTimeout = min(idleTimeout, Self.stateTimeout)

@@ -3,13 +3,14 @@ import KVCore
 import KVLinux
 import KVWire
 
-/// Whom kvctl asks: the peers of the configuration, the nodes named on the command line, or this host's node.
+/// The nodes that kvctl sends requests to: the configured peers, the nodes named on the command line, or this host's
+/// node.
 struct Nodes: Sendable {
   /// The configuration, or its defaults where none was read.
   private(set) var configuration: Configuration
-  /// The nodes of `--node`.
+  /// The nodes given with `--node`.
   private let named: [Endpoint]
-  /// How all others are spoken to.
+  /// The connection options for all nodes. A named node's URL scheme can turn encryption off for that node.
   let manner: Endpoint.Manner
 
   init(_ configuration: Configuration, named addresses: [NodeAddress], manner: Endpoint.Manner = .init()) {
@@ -17,57 +18,58 @@ struct Nodes: Sendable {
     named = addresses.map { Endpoint($0.address, manner.encrypting($0.isEncrypted)) }
   }
 
-  /// This host's node alone.
+  /// Creates a set that contains only this host's node.
   init(ownOnly configuration: Configuration, manner: Endpoint.Manner) {
-    // Its certificate is for its address in the list, and seldom for the loopback address.
+    // The node's certificate is issued for its address in the peer list, and seldom for the loopback address.
     let listed = configuration.peers.filter { $0.name == configuration.nodeName && manner.tls != nil }
     var configuration = configuration
     configuration.peers = []
     self.init(configuration, named: listed.map { NodeAddress($0.address) }, manner: manner)
   }
 
-  /// The same nodes, for questions that a command can do without.
+  /// These nodes with a short timeout, for requests whose results a command can do without.
   var impatient: Nodes {
     var nodes = self
     nodes.configuration.limits = configuration.limits.forState
     return nodes
   }
 
-  /// Whether the user named nodes, of which nothing else is known.
+  /// Whether the user named nodes explicitly. Only the addresses of such nodes are known.
   var isNamed: Bool { !named.isEmpty }
 
-  /// The cluster's nodes in order, where they are known; else the nodes that were named, or this host's own.
+  /// The configured peers in order, if there are any; otherwise the named nodes, or else this host's node.
   var all: [Endpoint] {
     let peers = configuration.peers.map { Endpoint($0, manner) }
     if !peers.isEmpty { return peers }
     return named.isEmpty ? [ownNode] : named
   }
 
-  /// The fingerprint of the peer list, where it is known.
+  /// The fingerprint of the peer list, or nil if no peers are configured.
   var fingerprint: String? { configuration.peers.isEmpty ? nil : topology.fingerprint }
 
-  /// What follows from the configuration's peers.
+  /// The topology derived from the configured peers.
   var topology: Topology {
     Topology(nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest)
   }
 
-  /// The owner of a key, where the peers are known.
+  /// Returns the owner of a key, or nil if the peers are unknown.
   func owner(of key: Key) -> Peer? {
     topology.owner(of: key.slot)
   }
 
-  /// The nodes to ask about a key, the next if one does not answer: first its owner, which has the value itself. All others
-  /// relay, and know which hosts have the other copies. If this host has a cache, its own node comes first.
+  /// Returns the nodes to try, in order, for a request about a key. The owner comes first, because it stores the value.
+  /// All other nodes relay, and know which hosts have the other copies. If this host has a cache, its own node comes
+  /// first instead.
   func candidates(for key: Key) -> [Endpoint] {
     let caching = configuration.hasCache ? topology.peer(named: configuration.nodeName) : nil
     guard let owner = (caching ?? owner(of: key)).map({ Endpoint($0, manner) }) else { return all }
     return [owner] + named + all.filter { $0 != owner }
   }
 
-  /// The nodes to ask about the cluster, the next where one cannot be reached.
+  /// The nodes to try, in order, for a request about the cluster.
   var candidates: [Endpoint] { configuration.peers.isEmpty ? all : named + all }
 
-  /// Asks all nodes at once. The answers come in the order of the nodes.
+  /// Runs `ask` for all nodes concurrently, and returns the results in the order of `all`.
   func each<Answer: Sendable>(_ ask: @escaping @Sendable (Endpoint) async -> Answer) async -> [Answer] {
     let (endpoints, executor) = (all, IOExecutor.current)
     return await withTaskGroup(of: (Int, Answer).self) { group in
@@ -80,7 +82,7 @@ struct Nodes: Sendable {
     }
   }
 
-  /// The node of this host, by its `Listen=`.
+  /// This host's node, at the address given by `Listen=`.
   private var ownNode: Endpoint {
     var endpoint = Endpoint(ownAddress, manner)
     if let listen = configuration.listen.first, listen.port != Configuration(nodeName: "").listen.first?.port {
@@ -107,7 +109,7 @@ struct Nodes: Sendable {
 /// A node as a user names it: `host:port`, `https://host:port` or `http://host:port`.
 struct NodeAddress: Sendable, Equatable {
   let address: PeerAddress
-  /// Whether the connection to it is encrypted; nil if that was not said.
+  /// Whether the connection is encrypted, or nil if the address has no scheme.
   let isEncrypted: Bool?
 
   init(_ address: PeerAddress, isEncrypted: Bool? = nil) { (self.address, self.isEncrypted) = (address, isEncrypted) }
@@ -122,42 +124,44 @@ struct NodeAddress: Sendable, Equatable {
     self.init(try PeerAddress(parsing: String(rest.hasSuffix("/") ? rest.dropLast() : rest)), isEncrypted: isEncrypted)
   }
 
-  /// Reads one or more, separated by commas. A blank within one argument is more likely a mistake in quoting.
+  /// Parses one or more addresses separated by commas. Blanks do not separate addresses, because a blank within one
+  /// argument is more likely a quoting mistake.
   static func list(parsing text: String) throws(SettingError) -> [NodeAddress] {
     let words = text.split(separator: ",").map { String($0.drop(while: \.isWhitespace)) }
     return try (words.isEmpty ? [text] : words).map { word throws(SettingError) in try NodeAddress(parsing: word) }
   }
 }
 
-/// A node that can be asked: a peer of the configuration, or an address from the command line.
+/// A node that kvctl can connect to: a configured peer, or an address from the command line.
 struct Endpoint: Equatable, Sendable, CustomStringConvertible {
-  /// How a node is spoken to.
+  /// The credentials and encryption used for connections to a node.
   struct Manner: Sendable {
-    /// What it is shown, so that it knows who asks.
+    /// The access key that is sent as a bearer token.
     var token: String?
-    /// Whether kvctl has found the token by itself. Only a node that has shown its certificate gets such a token.
+    /// Whether kvctl found the access key by itself. Such a key is sent only to a node that has presented its
+    /// certificate.
     var isTokenFound = false
-    /// Whether there is no token only because this user may not read root's.
+    /// Whether the access key is missing only because this user may not read root's key.
     var needsRoot = false
-    /// What connections are encrypted with; nil if they are not.
+    /// The TLS context, or nil if connections are not encrypted.
     var tls: TLSContext?
-    /// What to do if a node's certificate is from an unknown authority.
+    /// The advice shown if a node's certificate is from an unknown authority.
     var authorityAdvice = "name its authority with --ca FILE or KVNODE_CA"
 
-    /// The same for a node of which it may have been said whether to encrypt.
+    /// Returns these options adjusted for a node whose address may state whether to encrypt.
     func encrypting(_ isEncrypted: Bool?) -> Manner {
       precondition(isEncrypted != true || tls != nil, "there is nothing to encrypt with")
       return isEncrypted == false ? Manner(token: token) : self
     }
   }
 
-  /// The node's name, where it is known.
+  /// The node's name, if known.
   let name: String?
   let address: PeerAddress
   private let manner: Manner
-  /// What to check if it cannot be reached.
+  /// The advice shown if the node cannot be reached.
   var advice: String?
-  /// What its certificate must be for, if that is not its address.
+  /// The host that the node's certificate must name, if that differs from the node's address.
   var certifiedHost: PeerAddress.Host?
 
   init(_ peer: Peer, _ manner: Manner = .init()) { (name, address, self.manner) = (peer.name, peer.address, manner) }
@@ -166,25 +170,25 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     (name, self.address, self.manner) = (nil, address, manner)
   }
 
-  /// What it is shown, so that it knows who asks.
+  /// The access key that is sent as a bearer token.
   var token: String? { manner.token }
 
-  /// What to do if it asks for a token.
+  /// The advice shown if the node requires an access key.
   var tokenAdvice: String {
     manner.needsRoot
       ? "on this host, run it as root: \(ForgottenSudo.command)" : "--token-file FILE, or \(TokenOption.fileVariable)"
   }
 
-  /// What the connection to it is encrypted with; nil if it is not.
+  /// The TLS context, or nil if the connection is not encrypted.
   var tls: TLSContext? { manner.tls }
 
-  /// What to do about a failed connection, if anything is known.
+  /// Returns advice for the user about a failed connection, if there is any.
   func advice(after error: any Error) -> String? {
     guard case .tls(let error)? = error as? StreamError else { return advice }
     return error.isOfUnknownAuthority ? manner.authorityAdvice : nil
   }
 
-  /// Whether both are the same node.
+  /// Two endpoints are equal if they have the same name and address.
   static func == (one: Endpoint, other: Endpoint) -> Bool { (one.name, one.address) == (other.name, other.address) }
 
   /// `node2 (192.0.2.12:7776)`, or the address alone.

@@ -6,7 +6,8 @@ import Synchronization
 
 /// A read of one version of a large value, in ranges from all its owners at once.
 ///
-/// Only hosts that the user or the configuration names are asked: a token must not go to an address that a node has told.
+/// Only hosts named by the user or the configuration are contacted, because an access key must not be sent to an
+/// address that a node has supplied.
 struct ParallelRead: Sendable {
   private static let valueBytesMin = 16 << 20
   private static let rangeBytes = 2 << 20
@@ -20,14 +21,15 @@ struct ParallelRead: Sendable {
   let byteCount: Int
   private let key: Key
   private let ownerNames: Set<String>
-  /// The owners, and hosts that are only known by their addresses.
+  /// The owners, and any hosts whose names are unknown and that may therefore be owners.
   private let hosts: [Endpoint]
   private let limits: Limits
 
-  /// Nil if one connection is the better way to fetch the value, which that node has described so.
+  /// Prepares a parallel read of `value`, as described by the node at `endpoint`. Returns nil if a single connection is
+  /// the better way to fetch the value.
   static func prepare(_ key: Key, _ value: ValueDescription, at endpoint: Endpoint, _ nodes: Nodes) async -> Self? {
     var limits = nodes.configuration.limits
-    // A host that hangs must not keep the plain download waiting, which has all the patience.
+    // A hung host must not delay the fallback to a plain download, which uses the full timeout.
     limits.idleTimeout = min(limits.idleTimeout, limits.connectTimeout * 2)
     guard let entityTag = value.entityTag, let byteCount = value.byteCount, byteCount >= valueBytesMin,
       let layout = await layout(at: endpoint, limits), layout.hasCopies
@@ -39,13 +41,15 @@ struct ParallelRead: Sendable {
       limits: limits)
   }
 
-  /// Over a connection of its own: after a failure, a late answer must not be taken for the value.
+  /// Fetches the layout over a separate connection, so that a late response after a failure cannot be mistaken for the
+  /// value.
   private static func layout(at endpoint: Endpoint, _ limits: Limits) async -> Layout? {
     try? await LayoutQuestion.report(NodeConnection.open([endpoint], limits, subject: "LAYOUT")).layout
   }
 
-  /// What the connections of one run share.
+  /// The state shared by the connections of one run.
   private final class Transfer: Sendable {
+    /// A reason for the delivering task to wake up.
     enum Event { case arrived, connectionEnded }
 
     let start: Int
@@ -58,7 +62,8 @@ struct ParallelRead: Sendable {
     }
   }
 
-  /// Hands over the bytes from an offset on, in order. Ends early if the value is replaced, or all hosts fail.
+  /// Passes the bytes from `start` onwards to `write`, in order. Returns early if the value is replaced or all hosts
+  /// fail.
   func run(from start: Int, to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) {
     let (transfer, executor) = (Transfer(start..<byteCount), IOExecutor.current)
     let failure = await withTaskGroup(of: Void.self) { group -> CommandError? in
@@ -100,7 +105,7 @@ struct ParallelRead: Sendable {
         }
       }
     } catch {
-      // If all hosts fail, the plain download that follows says why.
+      // If all hosts fail, the plain download that follows reports the reason.
       transfer.plan.withLock { $0.fail(host) }
     }
   }
@@ -114,7 +119,7 @@ struct ParallelRead: Sendable {
 }
 
 extension NodeConnection {
-  /// Hands over a range of the value with that tag.
+  /// Fetches a range of the value with the given entity tag and passes it to `consume`.
   func receive(
     _ offsets: Range<Int>, of key: Key, _ entityTag: EntityTag, to consume: (RawSpan) throws(CommandError) -> Void
   ) async throws(CommandError) {

@@ -1,16 +1,16 @@
 import KVLinux
 
-/// A download that is not complete: `FILE.part`, with the entity tag of the value it is a part of as an extended
-/// attribute. It becomes FILE once it is whole and verified.
+/// An incomplete download: `FILE.part`, with the value's entity tag in an extended attribute. The file is renamed to
+/// FILE once it is complete and verified.
 struct PartialFile: ~Copyable {
-  /// Holds the tag as the node wrote it. A file without it cannot be gone on with, and is begun anew.
+  /// The attribute that holds the entity tag as the node sent it. A download without it cannot be resumed and starts
+  /// again.
   static let attributeName = "user.kvctl.etag"
   private static let attributeBytesMax = 64
   private static let openAttemptsMax = 16
 
-  /// How many bytes it has.
+  /// The number of bytes in the file.
   private(set) var byteCount = 0
-  /// Where it lies.
   let path: String
   private let finalPath: String
   private let file: File
@@ -18,7 +18,7 @@ struct PartialFile: ~Copyable {
   private let name: FileName
   private let finalName: FileName
 
-  /// Opens the partial file of a download to `finalPath`, or makes it. Only one process at a time has it.
+  /// Opens or creates the partial file for a download to `finalPath`. A lock keeps other processes out.
   static func open(for finalPath: String) throws(CommandError) -> PartialFile {
     let slash = finalPath.lastIndex(of: "/")
     let directoryPath = slash.map { $0 == finalPath.startIndex ? "/" : String(finalPath[..<$0]) } ?? "."
@@ -30,7 +30,8 @@ struct PartialFile: ~Copyable {
     return try open(name, for: finalName, in: directory, path: finalPath + ".part", finalPath: finalPath)
   }
 
-  /// Opens the partial file of a download to a name in a directory, or makes it. The paths are for messages.
+  /// Opens or creates the partial file for a download to `finalName` in `directory`. The paths are used only in
+  /// messages.
   static func open(
     _ name: FileName, for finalName: FileName, in directory: consuming Directory, path: String, finalPath: String
   ) throws(CommandError) -> PartialFile {
@@ -43,7 +44,8 @@ struct PartialFile: ~Copyable {
     throw CommandError(.failure, "\(path): something renames it again and again")
   }
 
-  /// Opens the file and locks it; nil if another kvctl has completed and renamed it before the lock was ours.
+  /// Opens and locks the file. Returns nil if another kvctl completed and renamed the file before the lock was
+  /// acquired.
   private static func lock(
     _ name: FileName, in directory: borrowing Directory, path: String
   ) throws(CommandError) -> File? {
@@ -60,8 +62,8 @@ struct PartialFile: ~Copyable {
     }
   }
 
-  /// Takes the bytes that are there into the checksum and returns the tag of the value that they are a part of, or
-  /// nil if there is nothing to go on with.
+  /// Adds the existing bytes to `checksum` and returns the entity tag of the value that they belong to. If the download
+  /// cannot be resumed, empties the file and returns nil.
   mutating func resume(
     updating checksum: borrowing Checksum, _ progress: ProgressBar
   ) throws(CommandError) -> EntityTag? {
@@ -97,19 +99,20 @@ struct PartialFile: ~Copyable {
     }
   }
 
-  /// Begins anew, with the bytes of the value with that tag.
+  /// Empties the file and records the entity tag of the value that will be written to it.
   mutating func restart(entityTag: EntityTag?) throws(CommandError) {
     try CommandError.naming(path) { () throws(SystemError) in
       try file.removeAttribute(Self.attributeName)
       try file.truncate(byteCount: 0)
     }
     byteCount = 0
-    // A file system without attributes costs the resuming and not the download.
+    // On a file system without extended attributes, the download still works but cannot be resumed.
     if let entityTag { try? file.setAttribute(Self.attributeName, Array("\(entityTag)".utf8)) }
   }
 
-  /// Gives it the length of a value whose parts are written in any order, and says how much of that it had before. It loses its tag,
-  /// so that no later run takes its bytes for a beginning.
+  /// Prepares the file for parts that are written in any order: sets its length to `byteCount`, and returns how many of
+  /// those bytes already existed. The entity tag is removed, so that no later run mistakes the contents for a
+  /// contiguous prefix of the value.
   mutating func share(byteCount: Int) throws(CommandError) -> (file: SharedFile, keptBytes: Int) {
     let keptBytes = try CommandError.naming(path) { () throws(SystemError) in
       let keptBytes = min(try file.status().byteCount, byteCount)
@@ -121,14 +124,14 @@ struct PartialFile: ~Copyable {
     return (try SharedFile(sharing: file, name: path), keptBytes)
   }
 
-  /// Adds bytes at the end.
+  /// Appends bytes to the file.
   mutating func append(_ bytes: RawSpan) throws(CommandError) {
     let offset = byteCount
     try CommandError.naming(path) { () throws(SystemError) in try file.write(bytes, at: offset) }
     byteCount += bytes.byteCount
   }
 
-  /// Makes it the file that was asked for.
+  /// Renames the file to its final name.
   consuming func complete() throws(CommandError) {
     do throws(SystemError) {
       try directory.rename(name, to: finalName)
@@ -138,22 +141,22 @@ struct PartialFile: ~Copyable {
     try? file.removeAttribute(Self.attributeName)
   }
 
-  /// Leaves what is there to be gone on with, and no empty file.
+  /// Closes the file, keeping it for a later run to resume. An empty file is removed.
   consuming func abandon() {
     if byteCount == 0 { try? directory.remove(name) }
   }
 
-  /// Leaves it as it is, and lets no later run go on with it: its bytes are not the value's.
+  /// Keeps the file but prevents later runs from resuming it, because its bytes do not match the value.
   consuming func distrust() {
     try? file.removeAttribute(Self.attributeName)
   }
 }
 
-/// Where a value goes.
+/// The target of a download.
 enum Destination: Equatable {
-  /// Standard output (`-`), a device or a FIFO: written as the bytes come.
+  /// Standard output (`-`), a device or a FIFO, which is written as the bytes arrive.
   case stream(String)
-  /// A regular file, there or not, with symbolic links followed.
+  /// A regular file, which need not exist yet. Symbolic links in the path are resolved.
   case file(String)
 
   init(_ path: String) throws(CommandError) {

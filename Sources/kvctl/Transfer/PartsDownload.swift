@@ -3,12 +3,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The parts of a value that is stored so, and the hosts that have each.
+/// The parts of a value that is stored in parts, and the hosts that own each part.
 struct PartMap: Sendable {
   let list: PartList
   let layout: Layout
 
-  /// Asks a node; nil if the value is one file, there is none, or the node does not tell.
+  /// Requests the map from a node. Returns nil if the value is a single file, does not exist, or the request fails.
   static func find(_ key: Key, _ nodes: Nodes) async -> PartMap? {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)))
     guard
@@ -20,11 +20,11 @@ struct PartMap: Sendable {
     return PartMap(list: list, layout: layout)
   }
 
-  /// The names of the hosts with a copy of a part.
+  /// Returns the names of the hosts that have a copy of a part.
   func owners(of part: ValuePart) -> [String] { layout.coordinators(of: part.name.key.slot).map(\.host) }
 }
 
-/// A value in parts, each fetched from a host that has it, from all hosts at once.
+/// Downloads a value that is stored in parts from all hosts in parallel, fetching each part from a host that owns it.
 struct PartsDownload {
   let key: Key
   let map: PartMap
@@ -32,9 +32,9 @@ struct PartsDownload {
   let nodes: Nodes
   let progress: ProgressBar
 
-  /// Writes the parts that the file lacks at their offsets. False if the value has been replaced.
+  /// Writes the missing parts to the file at their offsets. Returns false if the value has been replaced.
   ///
-  /// Each part is verified by its own checksum, and so is what an earlier run has left in the file.
+  /// Each part is verified by its own checksum, including the parts that an earlier run left in the file.
   func run(into partial: inout PartialFile) async throws(CommandError) -> Bool {
     let (file, keptBytes) = try partial.share(byteCount: map.list.byteCount)
     progress.begin("GET \(key)", totalBytes: map.list.byteCount)

@@ -3,17 +3,18 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// Asks every host, before a command changes the first of many values, whether it allows that.
+/// Checks that every host permits a change before a command modifies the first of many values.
 ///
-/// Hosts can answer differently: without a token each serves the clients on its own machine, and refuses those on others. Since
-/// the owner of each key is asked, such a command would otherwise change some values and then fail.
+/// Hosts can decide differently: without an access key, each serves the clients on its own machine and refuses all
+/// others. Because each key's request goes to its owner, the command would otherwise change some values and then fail.
 final class PermissionCheck: Sendable {
+  /// The kind of change to check, with its HTTP method as the raw value.
   enum Change: String, Sendable {
     case store = "PUT"
     case delete = "DELETE"
   }
 
-  /// For how long a host is waited for. One that does not answer has refused nothing.
+  /// How long to wait for a host. A host that does not respond is not counted as refusing.
   private static let answerTimeout = Duration.seconds(3)
   /// No value has this tag, so a request under this condition changes nothing. Hosts check permissions before conditions.
   private static let tagOfNoValue = "\"xxh3-\(String(repeating: "0", count: 32))\""
@@ -23,7 +24,8 @@ final class PermissionCheck: Sendable {
 
   init(_ nodes: Nodes) { self.nodes = nodes }
 
-  /// Why a host refuses such a change, in one line; nil if none does. All hosts are asked once, about the first key.
+  /// Returns a one-line error if any host refuses this kind of change, and otherwise nil. The hosts are queried only
+  /// once, with the first key, and the result is cached.
   func refusal(of change: Change, _ key: Key) async -> CommandError? {
     let executor = IOExecutor.current
     let answer = refusals.withLock { refusals in
@@ -36,7 +38,7 @@ final class PermissionCheck: Sendable {
   }
 
   private func askAll(_ change: Change, _ key: Key) async -> CommandError? {
-    // Without a list of hosts, the first one that was named does everything.
+    // Without a peer list, all requests go to the first node that was named.
     let only = nodes.configuration.peers.isEmpty ? nodes.all.first : nil
     let answers = await nodes.each { endpoint in
       only.map { $0 == endpoint } ?? true ? await self.ask(endpoint, change, key) : nil

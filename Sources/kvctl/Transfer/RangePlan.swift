@@ -1,10 +1,12 @@
 import KVCore
 
-/// Which host fetches which range of a value. Ranges and hosts are numbers; ranges arrive in any order and leave in order.
+/// Decides which host fetches which range of a value. Ranges and hosts are identified by index. Ranges arrive in any
+/// order and are delivered in order.
 ///
-/// A host takes the next range when it is free, so faster hosts take more. A range that is overdue is fetched by another host too,
-/// and the host that is overtaken gets no further one.
+/// A host gets the next range when it is free, so faster hosts fetch more. An overdue range is also requested from
+/// another host, and a host that is overtaken gets no further ranges.
 struct RangePlan {
+  /// The next action of a free connection.
   enum Assignment: Equatable {
     case fetch(Int)
     /// There may be work later.
@@ -12,7 +14,8 @@ struct RangePlan {
     case stop
   }
 
-  /// A range is overdue after this many times what the free host took for its last one, but not before `overdueMin`.
+  /// A range is overdue after this multiple of the time that the free host took for its last range, but not before
+  /// `overdueMin`.
   private static let overdueFactor = 3
   private static let overdueMin = Duration.milliseconds(500)
 
@@ -20,18 +23,18 @@ struct RangePlan {
   private let window: Int
   private var next = 0
   private var arrived: [Int: [UInt8]] = [:]
-  /// By range: the hosts that fetch it, and since when.
+  /// For each range in flight, the hosts that are fetching it and their start times.
   private var inFlight: [Int: [Int: Instant]] = [:]
   private var lastDurations: [Int: Duration] = [:]
   private var retired: Set<Int> = []
 
-  /// At most `window` ranges are in flight or wait for their turn.
+  /// Creates a plan in which at most `window` ranges are in flight or waiting to be delivered.
   init(rangeCount: Int, window: Int) { (self.rangeCount, self.window) = (rangeCount, window) }
 
-  /// Whether all ranges have been taken out.
+  /// Whether all ranges have been delivered.
   var isComplete: Bool { next == rangeCount }
 
-  /// What a free connection to a host does next.
+  /// Returns the next action for a free connection to `host`, and records any range that it assigns.
   mutating func assign(to host: Int, at now: Instant) -> Assignment {
     guard !isComplete, !retired.contains(host) else { return .stop }
     let patience = max(Self.overdueMin, lastDurations[host, default: .zero] * Self.overdueFactor)
@@ -45,7 +48,7 @@ struct RangePlan {
     return .fetch(range)
   }
 
-  /// A host has sent a range. It is dropped if another was faster.
+  /// Records a range that `host` has sent. The bytes are dropped if another host was faster.
   mutating func arrive(_ bytes: [UInt8], of range: Int, from host: Int, at now: Instant) {
     guard let began = inFlight[range]?[host], let fetches = inFlight.removeValue(forKey: range) else { return }
     arrived[range] = bytes
@@ -54,13 +57,13 @@ struct RangePlan {
     if !retired.contains(host) { retired.formUnion(fetches.filter { $0.value < began }.keys) }
   }
 
-  /// A host has failed: its ranges are free for others.
+  /// Retires a failed host and releases its ranges to the other hosts.
   mutating func fail(_ host: Int) {
     retired.insert(host)
     for range in inFlight.keys { inFlight[range]?[host] = nil }
   }
 
-  /// The bytes of the next range; nil if they have not arrived.
+  /// Removes and returns the bytes of the next range, or returns nil if they have not arrived.
   mutating func takeNext() -> [UInt8]? {
     guard let bytes = arrived.removeValue(forKey: next) else { return nil }
     next += 1

@@ -3,13 +3,13 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Sends a large file so that a broken connection, a dead node or the end of this process costs only the last moments.
+/// Uploads a large file so that little progress is lost if a connection breaks, a node dies or this process ends.
 final class ResumableUpload {
   private typealias Field = ResumableRequest.Field
 
-  /// Smaller files are sent anew sooner than they are resumed.
+  /// The minimum file size. Sending a smaller file again is faster than resuming it.
   static let bytesMin = (64 << 20) + 1
-  /// How long it tries again without getting further.
+  /// How long the upload is retried without progress.
   private static let patience = Duration.seconds(30)
 
   private let key: Key
@@ -20,19 +20,20 @@ final class ResumableUpload {
   private let moved: (Int) -> Void
   private let note: UploadNote?
   private var handle: UploadHandle?
-  /// How many bytes the cluster is known to have, and how many the progress shows.
+  /// The number of bytes that the cluster is known to have. `shownBytes` is the number that the progress bar shows.
   private var offset = 0
   private var shownBytes = 0
-  /// Of the bytes before `summedBytes`.
+  /// The checksum of the file's first `summedBytes` bytes.
   private let checksum = Checksum()
   private var summedBytes = 0
-  /// Known before the end only if the parts went side by side.
+  /// The checksum of the whole file, which is known in advance only if the parts were sent in parallel.
   private var wholeChecksum: ValueChecksum?
   private var hasTriedSideBySide = false
   private var hasHeardOfUpload = false
-  /// Whether an earlier run has stored the value unseen. Another client may have replaced or deleted it since.
+  /// Whether an earlier run completed the upload without seeing the response. Another client may have replaced or
+  /// deleted the value since.
   private var wasComplete = false
-  /// Whether the cluster may take the file in one PUT, although not like this.
+  /// Whether the cluster has declined the resumable upload but may accept the file in a single PUT.
   private var isDeclined = false
 
   init(
@@ -45,8 +46,8 @@ final class ResumableUpload {
     handle = note?.handle
   }
 
-  /// Returns the checksum of what was stored; nil if the file is to be sent in one PUT: to an earlier release, or to a disk without
-  /// room for both the parts and the value.
+  /// Returns the checksum of the stored value, or nil if the caller must send the file in a single PUT. That is
+  /// necessary for an earlier release, or for a disk without free space for both the parts and the value.
   func run() async throws(CommandError) -> ValueChecksum? {
     var (failureCount, deadline) = (0, Instant.now)
     while true {
@@ -58,7 +59,7 @@ final class ResumableUpload {
         if isInForce { return stored }
       } catch {
         guard error.status == .unreachable, handle != nil else {
-          // What is refused for want of room or of a token can go on later.
+          // An upload that was refused for lack of space or of an access key is kept, so that it can be resumed later.
           if isDeclined || handle == nil || error.status != .failure { await forget() }
           if isDeclined { return nil }
           throw error
@@ -76,7 +77,8 @@ final class ResumableUpload {
     }
   }
 
-  /// Whether the key has the value with that checksum. A token that may not read cannot tell.
+  /// Returns whether the key's current value has the given checksum. The result is false if the access key may not
+  /// read.
   private func holds(_ checksum: ValueChecksum) async throws(CommandError) -> Bool {
     let answer = try await connect().ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
     return answer.status == 200 && ValueDescription(answer).entityTag?.matches(checksum) == true
@@ -107,7 +109,7 @@ final class ResumableUpload {
     return try await sendRest(over: connection.isReusable ? connection : try await connect())
   }
 
-  /// Finds out how far the upload is, or begins one.
+  /// Queries the upload's offset, or starts a new upload if there is none.
   private func resume(over connection: inout NodeConnection) async throws(CommandError) -> HTTPResponseHead {
     let isNoted = handle != nil && !hasHeardOfUpload
     var state: HTTPResponseHead?
@@ -118,7 +120,8 @@ final class ResumableUpload {
       } else if [401, 403, 503].contains(answer.status) {
         throw try await connection.failure(answer, method: "GET")
       } else {
-        // It has expired or is damaged, or this node is of an earlier release and has answered about the value.
+        // The upload has expired or is damaged, or the node runs an earlier release and has responded about the value
+        // instead.
         self.handle = nil
         connection = try await connect()
       }
@@ -134,12 +137,12 @@ final class ResumableUpload {
   }
 
   private func begin(over connection: NodeConnection) async throws(CommandError) -> HTTPResponseHead {
-    // Not a PUT, which earlier releases would take for an empty value.
+    // Uses POST, because earlier releases would treat such a PUT as storing an empty value.
     var head = HTTPRequestHead(method: "POST", target: HTTPTarget(key: key.bytes))
     head.fields = ["Content-Length": "0", Field.complete: "?0", Field.length: "\(status.byteCount)"]
     terms.appendTypeAndConditions(to: &head.fields)
     let answer = try await connection.ask(head)
-    // In one PUT, the value needs no room beside the one that it replaces.
+    // A single PUT needs no free space beyond that of the value it replaces.
     isDeclined = [405, 501, 507].contains(answer.status)
     guard answer.status == 201 else { throw try await connection.failure(answer, method: "POST") }
     handle = answer.fields["Location"]?.split(separator: "=").last.flatMap { UploadHandle(Array($0.utf8)[...]) }
@@ -165,13 +168,15 @@ final class ResumableUpload {
     guard (200...299).contains(answer.status) else {
       isDeclined = answer.status == 501 || answer.status == 507 && (offset == 0 || rest.isEmpty)
       let error = try await connection.failure(answer, method: "PATCH")
-      // The upload has expired, this request has stood still for too long, or the one before has stored more meanwhile.
+      // Retry if the upload has expired, this request stalled for too long, or the previous request has stored more
+      // meanwhile.
       throw [404, 408, 409].contains(answer.status) ? CommandError(.unreachable, error.message) : error
     }
     return try Upload.verified(answer, sent: wholeChecksum ?? checksum.value, key, at: connection.endpoint)
   }
 
-  /// Sends whole parts to all hosts at once, so that no single link limits the speed. What fails is left to `sendRest`.
+  /// Sends whole parts to all hosts in parallel, so that no single link limits the speed. Failed parts are left to
+  /// `sendRest`.
   private func sendSideBySide(_ partBytes: Int) async throws(CommandError) {
     guard let handle else { return }
     let (key, source, byteCount) = (key, source, status.byteCount)
@@ -197,7 +202,7 @@ final class ResumableUpload {
       doneBytes += $0
       show(doneBytes)
     }
-    // The nodes are told the checksum only if this run has seen each part stored with the right bytes.
+    // The whole checksum is sent to the nodes only if this run has verified that every part was stored correctly.
     if parts[0].lowerBound == 0, left.isEmpty, !transfer.hasFailed { wholeChecksum = await whole }
   }
 
@@ -218,7 +223,7 @@ final class ResumableUpload {
     return head
   }
 
-  /// Takes each byte into the checksum once, however often it is sent.
+  /// Adds each byte to the checksum exactly once, however often it is sent.
   private func sum(_ piece: ArraySlice<UInt8>, at offset: Int) {
     guard (offset..<offset + piece.count).contains(summedBytes) else { return }
     piece.dropFirst(summedBytes - offset).withBytes { checksum.update($0) }
@@ -230,13 +235,13 @@ final class ResumableUpload {
     shownBytes = max(shownBytes, doneBytes)
   }
 
-  /// An upload that cannot be removed now expires.
+  /// Discards the upload and its local record. An upload that cannot be deleted now expires later.
   private func forget() async {
     note?.remove()
     guard let handle else { return }
     (self.handle, wasComplete) = (nil, false)
     var head = Self.head("DELETE", key, handle)
-    // Version 0.1.0 ignores the query. With a condition that never holds it leaves the value alone.
+    // Version 0.1.0 ignores the query. A condition that never holds keeps that version from deleting the value.
     head.fields.append("If-Match", "\"upload\"")
     _ = try? await connect().ask(head)
   }

@@ -1,32 +1,32 @@
 import KVCore
 import KVLinux
 
-/// How often, and after which pauses, something is tried again that a node could not do now.
+/// The policy for retrying requests that fail temporarily: the number of retries and the backoff between them.
 struct Retries: Equatable, Sendable {
-  /// Nothing is tried again.
+  /// The policy that never retries.
   static let none = Retries(retriesMax: 0)
-  /// What many values are worth.
+  /// The default number of retries for commands that work on many values.
   static let manyDefault = 5
-  /// The most there may be.
+  /// The largest permitted number of retries.
   static let limit = 1000
 
   private static let firstPauseSeconds = 0.25
   private static let pauseSecondsMax = 30.0
 
   let retriesMax: Int
-  /// Whether each failure is told before it is tried again.
+  /// Whether each failure is reported on standard error before the retry.
   var isTold = false
 
-  /// How long to wait after so many failures, the first counted as 0: twice as long each time, and up to a half less,
-  /// so that not all clients come back at once. `chance` is from 0 to 1.
+  /// Returns the backoff after the failure with the given zero-based number. The pause doubles each time and is
+  /// shortened by up to half, so that clients do not all retry at once. `chance` is a random number from 0 to 1.
   static func pause(afterFailure number: Int, chance: Double) -> Duration {
     let doublings = Double(1 << min(number, 20))
     return .seconds(min(firstPauseSeconds * doublings, pauseSecondsMax) * (1 - chance / 2))
   }
 
-  /// Does something that may be done twice, until it succeeds, fails for good, or has failed too often.
+  /// Runs `work` until it succeeds, fails permanently, or has used up the retries.
   ///
-  /// Where it may not be done twice, only what never reached a node is tried again.
+  /// If `isRepeatable` is false, only requests that never reached a node are retried.
   func run<Result>(
     isRepeatable: Bool = true, _ work: () async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {

@@ -7,7 +7,7 @@ final class SharedFile: Sendable {
   private static let pieceBytes = 256 << 10
 
   let file: File
-  /// For errors.
+  /// The file's name in error messages.
   let name: String
 
   init(sharing file: borrowing File, name: String) throws(CommandError) {
@@ -15,7 +15,7 @@ final class SharedFile: Sendable {
     self.name = name
   }
 
-  /// Hands over those bytes, a piece at a time with its offset, until `take` returns false.
+  /// Reads a range of the file and passes each piece with its offset to `take`, stopping early if `take` returns false.
   func read(
     _ offsets: Range<Int>, to take: (ArraySlice<UInt8>, _ offset: Int) async throws(CommandError) -> Bool
   ) async throws(CommandError) {
@@ -35,7 +35,7 @@ final class SharedFile: Sendable {
     }
   }
 
-  /// The checksum of those bytes.
+  /// Returns the checksum of a range of the file.
   func checksum(of offsets: Range<Int>) async throws(CommandError) -> ValueChecksum {
     let checksum = Checksum()
     try await read(offsets) { piece, _ in
@@ -45,14 +45,15 @@ final class SharedFile: Sendable {
     return checksum.value
   }
 
-  /// Sends those bytes as a request's body, and reads the answer. That comes early if the node refuses the rest.
+  /// Sends a range of the file as a request body, and returns the response head. Sending stops early if the node
+  /// refuses the rest.
   func send(
     _ offsets: Range<Int>, over connection: NodeConnection, seeing see: (ArraySlice<UInt8>, _ offset: Int) -> Void
   ) async throws(CommandError) -> HTTPResponseHead {
     try await read(offsets) { piece, offset throws(CommandError) in
       if connection.hasArrived { return false }
       do throws(CommandError) { try await connection.send(piece) } catch {
-        // What the node has said explains more than the reset.
+        // The node's response explains more than the reset.
         if connection.hasArrived { return false }
         throw error
       }

@@ -2,11 +2,12 @@ import KVCore
 import KVLinux
 import Synchronization
 
-/// The parts of one value, moved from or to several hosts at once: one part at a time for each host.
+/// Transfers the parts of one value to or from several hosts in parallel, one part at a time for each host.
 ///
-/// Only hosts that the user or the configuration names are asked: a token must not go to an address that a node has told.
+/// Only hosts named by the user or the configuration are contacted, because an access key must not be sent to an
+/// address that a node has supplied.
 final class SideBySide<Part: Sendable>: Sendable {
-  /// Moves one part, and counts its bytes as they go.
+  /// Transfers one part, and reports the transferred byte counts to `moved`.
   typealias Work = @Sendable (Part, NodeConnection, _ moved: (Int) -> Void) async throws(CommandError) -> Void
 
   private static var hostsMax: Int { 64 }
@@ -16,16 +17,17 @@ final class SideBySide<Part: Sendable>: Sendable {
   private let fits: @Sendable (Part, _ host: String) -> Bool
   private let work: Work
 
-  /// `fits` says whether a part is for a host.
+  /// Creates a transfer. `fits` returns whether a part may be transferred to or from the named host.
   init(_ parts: [Part], fits: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work) {
     (self.fits, self.work) = (fits, work)
     waiting = Mutex(parts)
   }
 
-  /// Whether a part has failed at a host, whatever became of it later.
+  /// Whether any part has failed on a host, even if another host transferred it later.
   var hasFailed: Bool { failed.load(ordering: .relaxed) }
 
-  /// Returns the parts that were not moved. A host that fails is left out; the caller's own attempt says why.
+  /// Runs the transfer and returns the parts that were not transferred. A host that fails is dropped silently; the
+  /// caller's own attempt at the remaining parts reports the reason.
   func run(on nodes: Nodes, subject: String, moved: (Int) -> Void) async -> [Part] {
     let (counts, counting) = AsyncStream.makeStream(of: Int.self)
     let (hosts, limits, executor) = (nodes.all.prefix(Self.hostsMax), nodes.configuration.limits, IOExecutor.current)
@@ -44,7 +46,7 @@ final class SideBySide<Part: Sendable>: Sendable {
   private func moveParts(
     at host: Endpoint, _ limits: Limits, _ subject: String, moved: (Int) -> Void
   ) async throws(CommandError) {
-    // The question also finds a host that hangs, before it holds up a part.
+    // This request also detects a hung host before it can hold up a part.
     let name = try await LayoutQuestion.report(NodeConnection.open([host], limits.forState, subject: subject)).node
     let connection = try await NodeConnection.open([host], limits, subject: subject)
     while connection.isReusable, let part = take(for: name) {

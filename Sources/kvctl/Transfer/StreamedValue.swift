@@ -2,21 +2,21 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A value that goes to standard output, a device or a FIFO as its bytes come. What has gone out cannot be taken back, so
-/// that another attempt must go on behind it.
+/// A value that is written to standard output, a device or a FIFO as it arrives. Written bytes cannot be taken back, so
+/// a retry must continue after them.
 final class StreamedValue {
-  /// How many bytes have gone out.
+  /// The number of bytes written so far.
   private(set) var byteCount = 0
-  /// Of those bytes.
+  /// The checksum of the bytes written so far.
   let checksum = Checksum()
-  /// The tag of the value that they are of, once it is known and where it has one.
+  /// The entity tag of the value being written, or nil if it is not known yet or the value has none.
   var entityTag: EntityTag?
-  /// Whether only text may go out, since it goes to a terminal.
+  /// Whether only text may be written, because the output is a terminal.
   let isForText: Bool
   private let label: String
   private let file: File
 
-  /// `-` is standard output.
+  /// Opens the output. The name `-` means standard output.
   init(to name: String, isForText: Bool = false) throws(CommandError) {
     self.isForText = isForText
     let label = name == "-" ? "standard output" : name
@@ -26,7 +26,8 @@ final class StreamedValue {
     }
   }
 
-  /// Whether the first bytes of a value are text: they have none of the control characters that change a terminal.
+  /// Returns whether the first bytes of a value are text, that is, free of control characters that could garble a
+  /// terminal.
   static func isText(_ bytes: RawSpan) -> Bool {
     let allowed = Set("\t\n\r\u{8}\u{C}".utf8)
     return [UInt8](copying: bytes).allSatisfy { ($0 >= 0x20 && $0 != 0x7F) || allowed.contains($0) }
@@ -41,7 +42,7 @@ final class StreamedValue {
 }
 
 extension Download {
-  /// Fetches what has not gone out yet. A mismatch is found out at the end.
+  /// Downloads the bytes that have not been written to `stream` yet. A checksum mismatch is detected only at the end.
   func run(into stream: StreamedValue) async throws(CommandError) -> Verdict {
     let answer = try await connection.ask(try head(for: stream), about: version)
     let value = ValueDescription(answer)

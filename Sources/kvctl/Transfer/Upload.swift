@@ -3,16 +3,16 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Sends a value to a node and makes sure that what arrived is what was read.
+/// Uploads a value to a node and verifies that the stored checksum matches the bytes that were read.
 struct Upload {
-  /// How a value is to be stored.
+  /// The content type and the conditions with which a value is stored.
   struct Terms: Equatable, Sendable {
     var contentType: String?
-    /// The key must have the value with this tag.
+    /// If set, the upload succeeds only if the key's current value has this entity tag.
     var entityTag: EntityTag?
-    /// The key must have no value.
+    /// Whether the upload succeeds only if the key has no value.
     var isNew = false
-    /// By what a further attempt is recognised.
+    /// Lets the node recognise a retry of the same upload.
     var idempotencyKey: IdempotencyKey?
 
     func appendTypeAndConditions(to fields: inout HTTPFields) {
@@ -30,9 +30,10 @@ struct Upload {
   let connection: NodeConnection
   let progress: ProgressBar
 
-  /// Sends the value. Its length, where known, is stated ahead, and a source that ends before is an error.
+  /// Sends the value and returns its checksum. If `byteCount` is known, it is declared in advance, and a shorter source
+  /// is an error.
   ///
-  /// `read` puts the next bytes into the buffer, at most so many, and returns how many; 0 at the end.
+  /// `read` fills the buffer with at most the given number of bytes, and returns the number read, or 0 at the end.
   func run(
     byteCount: Int?, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> ValueChecksum {
@@ -47,7 +48,8 @@ struct Upload {
     return try await conclude(answer, isWhole: isWhole, sent: checksum.value)
   }
 
-  /// Sends a value that a single buffer holds together with the head, which saves a question and its answer.
+  /// Sends a value that fits into one buffer together with the head, which saves the round trip of
+  /// `Expect: 100-continue`.
   private func runAtOnce(
     byteCount: Int, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> ValueChecksum {
@@ -68,7 +70,7 @@ struct Upload {
     return try await conclude(answer, isWhole: true, sent: checksum.value)
   }
 
-  /// Makes sure that the node has stored what was sent.
+  /// Reads the response and verifies that the node has stored the bytes that were sent.
   private func conclude(
     _ answer: HTTPResponseHead, isWhole: Bool, sent: ValueChecksum
   ) async throws(CommandError) -> ValueChecksum {
@@ -80,7 +82,7 @@ struct Upload {
     return try Self.verified(answer, sent: sent, key, at: connection.endpoint)
   }
 
-  /// The checksum of what was sent, if an answer says the same of what was stored.
+  /// Returns `sent` if the response reports the same checksum for the stored value, and throws otherwise.
   static func verified(
     _ answer: HTTPResponseHead, sent: ValueChecksum, _ key: Key, at endpoint: Endpoint
   ) throws(CommandError) -> ValueChecksum {
@@ -111,7 +113,7 @@ struct Upload {
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }
 
-  /// Sends the body. False if the node answered before its end.
+  /// Sends the body. Returns false if the node responded before the end of the body.
   private func send(
     byteCount: Int?, _ checksum: borrowing Checksum, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> Bool {
@@ -128,7 +130,8 @@ struct Upload {
       do throws(CommandError) {
         try await send(buffer, count, inChunk: byteCount == nil)
       } catch {
-        // A node that refuses the rest of a value answers and closes: what it said explains more than the reset.
+        // A node that refuses the rest of a value responds and closes the connection. Its response explains more than
+        // the reset.
         if connection.hasArrived { return false }
         throw error
       }

@@ -2,14 +2,16 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A file in `~/.cache/kvctl` with the handle of an unfinished upload, by which a later run goes on with it.
+/// A file in `~/.cache/kvctl` that holds the handle of an unfinished upload, so that a later run can resume the upload.
 ///
-/// Its name follows from the key, the terms and the file's identity and times, so a file that has changed begins anew.
+/// The file's name is derived from the key, the terms, and the source file's identity and timestamps, so a modified
+/// source starts a new upload.
 final class UploadNote {
   private let file: File
   private let path: String
 
-  /// Nil if there is no such directory to be had, or another kvctl sends the same: then the upload ends with this process.
+  /// Opens and locks the file. Returns nil if the cache directory is unavailable or another kvctl is sending the same
+  /// upload; the upload then cannot be resumed after this process ends.
   init?(_ key: Key, _ terms: Upload.Terms, _ status: File.Status) {
     guard let cache = Process.environment("XDG_CACHE_HOME") ?? Process.environment("HOME").map({ "\($0)/.cache" }),
       (try? Directory(path: cache, making: true)) != nil, (try? Directory(path: "\(cache)/kvctl", making: true)) != nil
@@ -24,10 +26,10 @@ final class UploadNote {
     self.file = file
   }
 
-  /// The upload that an earlier run has begun.
+  /// The handle of the upload that an earlier run started, if any.
   var handle: UploadHandle? { (try? file.contents(bytesMax: 64)).flatMap { UploadHandle($0[...]) } }
 
-  /// A note that cannot be written costs the resuming and not the upload.
+  /// Saves the handle. A failure is ignored, because it only prevents resuming.
   func keep(_ handle: UploadHandle) { Array(handle.description.utf8).withBytes { try? file.write($0, at: 0) } }
 
   func remove() { try? Process.remove(path) }

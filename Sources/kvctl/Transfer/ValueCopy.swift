@@ -5,8 +5,8 @@ import KVLinux
 
 /// Copies a value to another key through this process, a buffer at a time.
 ///
-/// The end is sent only once all that came has the checksum that it was stored with: so damaged bytes, or half a value,
-/// never become another value.
+/// The final chunk is sent only after the received bytes have matched the stored checksum, so a damaged or truncated
+/// value is never stored under the target key.
 struct ValueCopy {
   private static let pieceBytes = 256 * 1024
 
@@ -17,7 +17,7 @@ struct ValueCopy {
   let nodes: Nodes
   let progress: ProgressBar
 
-  /// Copies it and returns the tag of what was copied, where the source has one.
+  /// Copies the value and returns the source's entity tag, if it has one.
   func run() async throws(CommandError) -> EntityTag? {
     let limits = nodes.configuration.limits
     let from = try await NodeConnection.open(nodes.candidates(for: source), limits, subject: "GET \(source)")
@@ -59,7 +59,7 @@ struct ValueCopy {
     try await connection.send(bytes[...], more: more)
   }
 
-  /// What is stored beside the value: the other one gets the same.
+  /// Returns the header fields that are stored with the source value, so that the target gets them too.
   private func kept(
     of head: HTTPResponseHead, at connection: NodeConnection
   ) throws(CommandError) -> ValueFields {
@@ -73,7 +73,7 @@ struct ValueCopy {
   private func head(_ kept: ValueFields, _ found: HTTPFields) -> HTTPRequestHead {
     var fields: HTTPFields = ["Transfer-Encoding": "chunked"]
     kept.append(to: &fields)
-    // So is what was computed of it.
+    // The source's digests are copied too.
     let digests = (try? StatedDigest.parse(found)) ?? []
     StatedDigest.append(digests, to: &fields)
     StatedDigest.append(wanted: digests.map(\.algorithm), to: &fields)
