@@ -113,8 +113,8 @@ let tests: [Target] = [
   .testTarget(
     name: "KVServerTests",
     dependencies: [
-      "KVServer", "KVReplica", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVPage", "KVLinux", "KVCore", "KVHTTP",
-      "TestSupport",
+      "KVServer", "KVReplica", "KVStore", "KVWire", "KVCluster", "KVDialect", "KVPage", "KVS3", "KVLinux", "KVCore",
+      "KVHTTP", "TestSupport",
     ],
     swiftSettings: strict),
   .testTarget(

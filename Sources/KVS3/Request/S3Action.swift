@@ -52,24 +52,6 @@ package enum S3Action: Equatable, Sendable {
 
   /// Something that S3 has and we have not.
   case notImplemented(String, header: String? = nil)
-
-  /// Whether `versionId=` selects the version that it is about.
-  var takesVersion: Bool {
-    switch self {
-    case .getObject, .headObject, .deleteObject, .objectAttributes, .getObjectTagging, .putObjectTagging,
-      .deleteObjectTagging, .getLock, .putLock, .getACL, .putACL:
-      true
-    default: false
-    }
-  }
-
-  /// Whether it goes through all bytes of an object, and its answer is a document, which may begin before that is done.
-  package var mayTakeLong: Bool {
-    switch self {
-    case .completeUpload, .copyObject, .copyPart: true
-    default: false
-    }
-  }
 }
 
 /// The buckets that are asked for.

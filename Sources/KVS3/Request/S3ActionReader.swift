@@ -8,114 +8,56 @@ struct S3ActionReader {
   let head: HTTPRequestHead
   let query: S3Query
 
-  func action(on target: S3QueryNames.Target) throws(S3Error) -> S3Action {
-    let action =
+  /// Returns the action and profile of the entry of `S3ActionTable` that matches the request.
+  func action(on target: S3QueryNames.Target) throws(S3Error) -> (S3Action, S3ActionProfile) {
+    if let action = unimplementedAction(on: target) { return (action, .notImplemented) }
+    let entries = S3ActionTable.entries(for: target)
+    let selector = entries.first { $0.method == head.method && $0.query.map(query.contains) == true }?.query
+    for entry in entries where entry.method == head.method && entry.query == selector {
+      guard let action = try entry.parse(self) else { continue }
+      if target == .object, let name = ignoredLockField(entry.profile) {
+        return (.notImplemented("what \(name) asks for in this request", header: name), .notImplemented)
+      }
+      try S3QueryNames(head.method, target).check(query)
+      return (action, entry.profile)
+    }
+    let resourceType =
       switch target {
-      case .service: try service()
-      case .bucket: try bucket()
-      case .object: try object()
+      case .service: "SERVICE"
+      case .bucket: "BUCKET"
+      case .object: "OBJECT"
       }
-    if case .notImplemented = action { return action }
-    try S3QueryNames(head.method, target).check(query)
-    return action
+    throw S3Error(.methodNotAllowed, details: [.method: head.method, .resourceType: resourceType])
   }
 
-  private func methodNotAllowed(_ resourceType: String) -> S3Error {
-    S3Error(.methodNotAllowed, details: [.method: head.method, .resourceType: resourceType])
-  }
-
-  private func service() throws(S3Error) -> S3Action {
-    switch head.method {
-    case "GET" where query.contains("max-directory-buckets"): .notImplemented("listing directory buckets")
-    case "GET": .listBuckets(try S3BucketListing(query))
-    case "POST": .notImplemented("requests to other services than S3")
-    default: throw methodNotAllowed("SERVICE")
-    }
-  }
-
-  private func bucket() throws(S3Error) -> S3Action {
-    if head.method == "DELETE", query.first(of: S3QueryNames.deletableSettings) != nil {
-      return .deleteBucketSetting(setting)
-    }
-    if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
-    switch head.method {
-    case "GET": return try bucketQuestion()
-    case "HEAD": return .headBucket
-    case "PUT": return try bucketChange()
-    case "DELETE":
-      if query.contains("tagging") { return .deleteBucketTagging }
-      return setting.map { .notImplemented("deleting ?\($0.rawValue) of a bucket") } ?? .deleteBucket
-    case "POST":
-      if query.contains("delete") { return .deleteObjects }
-      guard head.bringsForm else {
-        let condition = "Bucket POST must be of the enclosure-type multipart/form-data"
-        throw S3Error(.preconditionFailed, condition, details: [.condition: condition])
-      }
-      return .postObject
-    default: throw methodNotAllowed("BUCKET")
-    }
-  }
-
-  private func bucketQuestion() throws(S3Error) -> S3Action {
-    if query.contains("acl") { return .getACL }
-    if query.contains("tagging") { return .getBucketTagging }
-    if query.contains("uploads") { return .listUploads(try S3UploadListing(query)) }
-    if let setting { return .bucketSetting(setting) }
-    if let text = query.bytes(SlotsRequest.parameter) {
-      guard let request = SlotsRequest(text, prefix: query.bytes("prefix") ?? []) else {
-        let expected = "nothing, or a group and up to \(SlotsRequest.placesMax) places in it, such as 7.0.255"
-        throw S3Error(argument: SlotsRequest.parameter, nil, "\(SlotsRequest.parameter): expected \(expected)")
-      }
-      return .listSlots(request)
-    }
-    return .listObjects(try S3ObjectListing(query))
-  }
-
-  private func bucketChange() throws(S3Error) -> S3Action {
-    if query.contains("acl") { return .putACL(canned: head.fields["x-amz-acl"]) }
-    if query.contains("tagging") { return .putBucketTagging }
-    if let setting { return .putBucketSetting(setting) }
-    return .createBucket
-  }
-
-  private var setting: S3BucketSetting? { S3BucketSetting.allCases.first { query.contains($0.rawValue) } }
-
-  private func object() throws(S3Error) -> S3Action {
-    if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
-    if let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) {
+  /// Returns `S3Action.notImplemented` if the request uses a feature of S3 that kvnode lacks, and otherwise nil.
+  private func unimplementedAction(on target: S3QueryNames.Target) -> S3Action? {
+    switch target {
+    case .service:
+      if head.method == "POST" { return .notImplemented("requests to other services than S3") }
+      guard head.method == "GET", query.contains("max-directory-buckets") else { return nil }
+      return .notImplemented("listing directory buckets")
+    case .bucket:
+      let isDeletion = head.method == "DELETE"
+      if isDeletion, query.first(of: S3ActionTable.deletableSettings) != nil { return nil }
+      if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
+      guard isDeletion, !query.contains("tagging") else { return nil }
+      let setting = query.first(of: S3BucketSetting.allCases.map(\.rawValue))
+      return setting.map { .notImplemented("deleting ?\($0) of a bucket") }
+    case .object:
+      if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
+      guard let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) else { return nil }
       let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
       return .notImplemented("what \(name) asks for", header: header)
     }
-    let action = try objectAction()
-    return unheededLockField(action).map { .notImplemented("what \($0) asks for in this request", header: $0) }
-      ?? action
   }
 
-  /// A header about a lock that would have no effect. Some libraries repeat those of an upload with its parts and its completion.
-  private func unheededLockField(_ action: S3Action) -> String? {
+  /// Returns the name of a lock header that would have no effect on the action, if the request has one.
+  private func ignoredLockField(_ profile: S3ActionProfile) -> String? {
     guard head.statesLock else { return nil }
-    let heeded: [String] =
-      switch action {
-      case .putObject, .copyObject, .createUpload, .uploadPart, .copyPart, .completeUpload: VersionLock.s3Fields
-      default: []
-      }
+    let accepted = profile.has(.acceptsLock) ? VersionLock.s3Fields : []
     return head.fields.map { $0.name.lowercased() }.first {
-      $0.hasPrefix(VersionLock.s3FieldPrefix) && !heeded.contains($0)
-    }
-  }
-
-  private var lockPart: S3LockPart? { S3LockPart.allCases.first { query.contains($0.rawValue) } }
-
-  private func objectAction() throws(S3Error) -> S3Action {
-    switch head.method {
-    case "GET": return try objectQuestion()
-    case "HEAD": return .headObject(try reading())
-    case "PUT": return try objectChange()
-    case "POST": return try uploadChange()
-    case "DELETE":
-      if query.contains("tagging") { return .deleteObjectTagging }
-      return query["uploadId"].map { .abortUpload(uploadID: $0) } ?? .deleteObject
-    default: throw methodNotAllowed("OBJECT")
+      $0.hasPrefix(VersionLock.s3FieldPrefix) && !accepted.contains($0)
     }
   }
 
@@ -125,48 +67,69 @@ struct S3ActionReader {
     "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-",
   ]
 
-  private func objectQuestion() throws(S3Error) -> S3Action {
-    if query.contains("acl") { return .getACL }
-    if query.contains("tagging") { return .getObjectTagging }
-    if let lockPart { return .getLock(lockPart) }
-    if query.contains("attributes") { return .objectAttributes(try attributesQuestion()) }
-    if let uploadID = query["uploadId"] { return .listParts(try S3PartListing(uploadID: uploadID, query)) }
-    return .getObject(try reading())
+  func slotsRequest() throws(S3Error) -> SlotsRequest {
+    let text = query.bytes(SlotsRequest.parameter) ?? []
+    guard let request = SlotsRequest(text, prefix: query.bytes("prefix") ?? []) else {
+      let expected = "nothing, or a group and up to \(SlotsRequest.placesMax) places in it, such as 7.0.255"
+      throw S3Error(argument: SlotsRequest.parameter, nil, "\(SlotsRequest.parameter): expected \(expected)")
+    }
+    return request
   }
 
-  private func objectChange() throws(S3Error) -> S3Action {
-    if query.contains("acl") { return .putACL(canned: head.fields["x-amz-acl"]) }
-    if query.contains("tagging") { return .putObjectTagging }
-    if let lockPart { return .putLock(lockPart) }
-    let copy = try S3Copy(head)
-    if let uploadID = query["uploadId"] {
-      guard let number = try query.number("partNumber", in: Self.partNumbers) else {
-        throw S3Error(argument: "partNumber", nil, "a part without a partNumber")
-      }
-      return copy.map { .copyPart($0, number: number, uploadID: uploadID) }
-        ?? .uploadPart(number: number, uploadID: uploadID)
+  func postObject() throws(S3Error) -> S3Action {
+    guard head.bringsForm else {
+      let condition = "Bucket POST must be of the enclosure-type multipart/form-data"
+      throw S3Error(.preconditionFailed, condition, details: [.condition: condition])
     }
-    guard !query.contains("partNumber") else { throw S3Error(argument: "uploadId", nil, "a part without an uploadId") }
-    try checkStorageClass()
-    if copy != nil, let range = head.fields["x-amz-copy-source-range"] {
-      throw S3Error(argument: "x-amz-copy-source-range", range, "x-amz-copy-source-range is for parts only")
-    }
-    if copy == nil, head.fields["x-amz-meta-snowball-auto-extract"]?.lowercased() == "true" {
+    return .postObject
+  }
+
+  func putObject() throws(S3Error) -> S3Action {
+    try checkWholeObject()
+    guard head.fields["x-amz-meta-snowball-auto-extract"]?.lowercased() != "true" else {
       throw S3Error(
         .notImplemented, "archives are not unpacked (snowball); upload the files one by one, as mc mirror does")
     }
-    return copy.map { .copyObject($0) } ?? .putObject
+    return .putObject
   }
+
+  /// Returns nil if the request names no source to copy.
+  func copyObject() throws(S3Error) -> S3Action? {
+    guard let copy = try S3Copy(head) else { return nil }
+    try checkWholeObject()
+    if let range = head.fields["x-amz-copy-source-range"] {
+      throw S3Error(argument: "x-amz-copy-source-range", range, "x-amz-copy-source-range is for parts only")
+    }
+    return .copyObject(copy)
+  }
+
+  /// Validates a PUT that stores a whole object rather than a part.
+  private func checkWholeObject() throws(S3Error) {
+    guard !query.contains("partNumber") else { throw S3Error(argument: "uploadId", nil, "a part without an uploadId") }
+    try checkStorageClass()
+  }
+
+  func createUpload() throws(S3Error) -> S3Action {
+    try checkStorageClass()
+    return .createUpload
+  }
+
+  /// Returns nil if the request names no source to copy.
+  func copyPart() throws(S3Error) -> S3Action? {
+    guard let copy = try S3Copy(head) else { return nil }
+    return .copyPart(copy, number: try partNumber(), uploadID: uploadID)
+  }
+
+  /// The value of `uploadId`, for the actions that this query name selects.
+  var uploadID: String { query["uploadId"] ?? "" }
 
   private static let partNumbers = 1...10_000
 
-  private func uploadChange() throws(S3Error) -> S3Action {
-    if query.contains("uploads") {
-      try checkStorageClass()
-      return .createUpload
+  func partNumber() throws(S3Error) -> Int {
+    guard let number = try query.number("partNumber", in: Self.partNumbers) else {
+      throw S3Error(argument: "partNumber", nil, "a part without a partNumber")
     }
-    guard let uploadID = query["uploadId"] else { throw methodNotAllowed("OBJECT") }
-    return .completeUpload(uploadID: uploadID)
+    return number
   }
 
   /// All objects are kept alike.
@@ -177,7 +140,7 @@ struct S3ActionReader {
     throw S3Error(.invalidStorageClass, "the only storage class is STANDARD", details: [.storageClassRequested: name])
   }
 
-  private func reading() throws(S3Error) -> S3Reading {
+  func reading() throws(S3Error) -> S3Reading {
     S3Reading(
       part: try query.number("partNumber", in: Self.partNumbers),
       wantsChecksum: head.fields["x-amz-checksum-mode"]?.uppercased() == "ENABLED", overrides: try overrides())
@@ -200,7 +163,7 @@ struct S3ActionReader {
     return overrides
   }
 
-  private func attributesQuestion() throws(S3Error) -> S3AttributesQuestion {
+  func attributesQuestion() throws(S3Error) -> S3AttributesQuestion {
     let names = head.fields.all("x-amz-object-attributes").joined(separator: ",").split(separator: ",")
     var attributes: Set<S3AttributesQuestion.Attribute> = []
     for name in names {

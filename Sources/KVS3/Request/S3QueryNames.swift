@@ -22,50 +22,11 @@ struct S3QueryNames {
     "annotation", "encryption", "part", "renameObject", "restore", "select", "torrent",
   ]
 
-  /// The settings of a bucket that S3 can delete.
-  static let deletableSettings = [
-    "analytics", "cors", "encryption", "intelligent-tiering", "inventory", "lifecycle", "metadataConfiguration",
-    "metadataTable", "metrics", "ownershipControls", "policy", "publicAccessBlock", "replication", "website",
-  ]
-
   private let method: String
   private let target: Target
-  /// Each of these selects an operation.
-  private let subresources: [String]
-  /// These modify an operation.
-  private let options: [String]
 
-  init(_ method: String, _ target: Target) {
-    (self.method, self.target) = (method, target)
-    (subresources, options) =
-      switch (method, target) {
-      case ("GET", .service): ([], ["bucket-region", "continuation-token", "max-buckets", "prefix"])
-      case ("GET", .bucket): (Self.questionsAboutBuckets, Self.listingOptions)
-      case ("PUT", .bucket): (["acl", "tagging"] + Self.changeableSettings, [])
-      case ("POST", .bucket): (["delete"], [])
-      case ("DELETE", .bucket): (["tagging"] + Self.deletableSettings, [])
-      case ("GET", .object): (["acl", "attributes", "legal-hold", "retention", "tagging", "uploadId"], Self.getOptions)
-      case ("HEAD", .object): ([], Self.readingOptions)
-      case ("PUT", .object): (["acl", "legal-hold", "retention", "tagging", "uploadId"], ["partNumber", "versionId"])
-      case ("POST", .object): (["uploadId", "uploads"], [])
-      case ("DELETE", .object): (["tagging", "uploadId"], ["versionId"])
-      default: ([], [])
-      }
-  }
+  init(_ method: String, _ target: Target) { (self.method, self.target) = (method, target) }
 
-  private static let changeableSettings =
-    S3BucketSetting.allCases.filter { $0 != .location && $0 != .policyStatus }.map(\.rawValue)
-  private static let questionsAboutBuckets =
-    ["acl", "list-type", "tagging", "uploads", "versions"] + S3BucketSetting.allCases.map(\.rawValue)
-  private static let listingOptions = [
-    "continuation-token", "delimiter", "encoding-type", "fetch-owner", "key-marker", "marker", "max-keys",
-    "max-uploads", "prefix", "start-after", "upload-id-marker", "version-id-marker",
-  ]
-  private static let readingOptions = [
-    "partNumber", "response-cache-control", "response-content-disposition", "response-content-encoding",
-    "response-content-language", "response-content-type", "response-expires", "versionId",
-  ]
-  private static let getOptions = readingOptions + ["encoding-type", "max-parts", "part-number-marker"]
   private static let optionsOfAbsent = [
     "annotation-prefix", "annotationName", "max-annotation-results", "max-directory-buckets", "select-type",
   ]
@@ -74,11 +35,10 @@ struct S3QueryNames {
   private static let known: Set<String> = {
     var names = Set(absentOfBuckets + absentOfObjects + optionsOfAbsent + HTTPTarget.questions)
     names.formUnion([ReadPass.parameter, ResumableRequest.parameter, "message"])
-    for method in ["GET", "HEAD", "PUT", "POST", "DELETE"] {
-      for target in Target.allCases {
-        let row = S3QueryNames(method, target)
-        names.formUnion(row.subresources + row.options)
-      }
+    for entry in Target.allCases.flatMap(S3ActionTable.entries) {
+      names.formUnion(entry.options)
+      // kvnode's extension for followers is ignored where it does not apply, like an application's own parameter.
+      if let name = entry.query, name != SlotsRequest.parameter { names.insert(name) }
     }
     return names
   }()
@@ -86,16 +46,20 @@ struct S3QueryNames {
   /// Fails if the query may ask for something else than what would be done. Other parameters are ignored, as S3 ignores them:
   /// applications add their own to presigned URLs.
   func check(_ query: S3Query) throws(S3Error) {
+    if query.parameters.isEmpty { return }
+    let entries = S3ActionTable.entries(for: target).filter { $0.method == method }
     let writes = method != "GET" && method != "HEAD"
     for parameter in query.parameters {
       let name = parameter.name
-      if subresources.contains(name) || options.contains(name) { continue }
+      if entries.contains(where: { $0.query == name || $0.options.contains(name) }) { continue }
       // A name without a value looks like a sub-resource that S3 has gained since.
       guard Self.known.contains(name) || writes && parameter.value.isEmpty && !Self.mayBeEmpty(name) else { continue }
       throw refusal("the query \(HTTPSyntaxError.quote(Array(name.utf8).span)) has no meaning")
     }
-    let selected = writes ? subresources.filter(query.contains) : []
-    guard selected.count <= 1 else { throw refusal("?\(selected[0]) and ?\(selected[1]) exclude each other") }
+    let selected = writes ? entries.compactMap(\.query).filter(query.contains) : []
+    if let first = selected.first, let other = selected.first(where: { $0 != first }) {
+      throw refusal("?\(first) and ?\(other) exclude each other")
+    }
   }
 
   /// Whether a name stands for a header or belongs to a signature.

@@ -10,6 +10,8 @@ package struct S3Request: Equatable, Sendable {
   /// The object's key in the bucket.
   package let key: [UInt8]?
   package let action: S3Action
+  /// The rights that the action requires, and its traits.
+  package let profile: S3ActionProfile
   /// The version of the object that the action is about; nil for the current one.
   package let version: VersionName?
   /// Whether the query has `versionId` without a value.
@@ -45,8 +47,8 @@ package struct S3Request: Equatable, Sendable {
     hasEmptyVersion = reader.query["versionId"] == ""
     do throws(S3Error) {
       let named = key == nil ? nil : try VersionName(s3: reader.query["versionId"])
-      action = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
-      version = action.takesVersion ? named : nil
+      (action, profile) = try reader.action(on: bucket == nil ? .service : key == nil ? .bucket : .object)
+      version = profile.has(.takesVersion) ? named : nil
       if case .number(let number)? = named, version == nil {
         throw S3Error(argument: "versionId", number.description, "this request cannot name a version")
       }

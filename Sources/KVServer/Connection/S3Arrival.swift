@@ -57,7 +57,9 @@ final class S3Arrival: Sendable {
   /// How the answer begins where it takes long and the client knows that it may: with status 200, whatever comes of it. Nil
   /// where the client just has to wait.
   var beginning: Response? {
-    guard case .success(let request) = request, request.action.mayTakeLong, head.version == .http11 else { return nil }
+    guard case .success(let request) = request, request.profile.has(.mayTakeLong), head.version == .http11 else {
+      return nil
+    }
     if let earliest = earliestBeginning.withLock({ $0 }), Instant.now < earliest { return nil }
     let fields: HTTPFields = [
       "Content-Type": "application/xml", "x-amz-request-id": id, "Transfer-Encoding": "chunked",

@@ -73,57 +73,33 @@ final class S3Exchange: Sendable {
 
   /// What the caller must be allowed with at least one key of the bucket, so that the request's document is worth receiving.
   var needForAnyKey: Need? {
-    switch request.action {
-    case .deleteObjects: Need(.delete, keys: Array("\(bucket)/".utf8))
-    case .createBucket: Need(.create, keys: Array("\(bucket)/".utf8))
-    default: nil
-    }
+    guard case .anyKey(let permission) = request.profile.requirement else { return nil }
+    return Need(permission, keys: Array("\(bucket)/".utf8))
   }
 
   /// Through S3, a follower changes only tags and locks.
-  private var isOfFollower: Bool {
-    switch request.action {
-    case .putObjectTagging, .putLock: head.fields.contains(Original.field)
-    default: false
-    }
-  }
+  private var isOfFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(Original.field) }
 
   /// Refuses a change of an object that follows another store.
   func checkFollowing() throws(ExchangeError) {
     guard request.key != nil, head.method != "GET", head.method != "HEAD" else { return }
-    if case .abortUpload = request.action { return }
+    if request.profile.has(.allowedWhileFollowing) { return }
     try cluster.checkFollowing(key, from: caller, isFollower: isOfFollower, about: subject)
   }
 
-  /// Whether it chooses headers of its response.
-  var overridesResponse: Bool {
-    switch request.action {
-    case .getObject(let reading), .headObject(let reading): !reading.overrides.isEmpty
-    default: false
-    }
-  }
+  /// Whether the request chooses headers of its response.
+  var overridesResponse: Bool { request.action.operands.overridesResponse }
 
-  /// Whether it reads or sets the bucket's rules. Then `manage` does in the place of what it `needs`.
-  var isAboutRules: Bool {
-    switch request.action {
-    case .bucketSetting(let setting), .putBucketSetting(let setting), .deleteBucketSetting(let setting?):
-      [.lifecycle, .cors, .policy, .policyStatus, .publicAccessBlock, .versioning, .objectLock].contains(setting)
-    case .getACL, .putACL: request.key == nil
-    default: false
-    }
-  }
+  /// Whether the request reads or sets the bucket's rules. If so, `manage` can replace the permissions in `needs`.
+  var isAboutRules: Bool { request.profile.has(.concernsRules) }
 
-  /// Whether a public rule can allow it. Such a rule opens objects, not the bucket itself, locks or the uploads of other
-  /// clients. A request that names or lists versions is checked further.
+  /// Whether a public rule can allow the request. A request that names or lists versions is checked further.
   var mayBePublic: Bool {
-    switch request.action {
-    case .bucketSetting(let setting): setting == .location
-    case .deleteBucket, .putBucketSetting, .deleteBucketSetting, .getBucketTagging, .putBucketTagging,
-      .deleteBucketTagging, .getACL, .putACL, .listUploads, .listSlots, .getLock, .putLock:
-      false
-    case .getObject, .headObject, .objectAttributes, .getObjectTagging, .listObjects: true
-    case .copyObject, .copyPart: !head.statesLock
-    default: !reachesOldVersions && !head.statesLock
+    switch request.profile.publicUse {
+    case .never: false
+    case .currentVersion: !reachesOldVersions && !head.statesLock
+    case .unlessLocking: !head.statesLock
+    case .always: true
     }
   }
 
@@ -134,32 +110,18 @@ final class S3Exchange: Sendable {
   }
 
   private var needsOfAction: [Need] {
-    let object = Array("\(bucket)/".utf8) + objectKey
-    return switch request.action {
-    // Each bucket is shown to a client that may list it.
-    case .listBuckets, .notImplemented: []
-    // More is needed only if it does not exist.
-    case .createBucket: []
-    case .putBucketTagging, .deleteBucketTagging, .putBucketSetting, .deleteBucketSetting, .putACL:
-      [Need(.write, keys: object)]
-    case .deleteObject where version != nil: [Need(.purge, keys: object)]
-    case .deleteBucket, .deleteObject: [Need(.delete, keys: object)]
-    // Libraries ask for it before all else.
-    case .bucketSetting(.location) where !rules.openings(in: cluster.settings).isEmpty: []
-    case .headBucket, .bucketSetting, .getBucketTagging, .listUploads: [Need(.list, keys: object)]
-    case .listObjects(let listing): [Need(.list, keys: object + listing.prefix)]
-    // The digests show when other keys change.
-    case .listSlots(let request): [Need(.list, keys: object + request.prefix), Need(.status)]
-    // Each key is looked at by itself, once it is known.
-    case .deleteObjects, .postObject: []
-    case .getACL: [Need(request.key == nil ? .list : .read, keys: object)]
-    case .getObject, .headObject, .objectAttributes, .getObjectTagging, .getLock: [Need(.read, keys: object)]
-    case .copyObject(let copy), .copyPart(let copy, _, _):
-      [Need(.create, keys: object)]
-        + [copy.key, copy.keyWithPluses].compactMap { $0 }.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
-    case .putObject, .createUpload, .uploadPart, .listParts, .completeUpload, .abortUpload:
-      [Need(.create, keys: object)]
-    case .putObjectTagging, .deleteObjectTagging, .putLock: [Need(.write, keys: object)]
-    }
+    let operands = request.action.operands
+    let keys = Array("\(bucket)/".utf8) + objectKey + operands.listedPrefix
+    let needs: [Need] =
+      switch request.profile.requirement {
+      case .permission(let permission): [Need(permission, keys: keys)]
+      case .deleteOrPurge: [Need(version == nil ? .delete : .purge, keys: keys)]
+      case .listAndStatus: [Need(.list, keys: keys), Need(.status)]
+      case .listUnlessPublic: rules.openings(in: cluster.settings).isEmpty ? [Need(.list, keys: keys)] : []
+      case .anyKey, .checkedByHandler: []
+      }
+    guard let copy = operands.source else { return needs }
+    let sources = [copy.key, copy.keyWithPluses].compactMap { $0 }
+    return needs + sources.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
   }
 }

@@ -95,11 +95,9 @@ final class S3Gateway: Sendable {
   private func checkVersionsArePublic(_ needs: [Need], _ exchange: S3Exchange) async throws(ExchangeError) {
     let areVersionsOpen = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
     var (name, key) = (exchange.version, exchange.key)
-    switch exchange.request.action {
-    case .copyObject(let copy), .copyPart(let copy, _, _):
-      let copy = try await objects.chosen(copy, exchange)
+    if let source = exchange.request.action.operands.source {
+      let copy = try await objects.chosen(source, exchange)
       (name, key) = (copy.version, S3Name.object(copy.key, in: copy.bucket))
-    default: break
     }
     if let name, let found = try await catalog.versions.find(name, of: key) {
       let (isCurrentValue, isShown) = (found.isCurrent && !found.isMarker, found.s3Name == name)
@@ -166,7 +164,7 @@ final class S3Gateway: Sendable {
     default: break
     }
     let document = try await client.body.receiveDocument(exchange)
-    guard exchange.request.action.mayTakeLong else {
+    guard exchange.request.profile.has(.mayTakeLong) else {
       return Answer(try await answer(to: exchange, document, at: client))
     }
     // The client's next request must not wait behind the removal of the parts.

@@ -22,7 +22,8 @@ struct S3StatedBody {
     var stated = try Self.digests(ofHTTP: head.fields)
     if let digest = try checksum?.digest { stated.append(digest) }
     let framing = try? head.bodyFraming()
-    let isAboutObject = action.storesOtherBytes && (framing == BodyFraming.none || framing == .length(0))
+    let isAboutObject =
+      exchange.request.profile.has(.storesOtherBytes) && (framing == BodyFraming.none || framing == .length(0))
     for digest in stated {
       if isAboutObject, digest.bytes != BodyDigests.digest(digest.algorithm, of: []) {
         try objectDigests.require(digest)
@@ -84,13 +85,5 @@ extension [StatedDigest] {
 }
 
 extension S3Action {
-  var isCompletion: Bool { if case .completeUpload = self { true } else { false } }
-
-  /// Whether the bytes of the object or part come from elsewhere than this request's body.
-  fileprivate var storesOtherBytes: Bool {
-    switch self {
-    case .copyObject, .copyPart, .createUpload: true
-    default: false
-    }
-  }
+  fileprivate var isCompletion: Bool { if case .completeUpload = self { true } else { false } }
 }

@@ -132,11 +132,8 @@ extension S3Buckets {
 
   /// Refuses to create an object with an access list that would not be in force.
   func checkAccessList(_ exchange: S3Exchange) throws(ExchangeError) {
-    switch exchange.request.action {
-    case .putObject, .copyObject, .createUpload:
-      _ = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
-    default: return
-    }
+    guard exchange.request.profile.has(.createsObject) else { return }
+    _ = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
   }
 
   /// The ACL that a request asks for, if a bucket can get it, or an object has it already.

@@ -45,12 +45,11 @@ extension S3Exchange {
 
   /// Whether it may read what is not current any more.
   var reachesOldVersions: Bool {
-    switch request.action {
-    case .listObjects(let listing): listing.form == .versions && versioning != nil
-    case .copyObject(let copy), .copyPart(let copy, _, _):
-      copy.version != nil && cluster.settings.versioning(ofBucket: copy.bucket) != nil
-    default: version != nil
+    let operands = request.action.operands
+    if let copy = operands.source, copy.version != nil, cluster.settings.versioning(ofBucket: copy.bucket) != nil {
+      return true
     }
+    return version != nil || operands.listsVersions && versioning != nil
   }
 
   /// The terms of a write to the object, without a lock.

@@ -6,10 +6,6 @@ import KVReplica
 import KVS3
 import KVWire
 
-extension S3Action {
-  fileprivate var bringsList: Bool { isCompletion || self == .deleteObjects || self == .putBucketSetting(.lifecycle) }
-}
-
 extension RequestBody {
   /// The longest document that a request may bring that names many objects, parts or rules.
   private static let listBytesMax = 4 << 20
@@ -25,7 +21,7 @@ extension RequestBody {
     var request = ValueRequest(.put, exchange.key)
     request.options.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).digests }
     let digests = BodyDigests(request)
-    let bytesMax = exchange.request.action.bringsList ? Self.listBytesMax : Self.documentBytesMax
+    let bytesMax = exchange.request.profile.has(.hasLargeDocument) ? Self.listBytesMax : Self.documentBytesMax
     let document = reader.isComplete ? [] : try await receiveText(about: exchange.subject, bytesMax: bytesMax)
     document.withBytes { digests.update($0) }
     do throws(Failure) { _ = try digests.finish(request) } catch {

@@ -100,14 +100,11 @@ struct S3Uploads: Sendable {
 
   /// A token that can only add must not change or end an upload that another token has begun.
   func checkUploadIsOwn(_ exchange: S3Exchange) async throws(ExchangeError) {
-    switch exchange.request.action {
-    case .uploadPart(_, let id), .copyPart(_, _, let id), .completeUpload(let id), .abortUpload(let id):
-      let name = exchange.upload(id)
-      guard name.isPossible, let upload = try await catalog.head(name.name) else { return }
-      guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
-      throw ExchangeError(S3Error(.accessDenied, "another token has begun this upload: changing it needs write"))
-    default: return
-    }
+    guard let id = exchange.request.action.operands.changedUploadID else { return }
+    let name = exchange.upload(id)
+    guard name.isPossible, let upload = try await catalog.head(name.name) else { return }
+    guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
+    throw ExchangeError(S3Error(.accessDenied, "another token has begun this upload: changing it needs write"))
   }
 
   func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
