@@ -41,7 +41,7 @@ struct Bundle: Equatable, Sendable {
   var files: [HostFile: [UInt8]] = [:]
   /// The mount point patterns for the host's `Disks=` setting.
   var disks: [String] = []
-  /// The settings of the other hosts. A new host's settings must not be less restrictive.
+  /// The settings of the other hosts. A new host refuses the bundle if its own security settings would differ.
   var settings = AgreedSettings(parsing: "")
   /// The validity period, in days, of a certificate that is issued for this bundle.
   var days = HostCertificate.daysDefault
