@@ -5,14 +5,14 @@ import KVLinux
 import KVS3
 import Synchronization
 
-/// A request in the dialect of S3 as it came. Its connection holds it, so it is shared.
+/// A request in the S3 dialect, as it was received. It is a class because its connection also holds a reference to it.
 final class S3Arrival: Sendable {
   let head: HTTPRequestHead
-  /// The head as it was signed, without what its URL says in the place of fields.
+  /// The head as it was signed, without the fields that were derived from its URL.
   let signedHead: HTTPRequestHead
-  /// What is asked, or why that cannot be understood.
+  /// The parsed request, or the reason why it could not be parsed.
   let request: Result<S3Request, S3Error>
-  /// By which people find the request in a log.
+  /// The request ID, by which the request can be found in a log.
   let id: String
   private let earliestBeginning = Mutex<Instant?>(nil)
 
@@ -21,7 +21,8 @@ final class S3Arrival: Sendable {
     id = String(UInt64.random(in: 1 << 60 ... .max), radix: 16, uppercase: true)
   }
 
-  /// Nil if a head is none of S3's, as most are not: then nothing is made.
+  /// Parses an S3 request. Returns nil, without creating an instance, if the head is not an S3 request, which is the
+  /// usual case.
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
     guard S3Request.isOfS3(head, domain: settings.domain), !isPlainProbe(head, settings) else { return nil }
     do throws(S3Error) {
@@ -34,7 +35,8 @@ final class S3Arrival: Sendable {
     }
   }
 
-  /// `mc ready` sends its name and the hash of its empty body, which alone do not make a probe a request of S3.
+  /// Returns whether the head is a plain health probe. `mc ready` sends its name and the hash of its empty body, which
+  /// alone do not make a probe an S3 request.
   private static func isPlainProbe(_ head: HTTPRequestHead, _ settings: S3Settings) -> Bool {
     guard head.isHealthProbeOfMinIO else { return false }
     var rest = head
@@ -45,17 +47,18 @@ final class S3Arrival: Sendable {
     return !S3Request.isOfS3(rest, domain: settings.domain)
   }
 
-  /// The request that this one comes to once its body is known.
+  /// Returns the request that this one turns into once its body is known.
   func becoming(_ head: HTTPRequestHead) throws(S3Error) -> (S3Arrival, S3Request) {
     let request = try S3Request(head)
     return (S3Arrival(head, signed: head, .success(request)), request)
   }
 
-  /// An answer that has begun cannot name its version any more. So it waits for as long as clients do: Java's SDK for 30 seconds.
+  /// Delays the early start of the response for about as long as clients wait (30 seconds for Java's SDK), because a
+  /// response that has begun can no longer name its version.
   func delayBeginning() { earliestBeginning.withLock { $0 = .after(.seconds(20)) } }
 
-  /// How the answer begins where it takes long and the client knows that it may: with status 200, whatever comes of it. Nil
-  /// where the client just has to wait.
+  /// The beginning of the response to a slow request whose client expects that: status 200, whatever the outcome. Nil
+  /// if the client simply has to wait.
   var beginning: Response? {
     guard case .success(let request) = request, request.profile.has(.mayTakeLong), head.version == .http11 else {
       return nil
@@ -67,10 +70,10 @@ final class S3Arrival: Sendable {
     return .written(HTTPResponseHead(status: 200, fields: fields), Self.chunk(XMLWriter.declaration))
   }
 
-  /// What keeps the client waiting then.
+  /// The whitespace chunk that keeps the client waiting after `beginning`.
   static let blank = chunk([HTTPByte.lineFeed])
 
-  /// The answer, whose beginning has gone.
+  /// Returns the remainder of a response whose beginning has been sent.
   func rest(of response: Response, by nodeName: String) -> [UInt8] {
     guard case .written(_, let document) = answer(to: response, by: nodeName) else {
       preconditionFailure("a document was begun")
@@ -82,7 +85,7 @@ final class S3Arrival: Sendable {
     ChunkHead.encoded(byteCount: bytes.count) + bytes + ChunkHead.chunkEnd
   }
 
-  /// An answer of the store as S3 would give it.
+  /// Translates a response of the store into S3's format.
   func answer(to response: Response, by nodeName: String) -> Response {
     S3Answer(to: head, try? request.get(), requestID: id, nodeName: nodeName).written(response, now: .now)
   }
