@@ -11,10 +11,10 @@ protocol DiskListing: Sendable {
   func page(_ request: ListRequest, of disk: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage
 }
 
-/// Lists keys: this node's own from its store, and for a client the other nodes' too, merged.
+/// Lists keys: this node's own from its store, merged with the other nodes' if a client asks.
 ///
-/// A node that does not answer makes the listing fail, unless it was said that it need not: a page must never be silently
-/// short. One that cannot read a directory of its own lists the rest, and the page says so.
+/// A node that does not respond makes the listing fail, unless the request allows a partial result: a page must never
+/// be silently incomplete. A node that cannot read one of its directories lists the rest, and the page reports that.
 struct Listing: Sendable {
   let store: Store
   let peers: any PeerQuestions
@@ -23,7 +23,7 @@ struct Listing: Sendable {
   var incomplete = IncompleteValues()
   var local: (any DiskListing)?
 
-  /// The page that is asked for.
+  /// Returns the requested page: this node's part for a peer, or the merged page for a client.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     if let mark = request.relayed {
       if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
@@ -40,7 +40,7 @@ struct Listing: Sendable {
     return page.followed(by: try await self.page(rest, askingEachFor: rest, cluster), limit: request.limit)
   }
 
-  /// The page, as far as the hosts' shares reach.
+  /// Requests `share` from each host and merges the results. The page ends where the first host's share ends.
   private func page(
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
@@ -69,7 +69,7 @@ struct Listing: Sendable {
   private func parts(
     _ request: ListRequest, _ cluster: Cluster
   ) async -> [(name: String, Result<ListPage, ExchangeError>)] {
-    // A host that serves on its own has all that it answers for.
+    // A host that serves on its own stores all the values that it is responsible for.
     let others =
       cluster.topology.isAlone
       ? [] : cluster.topology.otherStores.filter { !request.isOwnOnly || $0.host == cluster.topology.hostName }
@@ -88,8 +88,8 @@ struct Listing: Sendable {
     }
   }
 
-  /// This node's part of a listing. Where there are copies, it says what is on one of the disks that vote: what a disk has
-  /// that has lost its contents, or was put back, says nothing of what is decided.
+  /// Returns this node's part of a listing. With several copies, only a disk that may vote provides a part: the
+  /// contents of a disk that has lost data or was restored from a backup say nothing about the chosen values.
   func part(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     guard let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded else {
       guard request.isStranded || !cluster.topology.standsForAbsentDisk else {
@@ -102,7 +102,8 @@ struct Listing: Sendable {
         Failure(.unavailable, "LIST: what is on the disk of \(cluster.configuration.nodeName) does not count yet"))
     }
     var page = try await ownPage(request, cluster)
-    // The others have what this disk cannot tell of; from a part it would follow that there is nothing.
+    // The other owners have the keys that this disk cannot list. An incomplete part would imply that these keys do not
+    // exist.
     guard page.missing.isEmpty else {
       let reason = store.index.unreadable.text ?? "not all values can be read"
       throw .refused(Failure(.storeFailed, "LIST: \(cluster.configuration.nodeName): \(reason)"))
@@ -111,12 +112,12 @@ struct Listing: Sendable {
     return page
   }
 
-  /// How long a listing waits for an index that is being made.
+  /// How long a listing waits for an index that is being built.
   private static let indexWait = Duration.seconds(10)
   private static let indexPause = Duration.milliseconds(20)
 
-  /// The page of the values that lie here and belong here: what another peer list left behind is not shown, for no
-  /// GET would find it.
+  /// Returns the page of the values that this node both stores and owns. Values left behind by an earlier peer list are
+  /// omitted, because no GET would find them.
   private func ownPage(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     let deadline = Instant.after(Self.indexWait)
     while true {
@@ -142,7 +143,7 @@ struct Listing: Sendable {
     }
   }
 
-  /// Another node's part.
+  /// Requests another node's part of a listing.
   func page(
     _ request: ListRequest, of peer: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
@@ -162,6 +163,6 @@ struct Listing: Sendable {
 }
 
 extension Failure {
-  /// A page was put together under two layouts, and may lack keys.
+  /// The layout changed while a page was being assembled, so the page may lack keys.
   static let listingOutdated = Failure(.misdirected, "LIST: the layout has changed meanwhile")
 }

@@ -1,10 +1,12 @@
 import KVLinux
 import KVReplica
 
-/// Asks disks for their parts of an answer, all at once. Slow ones are asked only if another one fails, or takes its time.
+/// Requests the parts of a result from several disks concurrently. Disks that are known to be slow are asked only if
+/// another disk fails or is late.
 struct PartsGathering<Part: Sendable>: Sendable {
   typealias Outcome = Result<Part, ExchangeError>
 
+  /// An event that the gathering loop waits for: a disk's response or a timer.
   private enum News: Sendable {
     case part(String, Outcome)
     case othersAreLate
@@ -13,11 +15,11 @@ struct PartsGathering<Part: Sendable>: Sendable {
 
   let peers: any PeerQuestions
   let network: IOExecutor
-  /// How long the others are waited for once enough have answered.
+  /// How long to wait for the remaining disks once enough have responded.
   let patience: Duration
   let part: @Sendable (String) async -> Outcome
 
-  /// What they answer, by name.
+  /// Returns the outcomes by disk name. `isWhole` decides whether the outcomes so far are enough.
   func parts(of hosts: Set<String>, isWhole: ([String: Outcome]) -> Bool) async -> [String: Outcome] {
     await withTaskGroup(of: News.self) { group in
       func ask(_ hosts: Set<String>) {

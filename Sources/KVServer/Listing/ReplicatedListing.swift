@@ -4,17 +4,17 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// A listing of the cluster where values have several copies: the owners' pages are merged, and where they differ about a
-/// key, its register says what is decided.
+/// Lists a cluster whose values have several copies. The owners' pages are merged, and where they disagree about a key,
+/// its register is read to find the chosen value.
 ///
-/// A node that does not answer does no harm as long as a majority of each key's owners does.
+/// An unresponsive node does no harm as long as a majority of each key's owners responds.
 struct ReplicatedListing: Sendable {
-  /// How long the others are waited for once enough have answered.
+  /// How long to wait for the remaining disks once enough have responded.
   private static let patience = Duration.seconds(1)
-  /// How many keys are asked about at once.
+  /// The maximum number of registers that are read concurrently.
   private static let questionsMax = 64
   private static let findingsMax = 1024
-  /// A page ends after so many questions, or so much time, so that the client does not wait long.
+  /// A page ends after this many register reads or after `questionsTime`, so that the client does not wait long.
   private static let pageQuestionsMax = 1024
   private static let questionsTime = Duration.seconds(5)
 
@@ -25,7 +25,7 @@ struct ReplicatedListing: Sendable {
   private let owners: [LayoutMember]
   let layout: Layout
 
-  /// With a `slot`, all keys of the listing lie there.
+  /// If `slot` is given, all keys of the listing must be in that slot.
   init(listing: Listing, cluster: Cluster, layout: Layout, slot: Slot?) {
     let view = slot.map(layout.view)
     let members = Set(view?.voters ?? layout.lists.flatMap { $0.members.filter(\.storesValues).map(\.member) })
@@ -33,7 +33,7 @@ struct ReplicatedListing: Sendable {
     owners = layout.members.filter { members.contains($0.member) }
   }
 
-  /// The page that is asked for.
+  /// Returns the requested page, by requesting `share` from each disk and merging the results.
   func page(_ request: ListRequest, askingEachFor share: ListRequest) async throws(ExchangeError) -> ListPage {
     let parts = await parts(share)
     let isWhole = isWhole(parts)
@@ -60,12 +60,12 @@ struct ReplicatedListing: Sendable {
 
   typealias Part = Result<ListPage, ExchangeError>
 
-  /// The hosts whose disks count, each once.
+  /// The names of the owners that have not been declared lost.
   private var hosts: Set<String> {
     Set(owners.filter { !layout.lost.contains($0.member) }.map(\.name))
   }
 
-  /// What they answer, by name.
+  /// Requests the owners' pages, and returns the outcomes by name.
   private func parts(_ request: ListRequest) async -> [String: Part] {
     let gathering = PartsGathering(peers: listing.peers, network: listing.network, patience: Self.patience) {
       await part(request, of: $0)
@@ -85,7 +85,8 @@ struct ReplicatedListing: Sendable {
     }
   }
 
-  /// The pages by the disks that they tell of. What lies on a disk that is no member says nothing of what is decided.
+  /// Returns the pages by the disk that each describes. Pages of disks that are not members are dropped, because they
+  /// say nothing about the chosen values.
   private func pages(_ parts: [String: Part]) -> [Member: ListPage] {
     var pages: [Member: ListPage] = [:]
     for part in parts.values {
@@ -106,7 +107,8 @@ struct ReplicatedListing: Sendable {
     return Set(layout.members.filter { missing.contains($0.member) }.map(\.name)).sorted()
   }
 
-  /// Programs look for the name of a host that is down, although its data directory has no values and is not asked.
+  /// Returns the missing disks, and each host all of whose disks are missing. Programs look for the name of a host that
+  /// is down, although its data directory has no values and is not asked.
   private func missingDisksAndHosts(_ parts: [String: Part]) -> [String] {
     let missing = missing(parts)
     let hosts = Dictionary(grouping: owners, by: \.host).filter { $1.allSatisfy { missing.contains($0.member) } }
@@ -119,7 +121,8 @@ struct ReplicatedListing: Sendable {
     return view.isQuorum(view.voters.filter { !missing.contains($0) })
   }
 
-  /// What to say where too few have answered. A stale layout comes first, since a retry mends that.
+  /// Returns the error for a listing to which too few disks have responded. A stale layout takes precedence, because a
+  /// retry resolves it.
   private func failure(_ parts: [String: Part]) -> ExchangeError {
     let names = missingNames(parts)
     let failures = names.compactMap { name -> Failure? in

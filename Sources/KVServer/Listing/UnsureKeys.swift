@@ -4,9 +4,9 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// Keys about which the owners' pages differ: their registers say what is decided.
+/// Resolves keys about which the owners' pages disagree, by reading their registers.
 extension ReplicatedListing {
-  /// The entries that findings come to, in the same order; nil if nothing is to be listed.
+  /// Returns the entry for each finding, in the same order. An entry is nil if its key is not to be listed.
   func entries(
     _ findings: [MergedListing.Finding]
   ) async -> [Result<ListEntry?, ExchangeError>] {
@@ -27,7 +27,8 @@ extension ReplicatedListing {
     }
   }
 
-  /// Not within the task that wants it: there an optimised build of Swift 6.3 gives a wrong index along with it.
+  /// Must not be inlined into the child task: there, an optimised build of Swift 6.3 returns a wrong index with the
+  /// result.
   private func entry(of key: Key, _ listed: [ListedValue]) async -> Result<ListEntry?, ExchangeError> {
     do throws(ExchangeError) {
       return .success(try await decided(key, listed).map { .value($0) })
@@ -36,9 +37,10 @@ extension ReplicatedListing {
     }
   }
 
-  /// What is decided; or of what the owners list what was written last, marked, if that cannot be found out.
+  /// Returns the listing entry for the key's chosen value. If that cannot be determined, returns the newest entry that
+  /// the owners listed, marked as undecided.
   private func decided(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
-    // A current marker is listed under another name than that of its register.
+    // A current delete marker is listed under a different name than the key of its register.
     let markedKey = key.versionOf.flatMap { $0.number == nil ? $0.key : nil }
     switch try await decision(markedKey ?? key) {
     case .chosen(let held, _) where markedKey != nil:
@@ -49,9 +51,10 @@ extension ReplicatedListing {
       if let value = await told(key, held.descriptor, by: holders) { return value }
       // Each owner lists a damaged value with the time at which it found the damage.
       if listed.allSatisfy(\.isDamaged), let value = MergedListing.newest(listed) { return value }
-      // It has been written again since.
+      // The key has been written again since the register was read.
       guard key.isOldVersion else { return ListedValue(key: key.bytes, held.descriptor) }
-      // An old version keeps its bytes and its type, by which the collector of parts knows a list.
+      // An old version's bytes and Content-Type never change. The collector of parts recognises a part list by that
+      // type.
       guard var value = listed.first(where: { $0.checksum == held.descriptor.checksum }) else {
         return ListedValue(key: key.bytes, held.descriptor, hasChecksum: false)
       }
@@ -71,7 +74,8 @@ extension ReplicatedListing {
     }
   }
 
-  /// A listed marker that has become an old version, which the owners' pages may lack; or else the current marker.
+  /// Returns a listed delete marker that has since become an old version, which the owners' pages may lack, or else the
+  /// current delete marker.
   private func marker(of key: Key, current: VersionRecord?, _ listed: [ListedValue]) async throws(ExchangeError)
     -> VersionRecord?
   {
@@ -83,8 +87,8 @@ extension ReplicatedListing {
     return current?.isMarker == true ? current : nil
   }
 
-  /// What is told of a value that came to be decided after its owners were asked. A descriptor alone does not say of what
-  /// type the value is. Nil if no holder lists it.
+  /// Requests from `holders` the listing entry of a value that was chosen after the owners' pages were read, because
+  /// the register does not contain the Content-Type. Returns nil if no holder lists the value.
   private func told(_ key: Key, _ descriptor: KVCluster.ValueVersion, by holders: [Member]) async -> ListedValue? {
     var request = ListRequest(prefix: key.bytes)
     request.limit = 1
@@ -100,7 +104,7 @@ extension ReplicatedListing {
 }
 
 extension ListedValue {
-  /// What can be told of a value without its fields.
+  /// Creates an entry from a register value alone, without the value's fields.
   init(key: [UInt8], _ descriptor: KVCluster.ValueVersion, hasChecksum: Bool = true) {
     self.init(
       key: key, byteCount: descriptor.valueBytes, checksum: hasChecksum ? descriptor.checksum : nil,
@@ -110,7 +114,7 @@ extension ListedValue {
 }
 
 extension KVCluster.ValueVersion {
-  /// Whether a listing tells of this value.
+  /// Returns whether the listing entry describes this value.
   fileprivate func isTold(by value: ListedValue) -> Bool {
     value.byteCount == valueBytes && value.checksum == checksum && value.versionRecord == versionRecord
       && value.modifiedAt == HTTPDate(nanosecondsSince1970: committedAtNanoseconds)

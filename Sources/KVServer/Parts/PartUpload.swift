@@ -4,10 +4,10 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// An upload in parts of any kind, as one request knows it. Each change of its record is a compare-and-swap, so of two requests that
-/// go on with the same upload one fails with 409.
+/// One request's view of an upload in parts, of any kind. Every change of the upload's record is a compare-and-swap, so
+/// if two requests continue the same upload, one fails with 409.
 struct PartUpload: Sendable {
-  /// An upload of hours is not given up for one answer that got lost.
+  /// Saves are retried so that one lost response does not end an upload that has run for hours.
   private static let saveAttemptsMax = 3
   private static let removalsAtOnce = 8
 
@@ -15,18 +15,19 @@ struct PartUpload: Sendable {
   let hosts: ClusterStatus
   let address: UploadAddress
   private(set) var record: UploadRecord
-  /// What is kept beside the record.
+  /// The fields that are stored with the record.
   let fields: ValueFields
-  /// The checksum of the record as it is stored; nil before it is.
+  /// The checksum of the stored record; nil until the record has been saved.
   private var stored: ValueChecksum?
   /// When the record was last written, as far as this request knows.
   private(set) var changedAt = HTTPDate.now
-  /// Nil until a part has to lie elsewhere than beside the key.
+  /// Nil until a part has to be stored outside the key's slot.
   var spread: PartSpread?
 
   var subject: String { "PUT \(record.key)" }
 
-  /// Stores the record of a new upload. No part may be stored before, since only the record keeps it.
+  /// Stores the record of a new upload. No part may be stored earlier, because only the record protects a part from
+  /// collection.
   init(
     beginning record: UploadRecord, keeping fields: ValueFields = ValueFields(), _ values: LargeValues
   ) async throws(ExchangeError) {
@@ -40,7 +41,8 @@ struct PartUpload: Sendable {
     try await self.init(recordedAt: address.recordKey, address, values.singleFiles, values.hosts)
   }
 
-  /// Reads the record that is stored under a key; nil if there is none. Only that of a multipart upload needs the address.
+  /// Reads the record that is stored under `key`, or returns nil if there is none. `address` is needed only for a
+  /// multipart upload.
   init?(
     recordedAt key: Key, _ address: UploadAddress?, _ values: ValueService, _ hosts: ClusterStatus
   ) async throws(ExchangeError) {
@@ -79,7 +81,8 @@ struct PartUpload: Sendable {
     }
   }
 
-  /// Takes up what other requests have made of the record. False if it is gone, or the upload was cancelled.
+  /// Reads the record again, to pick up other requests' changes. Returns false if it is gone or the upload was
+  /// cancelled.
   mutating func reload() async throws(ExchangeError) -> Bool {
     guard let present = try await PartUpload(recordedAt: address.recordKey, address, values, hosts) else {
       return false
@@ -88,7 +91,7 @@ struct PartUpload: Sendable {
     return record.phase != .cancelled
   }
 
-  /// Saves a changed record, and then removes the parts that it names no more.
+  /// Saves a changed record, and then removes the parts that it no longer names.
   mutating func change(_ edit: (inout UploadRecord) -> Void) async throws(ExchangeError) {
     var next = record
     edit(&next)
@@ -98,14 +101,14 @@ struct PartUpload: Sendable {
     await remove(dropped)
   }
 
-  /// Removes the record, unless another request has changed it. False if it was gone.
+  /// Removes the record, unless another request has changed it. Returns false if it was already gone.
   func removeRecord() async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
       return try await values.delete(address.recordKey, if: Preconditions(holding: stored))
     } catch { throw told(error, of: ValueRequest(.delete, address.recordKey)) }
   }
 
-  /// What cannot be removed now is left to `UploadCollector`.
+  /// Deletes parts. Parts that cannot be deleted now are left to `UploadCollector`.
   func remove(_ parts: [ValuePart]) async {
     _ = await parts.concurrentMap(atOnce: Self.removalsAtOnce, on: .current) { [values] part in
       (try? await values.delete(part.name.key)) ?? false
@@ -116,7 +119,8 @@ struct PartUpload: Sendable {
     Failure(.conflict, "\(subject): the upload has expired, or another request has gone on with it")
   }
 
-  /// A failure about the record or a part, as the client is told it. Nothing has been done to its value.
+  /// Rewrites a failure about the record or a part so that it refers to the client's key, whose value has not been
+  /// changed.
   func told(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
     guard case .refused(let failure) = error, failure.line(about: subject).subject == nil else { return error }
     if failure.kind == .preconditionFailed { return .refused(overtaken) }
@@ -127,6 +131,6 @@ struct PartUpload: Sendable {
 }
 
 extension HTTPDate {
-  /// How long ago it was, by this host's clock.
+  /// The time since this date, by this host's clock.
   var age: Duration { .seconds(HTTPDate.now.secondsSince1970 - secondsSince1970) }
 }

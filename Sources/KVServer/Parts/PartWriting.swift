@@ -5,27 +5,29 @@ import KVLinux
 import KVReplica
 import KVWire
 
-/// A body on its way into parts.
+/// The state and options of a request body that is being stored as parts.
 struct PartSource {
-  /// The PUT that it belongs to. Its `valueBytes` is the length of the whole value.
+  /// The PUT that the body belongs to. Its `valueBytes` is the length of the whole value.
   let request: ValueRequest
-  /// Where the next byte belongs.
+  /// The offset of the next byte in the value.
   var offset: Int
-  /// Sees all bytes, if they come in order from the first on.
+  /// Computes the digests of the whole value. Set only if all bytes arrive in order, from the first.
   var digests: WholeDigests?
-  /// Whether what has arrived is kept if the client falls silent or leaves. A part is then stored in fragments.
+  /// Whether the bytes received so far are kept if the client stalls or disconnects. A part is then stored in
+  /// fragments.
   var keepsFragments = false
-  /// Whether other requests add parts at the same time, each at the host that it was sent to.
+  /// Whether other requests add parts in parallel, each preferably stored on the host that received it.
   var isSideBySide = false
-  /// Fails if there is no room for the bytes up to that offset.
+  /// Throws if the quota does not allow the bytes up to the given offset.
   var admit: @Sendable (Int) async throws(ExchangeError) -> Void = { _ in }
 }
 
-/// How bytes become parts.
+/// Stores the bytes of a request body as parts.
 extension PartUpload {
-  /// A client that was cut off sends no word of it, and its next request should find what has arrived.
+  /// How long a client may be silent before its fragment is stored. A lost connection gives no notice, and the client's
+  /// next request should find the bytes that have arrived.
   private static let silenceMax = Duration.seconds(2)
-  /// How much time a node that dies can cost the client.
+  /// The maximum duration of one fragment, which limits the upload time that a client loses if a node dies.
   private static let fragmentTimeMax = Duration.seconds(30)
   private static let conflictsMax = 64
 
@@ -34,7 +36,7 @@ extension PartUpload {
     while try await body.hasMore(about: source.request) { try await appendPart(&body, &source) }
   }
 
-  /// Stores the next bytes of a body, of which some have arrived: up to the end of their part at most.
+  /// Stores the next bytes of a body, at most up to the end of their part. Some bytes must already have arrived.
   mutating func appendPart(_ body: inout RequestBody, _ source: inout PartSource) async throws(ExchangeError) {
     let size = ValueSize(of: source.request, limits: values.current.value.limits)
     let start = source.offset
@@ -45,7 +47,7 @@ extension PartUpload {
     var passage = Passage(offsets: start..<record.stretch(at: start).upperBound, size: size)
     let part = try await place(&passage, &body, source)
     do throws(ExchangeError) { try await add(part, retries: source.isSideBySide) } catch {
-      // After any other failure the record may yet come to name the part.
+      // After any other failure, the save may still take effect, so the part must stay.
       if error.kind == .conflict { await removeUnlessAdded(part) }
       throw error
     }
@@ -61,7 +63,7 @@ extension PartUpload {
         guard retries, error.kind == .conflict, attempt < Self.conflictsMax else { throw error }
       }
       guard try await reload() else { break }
-      // A repeated save can fail on its own first attempt.
+      // A retried save can conflict with its own first attempt.
       if record.parts.contains(part) { return }
     }
     throw .refused(overtaken)
@@ -69,30 +71,31 @@ extension PartUpload {
 
   // MARK: Where a part goes
 
-  /// Whether all parts lie beside the key, so that its owners can make one file of them.
+  /// Whether all parts are in the key's slot, so that the key's owners can compose one file from them.
   var isBesideKey: Bool {
     let slot = record.key.slot
     return record.parts.allSatisfy { $0.name.key.slot == slot }
   }
 
-  /// Whether a value of that length is to be one file.
+  /// Returns whether a value of this length is stored as one file.
   func isOneFile(_ byteCount: Int) -> Bool {
     let cluster = values.current.value
     return byteCount <= cluster.configuration.cluster.splitAboveBytes || !PartSpread.isPossible(in: cluster)
   }
 
-  /// The slot at which a fragment should lie, and the room that it needs there; nil if it can lie anywhere.
+  /// Returns the slot in which a fragment should be stored and the free space that it needs there, or nil if any slot
+  /// will do.
   private func wantedPlace(of offsets: Range<Int>, _ source: PartSource) -> (slot: Slot, roomBytes: Int)? {
     guard source.keepsFragments else { return nil }
     let expectedBytes = record.byteCount == nil ? 0 : offsets.count
     if let earlier = record.fragments(at: offsets.lowerBound).last { return (earlier.name.key.slot, expectedBytes) }
     let byteCount = record.byteCount ?? offsets.lowerBound + 1
     guard isBesideKey, isOneFile(byteCount) else { return nil }
-    // The rest of the parts, and then the file that is made of all.
+    // Space is needed for the remaining parts, and then for the file that is composed of all parts.
     return (record.key.slot, 2 * byteCount - offsets.lowerBound)
   }
 
-  /// Stores a part where it is wanted, or else at the first owners that take it.
+  /// Stores a part in its preferred slot, or else at the first owners that accept it.
   private mutating func place(
     _ passage: inout Passage, _ body: inout RequestBody, _ source: PartSource
   ) async throws(ExchangeError) -> ValuePart {
@@ -127,15 +130,15 @@ extension PartUpload {
 
   // MARK: The bytes of a part
 
-  /// The bytes of one part between the client and the owners.
+  /// The state of one part's transfer from the client to its owners.
   private struct Passage {
-    /// Where the part may extend to.
+    /// The range of the value that the part may cover at most.
     let offsets: Range<Int>
     let size: ValueSize
     /// When the owners asked for the first bytes.
     var begunAt: Instant?
     var byteCount = 0
-    /// Why the client's body has ended early, if the part is kept all the same.
+    /// The error that ended the client's body early, if the part is kept nevertheless.
     var interruption: ExchangeError?
 
     func mayGoElsewhere(after error: ExchangeError) -> Bool {
@@ -176,7 +179,7 @@ extension PartUpload {
     return request
   }
 
-  /// The next bytes of a part, which may be none; nil at its end.
+  /// Returns the next bytes of a part, possibly none, or nil at the end of the part.
   private static func nextPiece(
     of body: inout RequestBody, _ passage: inout Passage, _ source: PartSource
   ) async throws(ExchangeError) -> [UInt8]? {
@@ -208,7 +211,8 @@ extension PartUpload {
 
   // MARK: Fragments
 
-  /// Those of a value that will be one file are joined only if there are too many: all its bytes are copied in the end.
+  /// Returns whether the fragments at `offset` should be joined now. If the value will be one file, they are joined
+  /// only if there are too many, because all its bytes are copied at the end anyway.
   private func isToBeJoined(at offset: Int) -> Bool {
     let fragments = record.fragments(at: offset)
     if fragments.count >= UploadRecord.fragmentsMax { return true }
@@ -216,7 +220,8 @@ extension PartUpload {
     return !isBesideKey || record.parts.count >= PartList.partsMax / 2
   }
 
-  /// Has the owners make one part of the fragments at an offset. Fragments that cannot be joined stay, and serve as they are.
+  /// Asks the owners to compose one part from the fragments at `offset`. Fragments that cannot be joined remain usable
+  /// as they are.
   mutating func join(at offset: Int) async throws(ExchangeError) {
     let fragments = record.fragments(at: offset)
     guard fragments.count > 1, let first = fragments.first, let last = fragments.last,
@@ -233,13 +238,13 @@ extension PartUpload {
 }
 
 extension HTTPFields {
-  /// What is kept with a part of a key's value, so that its upload can be found.
+  /// Creates the fields of a part. They name the value's key, so that the part's upload can be found.
   init(ofPartOf key: KVCore.Key) {
     self = [PartName.keyField: String(decoding: PercentCoding.encode(key.bytes), as: UTF8.self)]
   }
 }
 
 extension Composition {
-  /// All of each of these.
+  /// Creates a composition of the complete contents of `parts`.
   init(of parts: [ValuePart]) { self.init(parts.map { Part(of: $0.name.key, $0.checksum, 0..<$0.offsets.count) }) }
 }

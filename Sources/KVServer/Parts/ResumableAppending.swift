@@ -3,9 +3,9 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// The requests that bring the bytes of a resumable upload, and its completion.
+/// Handles the requests that append bytes to a resumable upload, and completes the upload.
 extension ResumableUploads {
-  /// Takes the content of a request, and stores the value if that was the last.
+  /// Appends the request's content, and stores the value if this request is the last.
   func append(
     at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -50,7 +50,7 @@ extension ResumableUploads {
     throw .refused(Failure(.badRequest, "\(request.subject): the upload has only \(Counted(byteCount, "byte"))"))
   }
 
-  /// Stores the content behind what the upload has. Returns the digests if they have seen all bytes of a value in parts.
+  /// Stores the content at the end of the upload. Returns the digests if they have seen all bytes of a value in parts.
   private func receive(
     _ put: ValueRequest, into upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> WholeDigests? {
@@ -58,7 +58,7 @@ extension ResumableUploads {
     let isChanged =
       put.valueBytes != upload.record.byteCount || upload.record.parts.last?.offsets.upperBound ?? 0 > offset
     if isChanged, upload.record.phase == .open {
-      // Whole parts behind a gap would make the offset jump amid this request.
+      // Parts beyond a gap are dropped, because they would make the offset jump during this request.
       try await upload.change { record in
         record.byteCount = put.valueBytes
         record.parts.removeAll { $0.offsets.lowerBound >= offset }
@@ -72,7 +72,8 @@ extension ResumableUploads {
     if offset == 0, !upload.isOneFile(put.valueBytes ?? 0) { source.digests = WholeDigests(put) }
     while try await body.hasMore(about: put) {
       guard source.offset != put.valueBytes else {
-        // It has its length now, and a later request would store the beginning of what the client has sent.
+        // The upload has reached its stated length, so a later request would store a truncated value. It is therefore
+        // ended.
         if upload.record.phase == .open { try await upload.end() }
         let reason = "more than the stated \(Counted(source.offset, "byte")) arrived; begin a new upload"
         throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
@@ -85,7 +86,8 @@ extension ResumableUploads {
     return source.digests
   }
 
-  /// Whether this is the last request once more, of an upload that has all its bytes. If it may be, its content is read and dropped.
+  /// Returns whether this request is a retry of the last request of an upload that has all its bytes. If it may be, its
+  /// content is read and discarded.
   private func isRepeat(
     at offset: Int, of record: UploadRecord, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Bool {
@@ -100,7 +102,7 @@ extension ResumableUploads {
     let put = ValueRequest(.put, record.key)
     guard try await body.hasMore(about: put) else { return offset == end }
     var position = offset
-    // Another client may have sent other bytes. That shows as far as the record has their checksums.
+    // Another client may have sent different bytes. This is detected as far as the record has checksums for them.
     for part in record.parts where part.offsets.lowerBound >= offset {
       guard try await body.checksum(ofNext: part.offsets.lowerBound - position, about: put) != nil,
         try await body.checksum(ofNext: part.offsets.count, about: put) == part.checksum
@@ -134,7 +136,8 @@ extension ResumableUploads {
     return Answer(.written(HTTPResponseHead(status: 204, fields: told), []), receivedBytes: stretch.count)
   }
 
-  /// Stores the value, also if the client leaves meanwhile. An upload that is refused for good is removed, unless it is in doubt.
+  /// Stores the value, even if the client disconnects meanwhile. An upload that is refused permanently is removed,
+  /// unless an earlier attempt is in doubt.
   func complete(
     _ upload: PartUpload, _ put: ValueRequest, _ digests: WholeDigests?, _ request: ResumableRequest,
     _ body: inout RequestBody
@@ -168,7 +171,7 @@ extension ResumableUploads {
 }
 
 extension RequestBody {
-  /// Reads so many bytes; nil if the body ends before.
+  /// Reads the next `byteCount` bytes and returns their checksum, or nil if the body ends first.
   fileprivate mutating func checksum(ofNext byteCount: Int, about put: ValueRequest) async throws(ExchangeError)
     -> ValueChecksum?
   {

@@ -4,13 +4,13 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// How a resumable upload becomes a value: as one file if that can be, and else as the list of its parts.
+/// Completes a resumable upload: as one file if possible, and otherwise as a list of its parts.
 private struct ResumableKind: UploadKind {
   let put: ValueRequest
   let sums: WholeDigests.Sums?
-  /// The owners' answer, once this request has one.
+  /// The owners' response, once this request has stored the value.
   var response: Response?
-  /// Its conditions are those of the first request.
+  /// A resumable upload always uses the conditions of its first request.
   let restatesConditions = false
 
   func finding(_ present: CurrentValue) -> Completion.Finding {
@@ -43,12 +43,13 @@ extension PartUpload {
     guard let response = kind.response else {
       return .stored(record.key, checksum: record.checksum, created: nil, digests: record.digests)
     }
-    // The value is stored whatever becomes of this.
+    // The value is already stored, so a failure to update the record is ignored.
     if case .stored(_, let checksum, _, let digests, _) = response { try? await noteComplete(checksum, digests) }
     return response
   }
 
-  /// Leaves the proof for a client that has missed the answer, and removes the parts that a file was made of.
+  /// Marks the record as complete, as proof for a client that has missed the response, and removes the parts if they
+  /// were composed into a file.
   private mutating func noteComplete(_ checksum: ValueChecksum?, _ digests: String?) async throws(ExchangeError) {
     for _ in 0..<Self.completeSavesMax where record.phase != .complete {
       do throws(ExchangeError) { try await save(record.completed(checksum, digests)) } catch {
@@ -63,13 +64,13 @@ extension PartUpload {
   {
     if record.phase != .listing, isBesideKey, isOneFile(record.offset) {
       do throws(ExchangeError) { return try await commitFile(put) } catch {
-        // The parts are there, and can be the value without further room.
+        // The parts are already stored, so a part list needs no further space.
         guard error.kind == .diskFull, PartSpread.isPossible(in: values.current.value),
           record.offset > PartSize.splitBytesMin
         else { throw error }
       }
     }
-    // Only the versions of the hosts matter now.
+    // Only checks that all hosts run a release that supports parts.
     if spread == nil { _ = try await PartSpread(for: ValueRequest(.put, record.key), hosts, values.current.value) }
     if record.phase != .listing {
       for offset in stride(from: 0, to: record.offset, by: record.partBytes) { try await join(at: offset) }

@@ -9,11 +9,13 @@ import KVStore
 final class ResumableUploads: Sendable {
   typealias Field = ResumableRequest.Field
 
-  /// What comes whole and has no more bytes is sent anew sooner than it is resumed.
+  /// An upload that arrives in one request and is no larger than this is stored as a plain PUT, because sending it
+  /// again is faster than resuming it.
   private static let resumedBytesMin = 1 << 20
 
   let values: LargeValues
-  /// A client that was cut off asks again while this node still stores what has arrived. It should be told the offset behind that.
+  /// Serializes the requests of each upload. A disconnected client may ask for the offset while this node is still
+  /// storing the bytes that have arrived, and the offset should include them.
   private let turns = Turns<UploadHandle>()
 
   init(_ values: LargeValues) { self.values = values }
@@ -32,7 +34,7 @@ final class ResumableUploads: Sendable {
       return try await append(at: offset, to: &upload, request, &body)
     case .cancel(let handle):
       var upload = try await load(handle, request, telling: body)
-      // A list may be in force, or on its way.
+      // The part list may already be the key's value, or its write may be in flight.
       if upload.record.phase == .listing { try await values.giveUp(upload) } else { try await upload.end() }
       return Answer(.deleted(request.key, existed: true))
     }
@@ -42,7 +44,8 @@ final class ResumableUploads: Sendable {
     of upload: PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     var told = fields(of: upload, request)
-    // The last request has failed, or its node has died. This client would report success without asking again.
+    // The last request has failed, or its node has died. A client of an early draft would report success without
+    // another request, so the upload is completed now.
     if request.isEarlyVersion, upload.record.isUnfinished, upload.record.offset == upload.record.byteCount {
       _ = try await complete(upload, try put(of: upload, request), nil, request, &body)
       told.replace(Field.complete, by: "?1")
@@ -58,12 +61,12 @@ final class ResumableUploads: Sendable {
     put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
     // The owners of the parts are not known before there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
-    // Without content there is nothing to break off before the final answer.
+    // A request without content cannot be interrupted before the final response, so it needs no interim response.
     let announces = request.interopVersion != nil && body.hearsProgress && request.contentBytes != 0
     if request.isLast, !isPossible || !announces || request.valueBytes ?? .max <= Self.resumedBytesMin {
       let answer = try await values.answer(put, &body)
       body.answerFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? answer.receivedBytes)"]
-      // An upload that is gone at once. The key's own address would have a client that cancels delete the value.
+      // Names an upload that does not exist. With the key's own URL, a client that cancels would delete the value.
       if request.isEarlyVersion { body.answerFields?.append("Location", Self.location(of: .random())) }
       return answer
     }
@@ -77,7 +80,7 @@ final class ResumableUploads: Sendable {
       announced.append(contentsOf: ["Location": location, Field.interopVersion: "\(version)"])
       try await body.sendInterim(HTTPResponseHead(status: 104, fields: announced).encoded())
     }
-    // In later versions the answer that completes an upload is the PUT's own.
+    // In later drafts, the response that completes an upload is that of the PUT itself, without the upload's location.
     defer {
       if request.isEarlyVersion || body.answerFields?[Field.complete] != "?1" {
         body.answerFields?.append("Location", location)
@@ -96,7 +99,7 @@ final class ResumableUploads: Sendable {
       throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersionTerms.expectedField)"))
     }
     try await values.singleFiles.checkEarly(put)
-    // The whole value must fit now. Its bytes claim their room as they come.
+    // The whole value must fit into the quota now. Its bytes are claimed again as they arrive.
     let claim = SizeClaim(of: put.key.bytes, in: values.sizes, values.current)
     defer { claim?.end() }
     try await claim?.grow(to: Charge.bytesMin + min(put.valueBytes ?? 0, PrefixSize.byteCounts.upperBound))
@@ -112,7 +115,7 @@ final class ResumableUploads: Sendable {
   private func load(
     _ handle: UploadHandle, _ request: ResumableRequest, telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> PartUpload {
-    // The turn may be a completion's, which takes as long as the value is large.
+    // The lock may be held by a completion, whose duration grows with the size of the value.
     let upload = try await body.keepInformed(if: request.interopVersion != nil) { () async throws(ExchangeError) in
       try await self.inTurn(handle, request) { [values = self.values] () async throws(ExchangeError) in
         try await PartUpload(at: UploadAddress(handle, of: request.key), values)
@@ -121,7 +124,8 @@ final class ResumableUploads: Sendable {
     guard let upload, upload.record.key == request.key, upload.record.phase != .cancelled else {
       throw .refused(Failure(.notFound, "\(request.subject): no such upload; it may have expired (UploadExpiry=)"))
     }
-    // Not 403: after a 404 clients begin another upload, and one whose token was replaced is not stuck.
+    // The status is 404 rather than 403 because clients then begin a new upload, so a client whose access key was
+    // replaced is not stuck.
     let knowsTokens = values.current.value.access.hasTokens
     guard !knowsTokens || upload.record.admits(token: request.tokenName) else {
       throw .refused(
@@ -139,7 +143,7 @@ final class ResumableUploads: Sendable {
     return try outcome.get()
   }
 
-  /// What answers tell of an upload.
+  /// Returns the response fields that describe the state of an upload.
   func fields(of upload: PartUpload, _ request: ResumableRequest) -> HTTPFields {
     let (record, cluster) = (upload.record, values.current.value)
     let lifetime = max(cluster.configuration.s3.uploadExpiry - max(upload.changedAt.age, .zero), .zero)
@@ -156,7 +160,7 @@ final class ResumableUploads: Sendable {
     return fields
   }
 
-  /// The PUT that the upload comes to.
+  /// Returns the PUT that stores the upload's value.
   func put(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
     let record = upload.record
     var put = try mappingFailures { () throws(Failure) in try ValueRequest(record.key, terms: record.terms, now: .now) }
@@ -167,7 +171,7 @@ final class ResumableUploads: Sendable {
     return asked(put, by: request)
   }
 
-  /// The PUT with what follows from who asks.
+  /// Adds to a PUT what depends on the requester's access key: the create-only restriction and the writer's name.
   private func asked(_ put: ValueRequest, by request: ResumableRequest) -> ValueRequest {
     var put = put
     if request.onlyCreates { put.preconditions.demandAbsence() }

@@ -5,10 +5,10 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Writes that may end in parts.
+/// Writes whose value may have to be stored in parts.
 ///
-/// If the length is stated, the node that was asked splits the value as it comes. If not, the value goes to its key's owner like any
-/// other, and that one splits it once it has outgrown one file.
+/// If the length is stated, the node that received the request splits the value as it arrives. Otherwise the value goes
+/// to its key's owner like any other, and the owner splits it once it has outgrown one file.
 extension LargeValues {
   func write(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
@@ -25,7 +25,7 @@ extension LargeValues {
     let neededBytes = max(valueBytes, request.options.roomBytes ?? 0)
     if neededBytes > cluster.configuration.cluster.splitAboveBytes {
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
-        // Until all hosts are upgraded, values are stored as before.
+        // Until all hosts support parts, the value is stored as one file.
         guard error.kind == .notImplemented, !body.isInvited else { throw error }
       }
     }
@@ -55,7 +55,7 @@ extension LargeValues {
     return Answer(response, receivedBytes: source.offset)
   }
 
-  /// The size of the parts of a PUT's value.
+  /// Returns the part size for a PUT's value.
   func partBytes(of request: ValueRequest, _ cluster: Cluster) -> Int {
     PartSize.bytes(
       splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, diskBytes: hosts.own.smallestDiskBytes,
@@ -88,7 +88,8 @@ extension LargeValues {
     }
   }
 
-  /// Goes on with the client's bytes first, so that its connection does not stand still, and then turns the file into parts.
+  /// Finishes a PUT that has outgrown its first file. Stores the rest of the client's bytes first, so that the
+  /// connection does not stall, and then splits the first file into parts.
   private func putRest(
     of request: ValueRequest, after first: FirstFile, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -110,7 +111,8 @@ extension LargeValues {
     return Answer(try outcome.get(), receivedBytes: source.offset)
   }
 
-  /// Adds the file's bytes at offset 0 and stores the list. The upload is returned in any case, since it is still to be ended.
+  /// Adds the file's bytes at offset 0 and stores the part list. The upload is returned even on failure, because the
+  /// caller must still end it.
   private func commit(
     _ upload: PartUpload, _ request: ValueRequest, beginningWith file: Handoff<StoredValue>
   ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
@@ -126,7 +128,8 @@ extension LargeValues {
 }
 
 extension PartUpload {
-  /// Runs an upload that one request brings all of, and ends it. If its commit may still take effect, the record keeps the parts.
+  /// Runs an upload that consists of a single request, and then ends it. If a failed commit may still take effect, the
+  /// record stays to protect the parts.
   fileprivate mutating func run(
     _ values: LargeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
   ) async throws(ExchangeError) -> Response {
@@ -146,9 +149,9 @@ extension PartUpload {
 }
 
 extension ValueRequest {
-  /// Fails if a client's value would be taken for a list.
+  /// Fails if a client's value has a Content-Type that would be mistaken for a part list.
   func checkType() throws(ExchangeError) {
-    // A host that joins brings the values that an earlier release stored, with their times.
+    // A joining host imports the values that an earlier release stored, with their original times.
     let isBrought = options.storedAtNanoseconds != nil
     guard isBrought ? options.fields.isPartList : options.fields.hasReservedType else { return }
     throw .refused(

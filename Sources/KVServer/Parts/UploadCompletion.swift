@@ -4,33 +4,33 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// What differs between the kinds of upload when one is completed.
+/// The steps of a completion that differ between S3 multipart uploads and resumable uploads.
 protocol UploadKind {
-  /// Whether the client has stated conditions with this very request.
+  /// Whether the client stated the conditions in the current request, rather than when the upload began.
   var restatesConditions: Bool { get }
 
-  /// What the key's value means for the upload. Throws if the client is refused without an attempt.
+  /// Classifies the key's current value for the completion. Throws to refuse the request without an attempt to write.
   mutating func finding(_ present: CurrentValue) throws(ExchangeError) -> Completion.Finding
 
-  /// Stores the value under those conditions and with that idempotency key, unless the client has one of its own.
+  /// Stores the value under `conditions`, with the idempotency key `key` unless the client has supplied its own.
   mutating func store(
     _ upload: inout PartUpload, if conditions: Preconditions, as key: IdempotencyKey
   ) async throws(ExchangeError)
 
-  /// What the client is told if an earlier request may have stored the value.
+  /// The error for the client if an earlier request may have stored the value.
   var doubt: ExchangeError { get }
 }
 
-/// What a key holds.
+/// The state of a key's current value, as read from a majority of its owners.
 struct CurrentValue: Sendable {
-  /// As clients see it.
+  /// The value's head as clients see it; nil if the value is absent or unreadable.
   let value: ValueHead?
-  /// Why the value cannot be read. It can be replaced all the same.
+  /// The reason why the value cannot be read. A damaged value can still be replaced.
   let damage: Failure?
-  /// The checksum of its list, if the value is in parts.
+  /// The checksum of the part list, if the value is in parts.
   var listChecksum: ValueChecksum?
 
-  /// The condition that the key still holds this; nil if no condition names it.
+  /// The precondition that the key is still in this state, or nil if no precondition can express that.
   var fence: Preconditions? {
     guard let value else { return damage == nil ? Preconditions(holding: nil) : nil }
     return value.checksum.map { Preconditions(holding: $0, version: value.upload) }
@@ -38,7 +38,7 @@ struct CurrentValue: Sendable {
 }
 
 extension ValueService {
-  /// What a majority of its owners say of a key.
+  /// Reads the state of a key from a majority of its owners.
   func state(of key: Key) async throws(ExchangeError) -> CurrentValue {
     do throws(ExchangeError) {
       let head = try await head(key, consistency: .majority)
@@ -52,9 +52,11 @@ extension ValueService {
   }
 }
 
-/// The end of an upload, which a client repeats until it has an answer. `Completion` has the rules.
+/// Completes an upload. Clients retry this step until they get a response; `Completion` contains the rules that make
+/// that safe.
 extension PartUpload {
-  /// Returns once it is proved that the value was stored, by this request or an earlier one. Otherwise the parts stay.
+  /// Returns once it is certain that the value was stored, by this request or an earlier one. Otherwise throws and
+  /// keeps the parts.
   mutating func complete(_ kind: inout some UploadKind, after earlier: CompletionAttempts? = nil)
     async throws(ExchangeError)
   {
@@ -88,7 +90,8 @@ extension PartUpload {
       guard try await reload() else { return .gone }
     }
     if record.phase == .complete { return .complete }
-    // The request may know a checksum of the bytes. Only while an upload is open can others replace them.
+    // This request may already hold a checksum of the bytes, so it gives up if the parts have changed. Other requests
+    // can replace them only while the upload is open.
     return before.phase != .open || record.parts == before.parts ? .open(record.attempts) : .gone
   }
 }

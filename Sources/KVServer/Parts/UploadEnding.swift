@@ -3,10 +3,10 @@ import KVCore
 import KVLinux
 import KVReplica
 
-/// The record of an upload that only one request can go on with counts only while that request renews it. So the space comes back
-/// although the request's node was killed.
+/// A lease on the record of an upload that only one request can continue. The record is valid only while that request
+/// renews it, so the space is reclaimed even if the request's node is killed.
 enum UploadLease {
-  /// How long a record must have stayed as it is before its upload is given up.
+  /// How long a record must remain unchanged before its upload is abandoned.
   static let duration = Duration.seconds(45)
   static let fields = ValueFields(contentType: UploadRecord.leaseType) ?? ValueFields()
   private static let renewalPause = Duration.seconds(10)
@@ -23,7 +23,7 @@ enum UploadLease {
     return try outcome.get()
   }
 
-  /// The same bytes are stored again, which does not disturb the request's own compare-and-swap.
+  /// Periodically stores the same record again, which does not disturb the request's own compare-and-swap.
   private static func renew(_ address: UploadAddress, _ values: LargeValues, until end: Mailbox<Void>) async {
     while case .timedOut = await end.next(until: .after(renewalPause)) {
       guard var upload = try? await PartUpload(at: address, values), upload.record.phase != .cancelled else { continue }
@@ -33,10 +33,11 @@ enum UploadLease {
 }
 
 extension LargeValues {
-  /// Ends an upload that another request may have completed. False if it was not unfinished, or another request has ended it.
+  /// Aborts an upload that another request may have completed. Returns false if it was already finished, or if another
+  /// request has ended it.
   ///
-  /// The record alone does not prove that no list names the parts: it may come from an older backup than the list, and an earlier
-  /// release did not note each attempt in it.
+  /// The record alone does not prove that no part list names the parts: it may come from an older backup than the list,
+  /// and an earlier release did not record each attempt in it.
   @discardableResult
   func giveUp(_ upload: PartUpload, isRefused: Bool = false) async throws(ExchangeError) -> Bool {
     var upload = upload
@@ -53,12 +54,13 @@ extension LargeValues {
       }
     }
     guard try await upload.end(isRefused: isRefused) else { return false }
-    // What cannot be removed now is left to `UploadCollector`.
+    // Parts that cannot be removed now are left to `UploadCollector`.
     if upload.address.isMultipart { try? await deleteMultipartParts(below: upload.address.partPrefix) }
     return isUnfinished
   }
 
-  /// Deletes the parts of an upload of S3. One that was too large for its owners is a list, and no reader needs what that names.
+  /// Deletes the parts of an S3 multipart upload. A part that was too large for its owners is itself a part list; the
+  /// parts that it names are deleted too, because no reader needs them.
   func deleteMultipartParts(below prefix: [UInt8]) async throws(ExchangeError) {
     try await singleFiles.forEachPage(below: prefix, isOwnOnly: false) { page throws(ExchangeError) in
       let isList = { (listed: ListedValue) in PartListLabel(parsing: listed.contentType) != nil }
@@ -78,11 +80,11 @@ extension LargeValues {
     try await singleFiles.deleteEach(list?.parts.map(\.name.key) ?? [])
   }
 
-  /// The list of parts that a key holds, whatever its label says.
+  /// Returns the part list that a key holds, even if the value is not labelled as one.
   private func anyList(of key: Key) async throws(ExchangeError) -> PartList? {
     if let list = try await partList(of: key)?.list { return list }
-    // An earlier release takes a list whose file was copied without attributes for a client's value. The parts are then all that is
-    // left of the real one.
+    // An earlier release mistakes a list whose file was copied without attributes for a client's value. The parts are
+    // then all that is left of the real value.
     guard let head = try await singleFiles.head(key, consistency: .majority),
       (1...PartList.writtenBytesMax).contains(head.byteCount)
     else { return nil }
@@ -93,10 +95,11 @@ extension LargeValues {
       .flatMap(PartList.init(parsing:))
   }
 
-  /// Whether a version of the key is a list of parts that `isEnough`, which also learns whether that version is an old one. Fails if that
-  /// is not certain. Any client's value can read like a list, so none proves that a part is not needed.
+  /// Returns whether any version of the key is a part list that satisfies `isEnough`, which also receives whether that
+  /// version is an old one. Fails if this cannot be determined. Any client's value can look like a list, so no single
+  /// list proves that a part is unneeded.
   ///
-  /// The current version is read first, since a version is kept before it is replaced.
+  /// The current version is read first, because a version is saved as an old version before it is replaced.
   func hasList(_ key: Key, where isEnough: (PartList, _ isOld: Bool) -> Bool) async throws(ExchangeError) -> Bool {
     if let list = try await anyList(of: key), isEnough(list, false) { return true }
     return try await singleFiles.firstOldVersion(of: key) { old, listed throws(ExchangeError) in
@@ -106,16 +109,17 @@ extension LargeValues {
   }
 }
 
-/// How an upload of any kind ends.
+/// Ends an upload of any kind.
 extension PartUpload {
-  /// Removes the record, and the parts that no list can name. False if another request has ended the upload. `isRefused` says that
-  /// every attempt to store the value is known to have failed.
+  /// Removes the record, and the parts that no list can name. Returns false if another request has ended the upload.
+  /// `isRefused` means that every attempt to store the value is known to have failed.
   @discardableResult
   mutating func end(isRefused: Bool = false) async throws(ExchangeError) -> Bool {
     guard !address.isMultipart, record.phase != .complete, isRefused || !record.mayBeListed() else {
       return try await endAtOnce()
     }
-    // Without a record, parts would be kept for the readers of a list. So it stays until they are gone, and says that there was none.
+    // Without a record, the parts would be kept for possible readers of a list. The record therefore stays, marked as
+    // cancelled, until the parts are gone.
     let isFirst = record.phase != .cancelled
     do throws(ExchangeError) {
       if isFirst { try await save(record.cancelled, keeping: UploadLease.fields) }

@@ -4,15 +4,16 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Conditions of writes to keys that may hold a list. Clients name a value by the checksum of all its bytes, and the owners compare
-/// with that of the list.
+/// Translates the preconditions of writes to keys that may hold a part list. Clients identify a value by the checksum
+/// of all its bytes, whereas the owners compare the checksum of the list.
 extension ValueService {
-  /// Carries out a PUT or DELETE. Only an If-Match that fails, and the rare If-None-Match with a checksum, cost a further read.
+  /// Executes a PUT or DELETE. An extra read is needed only for an If-Match that fails, and for the rare If-None-Match
+  /// with a checksum.
   func write(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> Answer {
     try await write(request, &body) { request, body throws(ExchangeError) in try await answer(request, &body) }
   }
 
-  /// The same with the caller's own attempt, which is repeated only while the body is unread.
+  /// Executes a write through `attempt`, which is retried only while the body is unread.
   func write<Outcome>(
     _ request: ValueRequest, _ body: inout RequestBody,
     by attempt: (ValueRequest, inout RequestBody) async throws(ExchangeError) -> Outcome
@@ -25,14 +26,15 @@ extension ValueService {
     }
   }
 
-  /// The same with a body that is here.
+  /// Executes a write whose body is in memory.
   func write(_ request: ValueRequest, bytes: [UInt8]) async throws(ExchangeError) -> Answer {
     try await write(request) { request in
       await Result(of: { () async throws(ExchangeError) in try await answer(request, bytes: bytes) })
     }
   }
 
-  /// `attempt` returns a failure if it can be called again, and throws it otherwise.
+  /// Runs `attempt`, with translated preconditions if necessary. `attempt` returns its failure if it can be called
+  /// again, and throws it otherwise.
   private func write<Outcome>(
     _ request: ValueRequest, by attempt: (ValueRequest) async throws(ExchangeError) -> Result<Outcome, ExchangeError>
   ) async throws(ExchangeError) -> Outcome {
@@ -45,7 +47,8 @@ extension ValueService {
     return try await attempt(named).get()
   }
 
-  /// The request for the list that the key holds now; nil if it holds none that the conditions name.
+  /// Returns the request with its preconditions translated to the key's current part list, or nil if the key holds no
+  /// list that they refer to.
   private func namingList(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
     let present = try await knownState(of: request.key)
     guard let checksum = present.listChecksum, let whole = present.value else { return nil }
@@ -54,7 +57,8 @@ extension ValueService {
     return named.preconditions == request.preconditions ? nil : named
   }
 
-  /// No condition names a damaged value; but one may well name a value that a disk only fails to read.
+  /// Returns the key's state, but fails on a read error that may be temporary. No precondition matches a damaged value,
+  /// but one may well match a value that a disk merely fails to read.
   private func knownState(of key: Key) async throws(ExchangeError) -> CurrentValue {
     let present = try await state(of: key)
     guard let failure = present.damage, failure.mayPass else { return present }
@@ -67,7 +71,7 @@ extension ValueService {
     if request.changesHistory(own.versionRules()) { try request.checkFitsVersions(in: own.store) }
     guard !request.preconditions.isEmpty else { return }
     let present = try await knownState(of: request.key).value
-    // It may be the value of an earlier attempt, which only the owners can tell.
+    // The value may come from an earlier attempt of this request, which only the owners can determine.
     if request.options.idempotencyKey != nil, let present, present.byteCount == request.valueBytes { return }
     guard request.preconditions.evaluate(present?.state, for: .put) != .proceed else { return }
     throw .refused(StoreError.preconditionFailed.failure(.put, request.key))

@@ -2,10 +2,10 @@ import KVCore
 import KVHTTP
 import KVReplica
 
-/// The records of buckets that were deleted while old versions were kept of their objects. Such a bucket comes back with the first
-/// version that is restored, or S3 could not list that.
+/// The records of buckets that were deleted while old versions of their objects were still kept. Such a bucket is
+/// recreated when the first version is restored, because S3 could not list that version otherwise.
 struct DeletedBuckets: Sendable {
-  /// What the keys of the records begin with, of buckets that exist and of deleted ones. The bucket's name follows.
+  /// The key prefixes of the records of existing and of deleted buckets. The bucket's name follows the prefix.
   static let presentPrefix = Key.reservedPrefix + "bucket/".utf8
   private static let deletedPrefix = Key.reservedPrefix + "deleted-bucket/".utf8
 
@@ -20,7 +20,7 @@ struct DeletedBuckets: Sendable {
     try await store(record, under: key, if: Preconditions())
   }
 
-  /// Brings the bucket of a key back if it was deleted. One that was created since stays as it is.
+  /// Recreates the bucket of a key if it was deleted. A bucket that has been created again since is left unchanged.
   func restoreBucket(of key: Key) async throws(ExchangeError) {
     guard let end = key.bytes.firstIndex(of: HTTPByte.slash),
       let deleted = try? Key(Self.deletedPrefix + key.bytes[..<end]),
@@ -33,7 +33,8 @@ struct DeletedBuckets: Sendable {
     await forget(record, under: deleted)
   }
 
-  /// With one copy, a version must stay restorable while a host is down that does not store it. The bucket then comes back later.
+  /// Reads a deleted bucket's record. With one copy, errors are ignored: a version must stay restorable while a host
+  /// that does not store it is down. The bucket is then recreated later.
   private func record(under key: Key) async throws(ExchangeError) -> ValueHead? {
     do throws(ExchangeError) { return try await values.head(key, consistency: .majority) } catch {
       guard values.current.value.topology.layout?.hasCopies == true else { return nil }
@@ -51,7 +52,7 @@ struct DeletedBuckets: Sendable {
     }
   }
 
-  /// A record that stays does no harm.
+  /// Deletes a deleted bucket's record. Errors are ignored, because a leftover record does no harm.
   private func forget(_ record: ValueHead, under key: Key) async {
     _ = try? await values.delete(key, if: Preconditions(holding: record.checksum, version: record.upload))
   }

@@ -3,12 +3,13 @@ import KVCore
 import KVHTTP
 import KVReplica
 
-/// Listings of versions: the listing of the values, merged with that of the old versions and markers.
+/// Lists versions by merging the listing of current values with that of old versions and delete markers.
 ///
-/// The values are listed first. A version is kept before it is replaced, and stays kept when it comes back, so the second listing has
-/// every version that the first one has missed.
+/// The current values are listed first. A version is saved as an old version before it is replaced, and stays saved if
+/// it becomes current again, so the second listing contains every version that the first has missed.
 extension VersionedValues {
-  /// How many pages are read for one, if most of what they have is hidden.
+  /// The maximum number of underlying pages that are read for one page of versions, if most of their entries are
+  /// hidden.
   private static let pagesMax = 32
 
   /// The versions of one key, as far as they were listed.
@@ -17,18 +18,19 @@ extension VersionedValues {
     var current: ListedValue?
     var olds: [VersionNumber: ListedValue] = [:]
 
-    /// Takes an entry of the second listing.
+    /// Adds an entry from the listing of old versions and delete markers.
     mutating func add(_ value: ListedValue, _ number: VersionNumber?) {
       if let number = number ?? value.versionRecord.flatMap({ $0.replacedAtMilliseconds == nil ? nil : $0.number }) {
         olds[number] = value
-        // A value from before there were versions has got its number since the first listing.
+        // A value that predates versioning has been given a version ID since the first listing.
         if let first = current, first.versionRecord == nil, value.versionRecord?.isNull == true,
           (first.checksum, first.modifiedAt) == (value.checksum, value.modifiedAt)
         {
           current = nil
         }
       } else if let first = exchange(&current, with: value), let number = first.versionRecord?.number {
-        // The marker has come since, and what it replaced may not be among the old versions yet.
+        // The marker was written after the first listing, and the value that it replaced may not be among the old
+        // versions yet.
         olds[number] = first
       }
     }
@@ -47,7 +49,7 @@ extension VersionedValues {
     return page
   }
 
-  /// Nil if nothing can follow the place that is asked for.
+  /// Returns the position at which the listing starts, or nil if nothing can follow the requested position.
   private static func start(of request: VersionListRequest) -> VersionPlace? {
     let from = request.from
     if from.key.lexicographicallyPrecedes(request.prefix) { return .start(of: request.prefix) }
@@ -60,7 +62,7 @@ extension VersionedValues {
     async throws(ExchangeError)
   {
     var (ofValues, ofOlds) = (request.ofValues, request.ofOldVersions(from: from))
-    // One more shows whether the page is the last, and one may be the key at which the last page ended.
+    // One extra entry shows whether this page is the last, and another may be the key at which the previous page ended.
     let limit = max(request.limit - page.count, 16) + 2
     (ofValues.from, ofValues.limit, ofOlds.limit) = (Array(from.key.prefix(Key.bytesMax)), limit, limit)
     let oneKey = request.isOfOneKey ? try? Key(request.prefix) : nil
@@ -82,7 +84,7 @@ extension VersionedValues {
     for entry in Self.merged(currents, olds) where end.map({ .start(of: entry.key) < $0 }) ?? true {
       guard case .history(let history) = entry else {
         guard page.count < request.limit else { return page.next = last }
-        // S3 shows no group that has only hidden versions.
+        // S3 does not show a common prefix that contains only hidden versions.
         var isShown = !request.isForS3 || currentGroups.contains(entry.key)
         if !isShown { isShown = try await showsAnyToS3(below: entry.key) }
         if isShown { page.groups.append(entry.key) }
@@ -100,7 +102,8 @@ extension VersionedValues {
     }
   }
 
-  /// Mostly the first version is shown. If many are hidden, the rest is read in whole pages.
+  /// Returns whether S3 shows any version below `prefix`. Usually the first version is shown; if many are hidden, the
+  /// rest is read in full pages.
   func showsAnyToS3(below prefix: [UInt8]) async throws(ExchangeError) -> Bool {
     var request = VersionListRequest(prefix: prefix)
     (request.isForS3, request.limit) = (true, 1)
@@ -110,7 +113,7 @@ extension VersionedValues {
     return try await shownToS3(request).count > 0
   }
 
-  /// A page of what S3 shows, which is empty only at the end.
+  /// Returns a page of the versions that S3 shows. The page is empty only at the end of the listing.
   func shownToS3(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
     var request = request
     request.isForS3 = true
@@ -122,6 +125,7 @@ extension VersionedValues {
     }
   }
 
+  /// An entry of the merged listing: the versions of one key, or a common prefix.
   private enum Entry {
     case history(History)
     case group([UInt8])
@@ -165,7 +169,8 @@ extension VersionedValues {
     let record = current?.versionRecord
     var olds = history.olds.filter { $0.key != record?.number }
     let isNewer = { (number: VersionNumber) in record.map { $0.number < number } ?? false }
-    // Such versions were written after the current one was listed, unless it is still the current one.
+    // Newer old versions were written after the current version was listed, and are omitted unless that version is
+    // still current.
     if olds.keys.contains(where: isNewer), let key = try? Key(history.key),
       try await listedCurrent(key)?.versionRecord?.number != record?.number
     {
@@ -178,7 +183,7 @@ extension VersionedValues {
       .sorted { $0.place < $1.place }
   }
 
-  /// What a listing would tell of a key's current version, which may be a marker.
+  /// Returns the listing entry for a key's current version, which may be a delete marker.
   private func listedCurrent(_ key: Key) async throws(ExchangeError) -> ListedValue? {
     let subject = "VERSIONS \(key)"
     var previous: ValueVersion?
@@ -193,7 +198,8 @@ extension VersionedValues {
       guard values.current.value.topology.layout != nil, let chosen = try await singleFiles.chosen(key, about: subject)
       else { return nil }
       if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
-      // The register has no ETag or type, so it stands in only for a damaged value. One written after the HEAD is read again.
+      // The register has no ETag or Content-Type, so it is used only for a damaged value. A value that was written
+      // after the HEAD is read again.
       if exchange(&previous, with: chosen) == chosen { return ListedValue(key: key.bytes, chosen) }
     }
     throw Self.crowded(subject)

@@ -5,9 +5,10 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Where a version lies.
+/// The location and record of a version that was looked up by name.
 struct FoundVersion: Sendable {
-  /// The client's key if it is the current version, and else a reserved one. It can be read and copied like any value.
+  /// The key under which the version is stored: the client's key for the current version, and a reserved key otherwise.
+  /// It can be read and copied like any other key.
   let storedKey: Key
   /// Nil for a current value that was stored without versions.
   let record: VersionRecord?
@@ -17,19 +18,21 @@ struct FoundVersion: Sendable {
   var s3Name: VersionName { record?.s3Name ?? .null }
 }
 
-/// What every dialect can do with a version that it names. Ordinary writes need nothing of this: their owners keep what they replace.
+/// The operations on a named version that all dialects share. Ordinary writes do not use this type, because the owners
+/// themselves keep the version that a write replaces.
 struct VersionedValues: Sendable {
-  /// How often a request looks again because another client has changed the key's history.
+  /// The maximum number of attempts of a request while other clients keep changing the key's history.
   static let attemptsMax = 64
 
   let values: LargeValues
-  /// For S3, `null` names the current version of a key that only a keep rule keeps. For others it names no version that has an id.
+  /// Selects S3's meaning of `null`, which names the current version of a key that only a keep rule covers. For other
+  /// dialects, `null` does not name such a version if it has an ID.
   var isForS3 = false
 
   var singleFiles: ValueService { values.singleFiles }
 
-  /// A version, or without a name the current one; nil if there is none. It may be a marker.
-  /// Errors have `subject` as their subject, by default a GET of the key.
+  /// Returns the named version, or the current one if `name` is nil. Returns nil if there is none; the result may be a
+  /// delete marker. Errors refer to `subject`, by default a GET of the key.
   func find(_ name: VersionName?, of key: Key, about subject: String? = nil) async throws(ExchangeError)
     -> FoundVersion?
   {
@@ -55,14 +58,14 @@ struct VersionedValues: Sendable {
       if let kept = try await singleFiles.chosen(old, about: subject) {
         return FoundVersion(storedKey: old, record: kept.record(asOldVersion: number))
       }
-      // It may have become the current one in between.
+      // The version may have become the current one between the two reads.
       let before = exchange(&current, with: try await singleFiles.chosen(key, about: subject))
       if before == current { return nil }
     }
     throw Self.crowded(subject)
   }
 
-  /// Answers a GET or HEAD of a version. For a marker `answer` is nil.
+  /// Serves a GET or HEAD of a version. Returns nil if there is no such version; for a delete marker, `answer` is nil.
   func read(_ request: ValueRequest, _ name: VersionName) async throws(ExchangeError) -> (
     version: FoundVersion, answer: Answer?
   )? {
@@ -82,7 +85,7 @@ struct VersionedValues: Sendable {
     throw Self.crowded(request.subject)
   }
 
-  /// Whether the key still had that version when it was read.
+  /// Returns whether `version` was still the key's current version when it was read.
   private func isAbout(_ version: FoundVersion, _ outcome: Result<Answer?, ExchangeError>) async throws(ExchangeError)
     -> Bool
   {
@@ -92,8 +95,8 @@ struct VersionedValues: Sendable {
     }
   }
 
-  /// Removes a version for good, and returns what it was; nil if there is none. If it is the current one, the newest before it that S3
-  /// shows takes its place. Fails with 403 if it is locked.
+  /// Removes a version permanently and returns it, or nil if there is none. If it is the current version, the newest
+  /// earlier version that S3 shows becomes current. Fails with 403 if the version is locked.
   func remove(
     _ name: VersionName, of key: Key, bypassesGovernance: Bool = false, if conditions: Preconditions = Preconditions()
   ) async throws(ExchangeError) -> FoundVersion? {
@@ -105,8 +108,8 @@ struct VersionedValues: Sendable {
     }
   }
 
-  /// Changes the lock of a version, or without a name that of the current one. Nil if there is none; a marker is returned as it is.
-  /// Fails with 403 if the lock does not allow it.
+  /// Changes the lock of the named version, or of the current one if `name` is nil. Returns nil if there is none; a
+  /// delete marker is returned unchanged. Fails with 403 if the lock does not allow the change.
   func change(
     _ change: VersionLock.Change, of name: VersionName?, _ key: Key, bypassesGovernance: Bool = false
   ) async throws(ExchangeError) -> FoundVersion? {
@@ -125,7 +128,7 @@ struct VersionedValues: Sendable {
       guard case .value(let head)? = answer?.response else {
         throw .refused(Failure(.badRequest, "\(subject): that version is a deletion; name one with a value"))
       }
-      // First, since an undo that is repeated skips the keys that have their values.
+      // The bucket is restored first, because a repeated undo skips the keys that already have their values.
       try await DeletedBuckets(values: singleFiles).restoreBucket(of: key)
       var request = put
       try request.takeFields(of: head, about: subject)
@@ -133,14 +136,15 @@ struct VersionedValues: Sendable {
         let files = try await values.sources(0..<head.byteCount, of: version.storedKey, head.checksum, for: request)
         return try await values.copy(files, as: request)
       } catch {
-        // The version has been replaced, and lies under another key now.
+        // The version has been replaced, and is now stored under a different key.
         guard error.kind == .conflict, version.isCurrent else { throw error }
       }
     }
     throw Self.crowded(subject)
   }
 
-  /// Has the key's owners make a change. Returns why they did not, if another look at the history may help.
+  /// Runs the owners' vote on a change of the history. Returns nil on success, or the refusal if reading the history
+  /// again may resolve it. Throws for other failures.
   func decide(
     _ change: VersionChange, of key: Key, about subject: String, if conditions: Preconditions = Preconditions()
   )
@@ -174,13 +178,14 @@ struct VersionedValues: Sendable {
       }
       throw Self.crowded(subject)
     } catch {
-      // An attempt that found the history changed may have begun to change it before.
+      // An attempt that found the history changed may already have begun to change it, so the outcome is unknown.
       guard isTried, case .refused(let failure) = error, failure.kind == .unavailable else { throw error }
       throw .refused(Failure(.unavailable, failure.message, outcome: .unknown))
     }
   }
 
-  /// While a version is there, no earlier one can appear. So the owners need only check that the predecessor has not gone.
+  /// Returns the ID of the newest version before `record` that S3 shows. No earlier version can appear while a version
+  /// exists, so the owners need only check that the predecessor has not been removed.
   private func predecessor(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionNumber? {
     guard let record else { return nil }
     return try await singleFiles.firstOldVersion(of: key, before: record.number, pageSize: 4) { old, listed in
@@ -194,7 +199,7 @@ struct VersionedValues: Sendable {
 }
 
 extension VersionedValues {
-  /// Answers a client of HTTP.
+  /// Serves a version request in the native HTTP dialect.
   func answer(_ request: VersionRequest) async throws(ExchangeError) -> Answer {
     let absent = ExchangeError.refused(Failure(.absent, about: request.subject))
     switch request {
@@ -216,14 +221,14 @@ extension VersionedValues {
 }
 
 extension ValueRequest {
-  /// The same read of another key.
+  /// Returns this read request for a different key, with majority consistency.
   fileprivate func about(_ other: Key) -> ValueRequest {
     var request = ValueRequest(operation, other)
     (request.preconditions, request.options, request.consistency) = (preconditions, options, .majority)
     return request
   }
 
-  /// Has a PUT keep what is kept with that value, and compute the same digests.
+  /// Copies the fields of `head` to this PUT, and requests the same digests.
   mutating func takeFields(of head: ValueHead, about subject: String) throws(ExchangeError) {
     var kept: HTTPFields = [:]
     head.fields.append(to: &kept)
@@ -240,7 +245,7 @@ extension AdministrativeChange {
     return AdministrativeChange("version \(name)", of: key.bytes, before: "stored", after: after)
   }
 
-  /// `found` is the version as it was, if that is known.
+  /// Describes a change of a version's lock. `found` is the version before the change, if it is known.
   static func unlocking(_ found: FoundVersion?, _ key: Key, by change: VersionLock.Change) -> AdministrativeChange {
     let text = { (retention: VersionLock.Retention?) in
       retention.map { "\($0.mode) until \(HTTPDate(secondsSince1970: Int($0.untilMilliseconds / 1000)).timestamp)" }
