@@ -19,14 +19,11 @@ extension NodeWorld {
     host.bay.noteReturn(of: disk)
     try await startAll()
     await pause(4)
-    guard setting.has(.failsInTurn) else {
-      try await eventually { try await settledStatuses() }
-      return
-    }
-    // At this feature's pace of a few kilobytes a second, refilling a whole disk can outlast the deadline.
-    for host in hosts { host.take { $0.moveRate = .unlimited } }
+    // With `failsInTurn`, moves run at a few kilobytes a second, so a refill of a whole disk could miss the deadline.
+    let paced = setting.has(.failsInTurn) ? hosts : []
+    for host in paced { host.take { $0.moveRate = .unlimited } }
     try await eventually { try await settledStatuses() }
-    for host in hosts { host.take { [setting] in $0.moveRate = setting.configuration(ofHost: host.index).moveRate } }
+    for host in paced { host.take { [setting] in $0.moveRate = setting.configuration(ofHost: host.index).moveRate } }
   }
 
   /// Restores all hosts of a cluster at rest, which has these values, while clients stay away. Some backups may be older than the others.

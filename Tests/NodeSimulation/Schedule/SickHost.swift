@@ -14,7 +14,6 @@ extension NodeWorld {
   func liveWithSickHost() async throws {
     let members = driver.draw { $0.shuffled(administrator.members) }
     let (sick, asked, value) = (members[0], members[1], Values.bytes(of: 2))
-    driver.note("sick hosts", "\(sick.name) gets a slow disk")
     // With disks or parts a write takes so many messages that most writes would meet a late one.
     if setting.has(.disks) || setting.has(.parts) { network.steady() }
     // The hosts remember the times that they measured during the earlier faults, and would go by those.
@@ -22,6 +21,7 @@ extension NodeWorld {
     // With the usual retention, the collectors would read all these values from the slow disk each second.
     setPartRetention(.seconds(600))
     let owners = [asked.name, try await storingMember(of: sick)]
+    driver.note("sick hosts", "\(sick.name) gets a slow disk")
     sick.slowSeconds = Self.syncSecondsMax
     let keys =
       administrator.copies == 1

@@ -12,10 +12,7 @@ extension NodeWorld {
   /// The new host starts while all members are down. They return while it holds a request.
   fileprivate func askJoiningHostForVersions() async throws {
     let (s3, key, new) = ([SimulatedClient.s3], "\(Keys.bucket)/versioned", hosts[3])
-    let enabling = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-    try await reach("the bucket has versions") {
-      await client.putS3("\(Keys.bucket)?versioning", enabling, to: 0).status == 200
-    }
+    try await insistOnS3("\(Keys.bucket)?versioning", Self.versioning)
     let id = try await required(ask("PUT", key, Values.bytes(of: 1)).fields[VersionRecord.numberField])
     await administrator.list(hosts.prefix(4))
     for host in hosts.prefix(3) { host.kill() }

@@ -162,7 +162,7 @@ extension NodeWorld {
     for key in keys { try await ask("DELETE", key) }
   }
 
-  /// Has the host vote on later writes, and restarts it. Its floors are then above the ballots of all earlier writes.
+  /// Raises the host's floors above the ballots of all earlier writes, by letting it vote and then restarting it.
   private func raiseFloors(of host: SimulatedHost) async throws {
     for key in Keys.all where key != Self.storyKey { await workload.write(.put, key, at: host.index) }
     host.kill()
