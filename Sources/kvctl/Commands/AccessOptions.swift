@@ -3,7 +3,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The options that say who asks.
+/// The option and environment variables that supply the caller's access key.
 struct TokenOption: ParsableArguments {
   static let variable = "KVNODE_TOKEN"
   static let fileVariable = "KVNODE_TOKEN_FILE"
@@ -21,14 +21,14 @@ struct TokenOption: ParsableArguments {
     completion: .file())
   var file: String?
 
-  /// The token, or nil if nothing is said of one.
+  /// Returns the secret of the access key, or nil if none is specified.
   func load() throws(CommandError) -> String? {
     if let file = file ?? Process.environment(Self.fileVariable) { return try Self.token(in: file) }
     guard let text = Process.environment(Self.variable) else { return nil }
     return try Self.checked(Array(text.utf8), Self.variable)
   }
 
-  /// Whether a token is named.
+  /// Whether an access key is specified, by option or in the environment.
   var isSet: Bool { (file ?? Process.environment(Self.fileVariable) ?? Process.environment(Self.variable)) != nil }
 
   static func token(in path: String) throws(CommandError) -> String { try checked(read(path), path) }
@@ -56,7 +56,7 @@ struct TokenOption: ParsableArguments {
 
 /// A file that only its owner may read.
 enum SecretFile {
-  /// Opens it; `secret` is what it has, for the message that refuses one which others may read or write.
+  /// Opens the file, and throws if other users can read or write it. `secret` describes the contents in that error.
   static func open(_ path: String, with secret: String) throws(CommandError) -> File {
     let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
     let status = try CommandError.naming(path) { () throws(SystemError) in try file.status() }
@@ -68,7 +68,7 @@ enum SecretFile {
   }
 }
 
-/// The options that say how nodes are spoken to.
+/// The options for authentication and TLS on connections to nodes.
 struct MannerOptions: ParsableArguments {
   static let authoritiesVariable = "KVNODE_CA"
   static let certificateVariable = "KVNODE_CERT"
@@ -106,18 +106,18 @@ struct MannerOptions: ParsableArguments {
     completion: .file())
   var key: String?
 
-  /// What they say. Nodes that turn away what is not encrypted are not spoken to otherwise.
+  /// Returns the connection options. TLS is also used if the configuration says that nodes require it.
   func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.Manner {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
     let rootToken = try rootToken(configuration, nodes)
     var manner = Endpoint.Manner(token: rootToken == nil ? try tokenOption.load() : rootToken)
     manner.isTokenFound = rootToken != nil
     manner.needsRoot = !namesCaller && RootToken.isUnreadable(configuration)
-    // A user who names one so does not want the others to be asked, and shown a token, in clear text.
+    // A user who names one node with https:// does not want the access key sent to the others in clear text.
     let isAsked = nodes.contains { $0.isEncrypted == true } || manner.isTokenFound && RootToken.needsTLS(configuration)
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
-    // A certificate that has signed itself is its own authority.
+    // A self-signed certificate is its own authority.
     let configured = configuration.tls.peerAuthoritiesFile ?? configuration.tls.certificateFile
     if let file {
       manner.authorityAdvice = "its authority is not in \(file): name another file with --ca"
@@ -136,10 +136,10 @@ struct MannerOptions: ParsableArguments {
     return manner
   }
 
-  /// Whether the user says who asks.
+  /// Whether the user has specified an access key or a client certificate.
   var namesCaller: Bool { tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil }
 
-  /// Root's token, if it is to be shown to these nodes.
+  /// Returns root's access key if it may be sent to these nodes and the user has specified no other credential.
   func rootToken(_ configuration: Configuration, _ nodes: [NodeAddress]) throws(CommandError) -> String? {
     guard !namesCaller, RootToken.listed(nodes, in: configuration) == nodes else { return nil }
     return try RootToken.load(configuration)

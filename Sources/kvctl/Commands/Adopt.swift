@@ -90,7 +90,7 @@ struct Adopt: ParsableCommand {
     }
   }
 
-  /// The first store with values to decide about, or else the data directory.
+  /// Returns the first store that has unresolved conflicts, or else the data directory.
   private func storePath(_ configuration: Configuration) throws(CommandError) -> String {
     let paths = try HostStores(named: dataDirectoryOption.dataDirectory, configuration).paths
     guard actionCount > 0 || arguments.isEmpty else { return paths[0] }

@@ -2,7 +2,7 @@ import ArgumentParser
 import KVCore
 import KVStore
 
-/// The arguments that name a backup to be read.
+/// The arguments that select a backup to read.
 struct BackupChoice: ParsableArguments {
   @Argument(help: "The target of kvctl backup: a directory, or HOST:PATH.", completion: .directory)
   var source: String
@@ -10,7 +10,7 @@ struct BackupChoice: ParsableArguments {
   @Option(help: ArgumentHelp("The name of the backup's directory (default: the latest).", valueName: "time"))
   var from: String?
 
-  /// Nil for the latest.
+  /// The backup's name, or nil for the latest backup.
   var name: BackupName? { from.flatMap(BackupName.init) }
 
   func validate() throws {
@@ -19,7 +19,8 @@ struct BackupChoice: ParsableArguments {
 
   func place() throws(CommandError) -> BackupPlace { try BackupPlace(parsing: source) }
 
-  /// The archives that have a complete backup, by host; with `host`, only that one's. Fails if there is none.
+  /// Returns the archives that contain a complete backup, by host name, limited to `host` if given. Throws if there are
+  /// none.
   func archives(of host: String?) throws(CommandError) -> [String: BackupArchive] {
     if let host, (try? NodeName.parse(host)) == nil { throw CommandError(.usage, "--host: expected a host's name") }
     let place = try place()

@@ -91,11 +91,11 @@ struct BackupCommand: ParsableCommand {
         throw CommandError(.failure, "--release: the backup \(released) is not held; \(others)")
       }
       for kind in [BackupStep.Kind.finish, .copy] { try hosts.run(kind) }
-      // All hosts hold the same run, also those that have lost fewer values.
+      // All hosts hold the same backup, including hosts that have lost fewer values.
       let chosen = held.filter { $0 != released }.min() ?? (retention.isExact ? nil : hosts.findings.depleted.max())
       try hosts.run(.commit) { $0.held = chosen }
     } catch {
-      // The next run removes what this cannot, and until then the status names it.
+      // If the discard fails, the next run removes the remains, and the status reports them until then.
       try? hosts.run(.discard)
       throw error
     }
@@ -111,7 +111,7 @@ struct BackupCommand: ParsableCommand {
       + "Mount the target's disk, or name another host as HOST:PATH.\(rest)"
   }
 
-  /// The lines about backups from before a mass deletion.
+  /// Returns the output lines about backups that predate a mass deletion.
   private func holds(_ findings: BackupHosts.Findings, except released: BackupName?) -> [String] {
     let (held, loss) = (
       findings.held.filter { $0 != released }, "a tenth or more of its values were deleted, overwritten or moved"

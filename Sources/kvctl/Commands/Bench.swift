@@ -51,7 +51,7 @@ struct Bench: ParsableCommand {
     try ending { () throws(CommandError) in
       let nodes = try nodeOptions.load()
       let (plan, showsProgress, isJSON) = (plan, !progress.isOff, json.isOn)
-      // Signals are blocked before the first thread starts, so that all threads inherit it.
+      // Signals are blocked before the first thread starts, so that all threads inherit the mask.
       let signals = try CommandError.naming("BENCH") { () throws(SystemError) in try Signals() }
       try Runtime.run(threadCount: Process.processorCount) { () async throws(CommandError) in
         guard let result = await BenchRun(plan, nodes).run(signals, showsProgress: showsProgress) else {
@@ -82,8 +82,9 @@ struct Bench: ParsableCommand {
   }
 }
 
-/// Tells the workers of a bench when to stop.
+/// The state shared by a benchmark's workers, which determines when they stop.
 final class BenchControl: Sendable {
+  /// The limits and the progress of the benchmark.
   private struct State {
     var operationsTaken = 0
     var operationsMax: Int?
@@ -95,7 +96,7 @@ final class BenchControl: Sendable {
 
   private let state = Mutex(State())
 
-  /// Lets operations begin, until the limits of the plan are reached.
+  /// Sets the plan's limit on operations and starts its deadline.
   func begin(_ plan: BenchPlan) {
     state.withLock { state in
       state.operationsMax = plan.operationsMax
@@ -103,7 +104,7 @@ final class BenchControl: Sendable {
     }
   }
 
-  /// The number of the next operation, counted from 0 over all workers; nil if there is to be no other.
+  /// Claims the next operation and returns its zero-based number across all workers, or nil if the benchmark is over.
   func takeOperation() -> Int? {
     let now = Instant.now
     return state.withLock { state in
@@ -115,7 +116,7 @@ final class BenchControl: Sendable {
     }
   }
 
-  /// Ends it all; the first error is the one that is told.
+  /// Stops all workers. Only the first error is kept for the report.
   func stop(_ error: CommandError? = nil) {
     state.withLock { state in
       state.isStopped = true
@@ -123,12 +124,12 @@ final class BenchControl: Sendable {
     }
   }
 
-  /// Why it was stopped, where something went wrong.
+  /// The error that stopped the benchmark, if any.
   var error: CommandError? { state.withLock { $0.error } }
 
   var isStopped: Bool { state.withLock { $0.isStopped } }
 
-  /// How many bytes have moved.
+  /// The number of bytes transferred so far.
   var movedBytes: Int { state.withLock { $0.movedBytes } }
 
   func moved(_ byteCount: Int) { state.withLock { $0.movedBytes += byteCount } }

@@ -90,7 +90,7 @@ struct CertificateCommand: ParsableCommand {
       }
     }
 
-    /// Returns the last lines for people.
+    /// Renews the certificates and returns the lines to print at the end.
     private func renew(_ member: Membership) throws(CommandError) -> [String] {
       let (own, all) = (member.configuration.nodeName, member.ownFirst)
       guard member.peer(named: own) != nil else {
@@ -118,7 +118,7 @@ struct CertificateCommand: ParsableCommand {
     }
   }
 
-  /// How long certificates are valid.
+  /// The option that sets how long certificates are valid.
   struct DaysOption: ParsableArguments {
     @Option(help: ArgumentHelp("How many days the certificates are valid.", valueName: "days"))
     var days = HostCertificate.daysDefault
@@ -159,14 +159,14 @@ struct CertificateCommand: ParsableCommand {
     }
   }
 
-  /// Where certificates are made, and for how long.
+  /// The arguments that set the output directory and the validity of new certificates.
   struct MakingOptions: ParsableArguments {
     @Argument(help: "The directory for the files; it is created if needed.", completion: .directory)
     var directory: String
 
     @OptionGroup var validity: DaysOption
 
-    /// Makes what is not there yet.
+    /// Creates the authority and the certificates that do not exist yet.
     func make(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])]) throws(CommandError) {
       let taken = [PairFiles.authority, PairFiles.clients]
       if let owner = owners.first(where: { taken.contains($0.name) }) {
@@ -188,7 +188,7 @@ struct CertificateCommand: ParsableCommand {
       }
     }
 
-    /// The one in the directory, or a new one.
+    /// Returns the authority stored in the directory, creating it if necessary.
     private func authority(_ name: String, in files: PairFiles) throws(CommandError) -> CertificateAuthority {
       if files.has(name) {
         let pair = try files.read(name)
@@ -206,7 +206,7 @@ struct CertificateCommand: ParsableCommand {
 
 /// Files with certificates and keys in a directory: `name.pem` and `name.key`.
 struct PairFiles {
-  /// The names that are taken: of the authorities that vouch for nodes, and for clients.
+  /// The reserved names of the authorities that sign node certificates and client certificates.
   static let (authority, clients) = ("authority", "clients")
   private static let bytesMax = 1 << 16
 
@@ -218,14 +218,15 @@ struct PairFiles {
     }
   }
 
-  /// Whether the key is there: without it the certificate is of no use.
+  /// Returns whether the private key exists. A certificate without its key is useless.
   func has(_ name: String) -> Bool { (try? File.status(ofPath: "\(directory)/\(name).key")) != .some(nil) }
 
   func read(_ name: String) throws(CommandError) -> CertificateAuthority.Pair {
     CertificateAuthority.Pair(certificate: try contents("\(name).pem"), key: try contents("\(name).key"))
   }
 
-  /// The certificate first: what is there when this breaks off is written over by the next run.
+  /// Writes the certificate and then the key. If this is interrupted, the key is missing, so the next run overwrites
+  /// the certificate.
   func write(_ pair: CertificateAuthority.Pair, _ name: String) throws(CommandError) {
     try write(pair.certificate, "\(directory)/\(name).pem", isPrivate: false)
     try write(pair.key, "\(directory)/\(name).key", isPrivate: true)
@@ -238,7 +239,7 @@ struct PairFiles {
     }
   }
 
-  /// First under another name: half a key would count as one.
+  /// Writes a file under a temporary name and renames it, so that a partial key is never mistaken for a complete one.
   private func write(_ bytes: [UInt8], _ path: String, isPrivate: Bool) throws(CommandError) {
     let newPath = "\(path).new"
     try CommandError.naming(path) { () throws(SystemError) in

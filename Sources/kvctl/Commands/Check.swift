@@ -53,7 +53,7 @@ struct Check: ParsableCommand {
     }
   }
 
-  /// What the check of one store has found.
+  /// The result of checking one store.
   private typealias Found = (summary: ScrubSummary, events: [ScrubEvent], stranded: Stranded?)
 
   private static func report(
@@ -71,7 +71,7 @@ struct Check: ParsableCommand {
       : CheckText.summary(summary) + CheckText.line(stranded)
     var unwritten: [CommandError] = []
     do throws(CommandError) { try output.write(text) } catch { unwritten = [error] }
-    // Where no reader takes the text, the status tells all the same.
+    // If the output cannot be written, the exit status still reports the result.
     try HostStores.fail(
       with: errors + (CheckText.verdict(summary).map { [CommandError($0, "CHECK: \($1)")] } ?? unwritten))
   }
@@ -95,13 +95,14 @@ struct Check: ParsableCommand {
     if summary.lists > 0 {
       await checkParts(path, &summary, tell)
     } else if summary.quarantined > 0 {
-      // A sync that follows must not find these values unchanged. If the node does not answer, it notices by itself.
+      // Notify the node, so that a following sync does not consider these values unchanged. A node that does not
+      // respond detects the change by itself.
       _ = try? await PartsReport.request(inDataDirectory: path, within: .seconds(10))
     }
     return (summary, events, stranded(path, configuration))
   }
 
-  /// Has the node look for the parts of the lists on this disk.
+  /// Asks the node to verify that the parts named by this disk's part lists exist.
   private static func checkParts(_ path: String, _ summary: inout ScrubSummary, _ tell: (ScrubEvent) -> Void) async {
     var (unverifiedCount, reason) = (summary.lists, "")
     do throws(PartsReport.Unavailable) {
@@ -121,21 +122,21 @@ struct Check: ParsableCommand {
     Process.writeError("kvctl: warning: the parts of \(Quantity.values(unverifiedCount)) are not verified: \(reason)\n")
   }
 
-  /// The values that others answer for: by the layout that the disk uses, or by the peer list as long as it has none;
-  /// nil if nothing can tell.
+  /// Counts the values on this disk that belong to other owners, according to the disk's layout, or to the peer list if
+  /// it has none yet. Returns nil if ownership cannot be determined.
   private static func stranded(_ path: String, _ configuration: Configuration?) -> Stranded? {
     let found = (try? LayoutFile.found(inDataDirectory: path)) ?? nil
     let layout = found?.contents.record.known
     let name = configuration?.nodeName ?? ""
     let peers = configuration?.peers ?? []
     guard layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedAlone(dataDirectory: path),
-      // Values on their way lie where they do not belong yet.
+      // During a move, values are stored on hosts that do not own them yet.
       layout?.next == nil
     else { return nil }
     let topology = Topology(
       nodeName: name, peers: peers, digest: MD5.digest, layout: layout, ownDisk: found?.disk,
       known: found?.contents.addresses ?? [])
-    // What cannot be read has been told of already.
+    // Read errors have already been reported.
     return (try? Stranded.count(dataDirectory: path, otherOwner: topology.otherOwner(of:))) ?? nil
   }
 }

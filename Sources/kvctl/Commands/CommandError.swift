@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 import KVStore
 
-/// Why a command did not do what it was asked: one line for people and a number for scripts.
+/// The failure of a command, with a message for the user and an exit status for scripts.
 struct CommandError: Error, Equatable, Sendable {
   /// Identifies an error that a caller handles specially, so that no caller has to read the message.
   enum Cause: Equatable, Sendable {
@@ -19,16 +19,16 @@ struct CommandError: Error, Equatable, Sendable {
   }
 
   let status: ExitStatus
-  /// What failed, and why.
+  /// The operation that failed, and the reason.
   let line: ErrorLine
   /// Further lines with details and advice, which a caller may replace with its own.
   var advice: String?
   var cause: Cause?
-  /// Whether no node can have acted on it, because none was reached.
+  /// Whether the request was never sent to a node, and therefore cannot have taken effect.
   let isUnsent: Bool
-  /// False once it has had its retries, so that the work around it does not begin them again.
+  /// False once the retries are used up, so that an enclosing retry loop does not start them again.
   var mayBeRetried = true
-  /// Whether a node has answered that the request does not fit what is there.
+  /// Whether a node responded that the request conflicts with the current state (HTTP 409).
   private(set) var isConflict = false
 
   /// The whole text, as it is printed.
@@ -47,14 +47,14 @@ struct CommandError: Error, Equatable, Sendable {
     self.init(.failure, subject: subject, "\(error)", cause: isDenied ? .dataDirectoryDenied : nil)
   }
 
-  /// Parses an argument. `what` names it in the usage error.
+  /// Parses an argument. `what` names the argument in the usage error.
   static func reading<Value>(
     _ what: String, _ text: String, _ parse: (String) throws(SettingError) -> Value
   ) throws(CommandError) -> Value {
     do throws(SettingError) { return try parse(text) } catch { throw CommandError(.usage, "\(what): \(error)") }
   }
 
-  /// What a node answered with a status of HTTP.
+  /// Creates the error for a node's HTTP status.
   init(httpStatus: Int, subject: String? = nil, _ reason: String, code: Failure.Code? = nil) {
     let status: ExitStatus =
       switch httpStatus {
@@ -69,30 +69,30 @@ struct CommandError: Error, Equatable, Sendable {
 }
 
 extension CommandError {
-  /// There is no value under the key. `subject` names what was asked.
+  /// Returns the error for a key without a value. `subject` describes the request.
   static func absent(_ subject: String) -> CommandError { CommandError(.noSuchKey, "\(subject): no such key") }
 
-  /// There is no value below a prefix, which is most likely misspelt.
+  /// Returns the error for a prefix without values, which is most likely misspelt.
   static func noKeys(_ subject: String, below prefix: [UInt8]) -> CommandError {
     CommandError(.noSuchKey, "\(subject): no key begins with \(PrintableText.escape(prefix))")
   }
 }
 
-/// How kvctl ends when it does not end well. Scripts rely on the numbers; kvctl(1) documents them.
+/// The exit statuses of kvctl after a failure. Scripts rely on the numbers; kvctl(1) documents them.
 enum ExitStatus: Int32, Sendable {
-  /// Anything that has no number of its own.
+  /// Any failure that has no more specific status.
   case failure = 1
   case noSuchKey = 2
-  /// Bytes that arrived or lie on a disk are not those that were stored.
+  /// Bytes that were received or read from a disk do not match the stored checksum.
   case checksumMismatch = 3
   /// A node could not be reached, cannot serve now, or its connection broke.
   case unreachable = 4
-  /// The key's value is not as `--if-match` or `--no-clobber` demands.
+  /// The condition of `--if-match` or `--no-clobber` does not hold.
   case preconditionFailed = 5
-  /// A command line that means nothing (sysexits.h).
+  /// The command line is invalid (sysexits.h).
   case usage = 64
-  /// A configuration that cannot be used (sysexits.h).
+  /// The configuration is invalid (sysexits.h).
   case configuration = 78
-  /// A signal asked for the end, as a shell says it of SIGINT.
+  /// A signal interrupted the command. Shells report SIGINT with the same status.
   case interrupted = 130
 }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVCore
 
-/// Where the values of this host lie.
+/// The option that names this host's data directory.
 struct DataDirectoryOption: ParsableArguments {
   @Option(
     help: ArgumentHelp("The data directory (default: DataDirectory= of the configuration).", valueName: "directory"),
@@ -9,7 +9,7 @@ struct DataDirectoryOption: ParsableArguments {
   var dataDirectory: String?
 }
 
-/// The option of commands that read this host's disk.
+/// The option that limits the rate at which a command reads.
 struct RateOption: ParsableArguments {
   @Option(
     help: ArgumentHelp("Read at most this many bytes per second, such as 100M.", valueName: "size"),
@@ -21,20 +21,20 @@ struct RateOption: ParsableArguments {
   }
 }
 
-/// The option of commands that show a progress bar. The others take it too, for it holds there anyway.
+/// The option that turns the progress bar off. Commands without a progress bar accept it too, and ignore it.
 struct ProgressOption: ParsableArguments {
   @Flag(name: .customLong("no-progress"), help: "Show no progress bar, even on a terminal.")
   var isOff = false
 }
 
-/// The option of commands that store values.
+/// The option that sets the Content-Type of stored values.
 struct ContentTypeOption: ParsableArguments {
   @Option(
     name: .customLong("content-type"),
     help: ArgumentHelp("The Content-Type to store with the value.", valueName: "type"))
   var text: String?
 
-  /// The type, or nil if none is named.
+  /// Returns the validated content type, or nil if none is given.
   func parse() throws(CommandError) -> String? {
     guard let text else { return nil }
     let isPrintable = text.utf8.allSatisfy { (0x20...0x7E).contains($0) }
@@ -46,7 +46,7 @@ struct ContentTypeOption: ParsableArguments {
   }
 }
 
-/// The option of commands that print something a program may want to read.
+/// The option that selects JSON output.
 struct JSONOption: ParsableArguments {
   @Flag(name: .customLong("json"), help: "Print JSON.")
   var isOn = false

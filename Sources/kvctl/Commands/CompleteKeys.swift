@@ -4,7 +4,8 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// `kvctl complete-keys`, for shells: the keys that a word may become, as far as they are told in time.
+/// `kvctl complete-keys`, for shell completion: prints the keys that start with a word, as far as they can be listed in
+/// time.
 struct CompleteKeys: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "complete-keys", abstract: "List a few keys that begin with a word, for completion.",
@@ -20,7 +21,7 @@ struct CompleteKeys: ParsableCommand {
     for text in keys.compactMap(KeyCompletion.literal) { Process.writeOutput("\(text)\n") }
   }
 
-  /// What a shell may offer: keys, and beginnings of keys up to the next slash where several have the same.
+  /// Returns the completions of a word. Keys with a further slash are shortened to their prefix up to that slash.
   static func candidates(_ word: [UInt8], _ nodeOptions: NodeOptions) -> [[UInt8]] {
     let offered = Offered()
     try? Runtime.run { () async throws(CommandError) in
@@ -46,12 +47,13 @@ struct CompleteKeys: ParsableCommand {
     return KeyCompletion.candidates(word: word, offered.keys)
   }
 
+  /// The keys listed so far, which remain available if the listing times out.
   private final class Offered: Sendable {
     private let stored = Mutex<[[UInt8]]>([])
 
     var keys: [[UInt8]] { stored.withLock { $0 } }
 
-    /// Returns how many there are now.
+    /// Adds keys and returns the new total.
     func add(_ keys: [[UInt8]]) -> Int {
       stored.withLock { stored in
         stored += keys
@@ -61,17 +63,17 @@ struct CompleteKeys: ParsableCommand {
   }
 }
 
-/// What is offered of the keys that were listed.
+/// The limits and rules that turn listed keys into shell completions.
 enum KeyCompletion {
-  /// A person waits no longer for a shell.
+  /// The longest time that a user should wait for a completion.
   static let timeMax = Duration.seconds(2)
-  /// A shell shows no more.
+  /// The most completions that are useful to show in a shell.
   static let keysMax = 500
   static let delimiter = UInt8(ascii: "/")
   /// The environment variable in which `CompletionScript`'s functions pass the word, after a colon: the word may be empty.
   static let wordVariable = "KVCTL_COMPLETING"
 
-  /// The keys in order, those with another slash as one.
+  /// Returns the sorted completions. Keys that have a further slash after `word` are merged into their common prefix.
   static func candidates(word: [UInt8], _ keys: [[UInt8]]) -> [[UInt8]] {
     let offered = keys.map { key in
       key.dropFirst(word.count).dropLast().firstIndex(of: delimiter).map { Array(key[...$0]) } ?? key
@@ -79,7 +81,7 @@ enum KeyCompletion {
     return Set(offered).sorted { $0.lexicographicallyPrecedes($1) }
   }
 
-  /// The key as text; nil if it has bytes that cannot be typed.
+  /// Returns the key as text, or nil if it contains bytes that cannot be typed.
   static func literal(_ key: [UInt8]) -> String? {
     let isPrintable = key.split(separator: UInt8(ascii: "\\")).allSatisfy {
       PrintableText.escape(Array($0)).utf8.elementsEqual($0)
@@ -87,32 +89,32 @@ enum KeyCompletion {
     return isPrintable ? String(decoding: key, as: UTF8.self) : nil
   }
 
-  /// Whether no shell gives any of its characters a meaning.
+  /// Returns whether the text is free of characters that are special to any shell.
   static func isInert(_ text: String) -> Bool {
     text.utf8.allSatisfy { $0 >= 0x80 || HTTPByte.isUnreserved($0) || "/%+,".utf8.contains($0) } && !text.hasPrefix("~")
   }
 }
 
 extension CompletionKind {
-  /// Keys of the cluster.
+  /// Completes the keys stored in the cluster.
   static var keys: CompletionKind {
     .custom { words, index, rawWord in
       let unquoted = Process.environment(KeyCompletion.wordVariable).map { String($0.unicodeScalars.dropFirst()) }
       let word = unquoted ?? rawWord
       let options = words.prefix { $0 != "--" }
       let isEncoded = options.contains("-e") || options.contains("--encoded")
-      // Before a --, a key such as -r would be taken for the option.
+      // Before a `--`, a key such as `-r` would be parsed as an option.
       let isAllowed = { (text: String) in text.utf8.first != UInt8(ascii: "-") || options.count < index }
       let typed = Array(word.utf8)
       guard isAllowed(word), let prefix = isEncoded ? try? PercentCoding.decode(typed.span) : typed else { return [] }
       let keys = CompleteKeys.candidates(prefix, (try? NodeOptions.parse(Self.nodeWords(in: words))) ?? NodeOptions())
       let texts = keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
-      // A script that was saved from an earlier release evaluates what it is offered.
+      // A completion script saved from an earlier release evaluates the completions, so it gets only inert ones.
       return unquoted == nil ? texts.filter(KeyCompletion.isInert) : texts
     }
   }
 
-  /// The options among the words that say whom to ask.
+  /// Returns the options on the command line that select the nodes and the credentials.
   private static func nodeWords(in words: [String]) -> [String] {
     var taken: [String] = []
     for (index, word) in words.enumerated() {

@@ -1,10 +1,12 @@
-/// The completion scripts: ArgumentParser's, with other functions for keys.
+/// Patches ArgumentParser's shell completion scripts with safe functions for completing keys.
 ///
-/// Any client chooses keys, and ArgumentParser's scripts trust what they are offered. Bash's passes it to `compgen -W`, which runs
-/// the commands in it, and zsh's reads colons and backslashes as syntax. These functions never evaluate a key. They tell kvctl the
-/// word before the cursor, without its quoting, in `KeyCompletion.wordVariable`.
+/// Any client can choose keys, and ArgumentParser's scripts trust the completions. The bash script passes them to
+/// `compgen -W`, which runs any commands in them, and the zsh script treats colons and backslashes as syntax. The
+/// replacement functions never evaluate a key. They pass the unquoted word before the cursor to kvctl in
+/// `KeyCompletion.wordVariable`.
 enum CompletionScript {
-  /// The script to print in place of a text of ArgumentParser's; nil if that is no script.
+  /// Returns the patched version of a script that ArgumentParser generated, or nil if `text` is not a completion
+  /// script.
   static func replacing(_ text: String) -> String? {
     if text.hasPrefix("#!/bin/bash\n") { return bash(text) }
     if text.hasPrefix("#compdef ") {
@@ -14,7 +16,8 @@ enum CompletionScript {
     return fish(text)
   }
 
-  /// Some commands have `--version ID` beside the library's `--version`. Fish refuses a name twice, and the script would loop for ever.
+  /// Patches the fish script. Some commands have `--version ID` in addition to ArgumentParser's `--version`; fish
+  /// rejects a duplicate name, and the script would loop forever.
   private static func fish(_ script: String) -> String {
     let lines = script.split(separator: "\n", omittingEmptySubsequences: false).map { line in
       line.contains(" 'version=' ") ? line.replacing(" 'version' ", with: " ") : line
@@ -29,7 +32,7 @@ enum CompletionScript {
       line.contains(opening) ? line.replacing(opening, with: "__kvctl_add_keys ").dropLast(closing.count) : line
     }
     let text = lines.joined(separator: "\n").replacing(" -F _kvctl kvctl", with: " -F __kvctl_complete_line kvctl")
-    // Without that function, a call that a later ArgumentParser writes differently offers nothing.
+    // Remove the original function, so that a call that a later ArgumentParser writes differently completes nothing.
     return replacing("__kvctl_custom_complete() {", through: "}", in: text, by: bashKeys)
   }
 

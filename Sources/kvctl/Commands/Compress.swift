@@ -59,7 +59,7 @@ struct Compress: ParsableCommand {
       if ifConfigured, configuration.compression == .no { return }
       let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
       let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
-      // One after the other: packing is bound by the processor, which clients need.
+      // The stores are processed in turn, because compression is CPU-bound and clients need the processor too.
       try stores.forEach { path throws(CommandError) in
         if stores.paths.count > 1, !json.isOn { Process.writeOutput("\(path):\n") }
         let work = CompressWork(
@@ -75,15 +75,15 @@ struct Compress: ParsableCommand {
   private var goal: PackingSelection.Goal {
     if undo { return .unpack }
     let age = olderThan?.duration ?? Self.ageDefault
-    // Another host's clock may be ahead.
+    // With an age of zero, include values dated in the future, since another host's clock may be ahead.
     if age == .zero { return .pack(storedBeforeNanoseconds: .max) }
     return .pack(storedBeforeNanoseconds: Instant.wallNanoseconds - Int64(clamping: age.attoseconds / 1_000_000_000))
   }
 }
 
-/// A run of `kvctl compress`.
+/// The work of `kvctl compress` on one store.
 private struct CompressWork: Sendable {
-  /// How many problems JSON names; all are counted.
+  /// The most problems that the JSON output lists individually. All problems are counted.
   private static let findingsMax = 1000
 
   let path: String
@@ -119,7 +119,7 @@ private struct CompressWork: Sendable {
 
   private func report(_ progress: PackingProgress, _ bar: ProgressBar) async throws(StoreOpenError) -> CompressReport {
     let selection = try PackingSelection(dataDirectory: path, goal, prefix: prefix)
-    // It takes a walk over all files.
+    // Counting the bytes walks all files, so it is done only if the total is needed.
     if isDryRun || showsProgress && Terminal.isStandardError { bar.totalBytes = selection.countBytes() }
     if isDryRun { return .forecast(await PackingForecast(selection, totalBytes: bar.totalBytes ?? 0, progress)) }
     var packer = try Packer(selection, leaving: reserve, progress)

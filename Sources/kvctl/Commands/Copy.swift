@@ -27,7 +27,7 @@ struct Move: ParsableCommand {
   func run() throws { try ending { () throws(CommandError) in try arguments.run(deletesSource: true) } }
 }
 
-/// What `cp` and `mv` take.
+/// The arguments and the implementation shared by `kvctl cp` and `kvctl mv`.
 struct CopyArguments: ParsableArguments {
   @Argument(help: "The key to copy from.", completion: .keys)
   var source: String
@@ -54,7 +54,7 @@ struct CopyArguments: ParsableArguments {
     let (nodes, showsProgress, ifAbsent) = (try nodeOptions.load(), !progress.isOff, ifAbsent)
     let retries = retryOptions.forOne
     try Runtime.run { () async throws(CommandError) in
-      // After an attempt that went well unseen, the other key would have a value.
+      // With `--no-clobber`, a retry would fail if an earlier attempt succeeded but its response was lost.
       let tag = try await retries.run(isRepeatable: !ifAbsent) { () async throws(CommandError) -> EntityTag? in
         let progress = ProgressBar("COPY \(source)", isWanted: showsProgress)
         defer { progress.end() }
@@ -70,7 +70,8 @@ struct CopyArguments: ParsableArguments {
     }
   }
 
-  /// A key that ends in a slash is a prefix, below which the value keeps its name.
+  /// Returns the target key. An argument that ends in a slash is a prefix, to which the last component of the source
+  /// key is appended.
   private func target(for source: Key) throws(CommandError) -> Key {
     var bytes = try KeyText.bytes(target, isEncoded: isEncoded, what: "the key")
     let slash = UInt8(ascii: "/")
@@ -78,8 +79,8 @@ struct CopyArguments: ParsableArguments {
     do throws(KeyError) { return try Key(bytes) } catch { throw CommandError(.usage, "\(error)") }
   }
 
-  /// Deletes what was copied. It may be done twice: one that is gone has been deleted by an attempt that went well unseen, or
-  /// by another client meanwhile, which is what was to be done.
+  /// Deletes the source key if it still has the copied value. A key that is already gone counts as success, because an
+  /// earlier attempt or another client has deleted it, so the call can be retried.
   private static func delete(_ source: Key, _ tag: EntityTag, _ nodes: Nodes) async throws(CommandError) {
     do throws(CommandError) {
       _ = try await Deletion(key: source, entityTag: tag).run(nodes, ConnectionCache(nodes))

@@ -111,7 +111,8 @@ struct Delete: ParsableCommand {
     return .keys(named)
   }
 
-  /// What all keys begin with that are to go. An empty one is most likely a variable that is not set.
+  /// Returns the prefix of the keys to delete. An empty prefix requires `--all`, because it most likely comes from an
+  /// unset variable.
   private func prefix() throws(CommandError) -> [UInt8] {
     let prefix = TreePrefix.bytes(try KeyText.bytes(keys.first ?? "", isEncoded: isEncoded, what: "the prefix"))
     guard !prefix.isEmpty || all || dryRun else {
@@ -121,7 +122,7 @@ struct Delete: ParsableCommand {
     return prefix
   }
 
-  /// What is asked first, unless nothing is to be asked.
+  /// Returns the confirmation prompt, or nil if no confirmation is needed.
   private func question() throws(CommandError) -> DeletionQuestion? {
     guard isRecursive, !yes, !dryRun else { return nil }
     guard Terminal.isStandardInput else {
@@ -140,7 +141,7 @@ struct Delete: ParsableCommand {
       if deletion.version != nil {
         _ = try await VersionListing([VersionListRequest(of: deletion.key)], nodes, retries: retries).next()
       }
-      // After an attempt that went well unseen, the key would be gone.
+      // A retry would report a missing key if an earlier attempt succeeded but its response was lost.
       let isGone = try await retries.run(isRepeatable: false) { () async throws(CommandError) -> Bool in
         let connection = try await NodeConnection.open(
           nodes.candidates(for: deletion.key), nodes.configuration.limits, subject: subject)

@@ -2,12 +2,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What `kvctl del -r` asks before it deletes.
+/// The confirmation prompt of `kvctl del -r`.
 struct DeletionQuestion: Sendable {
-  /// What the keys begin with; empty for all.
+  /// The prefix of the keys to delete. An empty prefix means all keys.
   let prefix: [UInt8]
 
-  /// Says how much it is, and throws unless the answer is yes.
+  /// Shows the number and size of the values, and throws unless the user confirms.
   func ask(_ nodes: Nodes, showsProgress: Bool) async throws(CommandError) {
     let progress = ProgressBar("LIST", isWanted: showsProgress)
     let listing = KeyListing(ListRequest(prefix: prefix), nodes)

@@ -12,6 +12,7 @@ struct DiskCommand: ParsableCommand {
 
   private static let diskHelp = "The disk: its name such as node1/2, its number, or its mount point."
 
+  /// `kvctl disk list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract:
@@ -36,6 +37,7 @@ struct DiskCommand: ParsableCommand {
     }
   }
 
+  /// `kvctl disk add`.
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Add an empty file system, or a disk that was removed earlier, to this host.",
@@ -52,6 +54,7 @@ struct DiskCommand: ParsableCommand {
     func run() throws { try ending { () throws(CommandError) in try options.order("add", path: path) } }
   }
 
+  /// `kvctl disk remove`.
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Move a disk's values to other disks, and stop using it.",
@@ -63,6 +66,7 @@ struct DiskCommand: ParsableCommand {
     func run() throws { try ending { () throws(CommandError) in try options.order("remove", disk: disk) } }
   }
 
+  /// `kvctl disk replace`.
   struct Replace: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Replace a failed disk with an empty file system.",
@@ -87,6 +91,7 @@ struct DiskCommand: ParsableCommand {
     }
   }
 
+  /// The options of the subcommands that send a disk command to this host's node.
   struct OrderOptions: ParsableArguments {
     @OptionGroup var configurationOption: ConfigurationOption
     @OptionGroup var mannerOptions: MannerOptions
@@ -102,10 +107,11 @@ struct DiskCommand: ParsableCommand {
     fileprivate func order(_ name: String, disk: String? = nil, path: String? = nil) throws(CommandError) {
       let configuration = try configurationOption.load()
       let manner = try mannerOptions.load(configuration)
-      // A shell completes a directory with a slash. A failed disk is not touched.
+      // Remove the slash that shell completion appends. The path is not resolved, so that a failed disk is never
+      // accessed.
       let disk = disk.map { $0.count > 1 && $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
       let path = path.map { $0 == configuration.dataDirectory ? $0 : Process.resolvedPath($0) ?? $0 }
-      // If this fails, the node says what is wrong with the path.
+      // If this fails, the node reports what is wrong with the path.
       if let path { try? Self.prepare(path, configuration) }
       let query = [("disk", disk), ("path", path)].compactMap { name, value in value.map { (name, $0) } }
       try Runtime.run { () async throws(CommandError) in
@@ -114,7 +120,8 @@ struct DiskCommand: ParsableCommand {
       }
     }
 
-    /// A new file system belongs to root, so the node cannot make its directory there.
+    /// Creates the store's directory on an empty disk and gives it to the node's user. A new file system belongs to
+    /// root, so the node cannot do this itself.
     private static func prepare(_ path: String, _ configuration: Configuration) throws(SystemError) {
       guard try MountTable().disks(matching: configuration.diskPatterns).contains(where: { $0.path == path }),
         try DiskFiles.content(of: path) == .empty

@@ -67,7 +67,8 @@ struct DiskUsage: ParsableCommand {
     }
   }
 
-  /// Nil if there are none, or they cannot be counted. An earlier release has neither rules nor versions.
+  /// Returns the number and size of old versions, or nil if there are none or they cannot be counted. Earlier releases
+  /// have neither rules nor versions.
   private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
     guard let rules = try? await PrefixRules.read(nodes) else { return nil }
     do throws(CommandError) {
@@ -80,7 +81,8 @@ struct DiskUsage: ParsableCommand {
     }
   }
 
-  /// Nil if there are none, or they cannot be counted: the sums of the values are right all the same.
+  /// Returns the unfinished uploads and retained parts, or nil if there are none or they cannot be counted. The totals
+  /// of the values are correct either way.
   private static func leftovers(below prefix: [UInt8], _ nodes: Nodes) async -> Leftovers? {
     do throws(CommandError) {
       let found = try await LeftoversRequest(below: prefix, frees: false, idleSeconds: 0).answerIfKnown(nodes)
@@ -92,9 +94,9 @@ struct DiskUsage: ParsableCommand {
   }
 }
 
-/// Adds values up that come in the order of their keys.
+/// Sums the sizes of values, in total and for each group up to the next slash. Values must be added in key order.
 struct PrefixUsage: Sendable {
-  /// What the values come to whose keys begin with the prefix.
+  /// The number and total size of the values whose keys start with `prefix`.
   struct Sum: Equatable, Sendable {
     let prefix: [UInt8]
     var values = 0
@@ -117,7 +119,7 @@ struct PrefixUsage: Sendable {
   private static let sizeCharacters = 14
 
   let isForPeople: Bool
-  /// Of all values.
+  /// The sum of all values added so far.
   private(set) var total: Sum
   private var group: Sum?
 
@@ -126,7 +128,7 @@ struct PrefixUsage: Sendable {
     self.isForPeople = isForPeople
   }
 
-  /// Takes a value in, and gives the sum of the group before it if that has ended.
+  /// Adds a value. If the value ends the previous group, returns that group's sum.
   mutating func add(_ value: ListedValue) -> Sum? {
     total.add(value)
     let slash = value.key[total.prefix.count...].firstIndex(of: UInt8(ascii: "/"))
@@ -137,13 +139,13 @@ struct PrefixUsage: Sendable {
     return ended
   }
 
-  /// The sum of the last group, if there is one.
+  /// Ends the current group and returns its sum, or nil if there is no current group.
   mutating func endGroup() -> Sum? {
     defer { group = nil }
     return group
   }
 
-  /// A sum as a line.
+  /// Formats a sum as a line of output.
   func line(_ sum: Sum) -> String {
     let size = isForPeople ? Quantity.bytes(sum.bytes) : "\(sum.bytes)"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))

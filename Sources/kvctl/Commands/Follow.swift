@@ -115,7 +115,7 @@ struct Follow: ParsableCommand {
     }
   }
 
-  /// With `--all`, its bucket is still to be named.
+  /// Builds the import's settings from the arguments. With `--all`, the caller must still fill in the bucket.
   func order(_ nodes: Nodes) throws(CommandError) -> ImportOrder {
     let listing = try prefix.map(Self.listing) ?? SourceListRequest(bucket: "", prefix: [], isOfVersions: false)
     let source = try sourceOptions.load()

@@ -1,12 +1,12 @@
 import KVCore
 import KVLinux
 
-/// The advice for a user who has run a command without `sudo` that works only for root.
+/// The advice for a user who has run a root-only command without `sudo`.
 enum ForgottenSudo {
   /// This process's command line with `sudo` before it.
   static var command: String { (["sudo", "kvctl"] + CommandLine.arguments.dropFirst()).commandLine }
 
-  /// Adds the advice to the message of an error about a store that this user may not open.
+  /// Returns the error's message, with the advice added if this user was denied access to a data directory.
   static func explaining(_ error: CommandError) -> String {
     guard !Process.isRoot, error.cause == .dataDirectoryDenied else { return error.message }
     return "\(error.message); run this as root: \(command)"

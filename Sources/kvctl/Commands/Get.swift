@@ -69,7 +69,8 @@ struct Get: ParsableCommand {
     try trees.run("GET", isJSON: false)
   }
 
-  /// `path` is - for standard output, and nil if that may also be a terminal that takes text only.
+  /// Downloads one value to `path`. Both `-` and nil mean standard output, but with nil only text is written to a
+  /// terminal.
   static func get(
     _ key: Key, _ version: VersionName?, _ path: String?, _ nodes: Nodes, _ retries: Retries, showsProgress: Bool
   ) async throws(CommandError) {
@@ -85,7 +86,7 @@ struct Get: ParsableCommand {
     let verdict = try await retries.run { () async throws(CommandError) -> Download.Verdict in
       let connection = try await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits, subject: "GET \(key)")
-      // A bar amid a value that goes to the same terminal would be of no use.
+      // A progress bar would garble a value that is written to the same terminal.
       let mingles = path ?? "-" == "-" && Terminal.isStandardOutput
       let progress = ProgressBar("GET \(key)", isWanted: showsProgress && !mingles)
       defer { progress.end() }

@@ -1,6 +1,7 @@
-/// The help that the library writes, in the order in which a new user needs it.
+/// Adjusts the help that ArgumentParser generates, so that it appears in the order in which a new user needs it.
 enum HelpText {
-  /// For a command that has `--version ID`: its help without the library's option of that name. Nil for any other text.
+  /// Removes ArgumentParser's own `--version` from the help of a command that has `--version ID`. Returns nil for any
+  /// other text.
   static func withOneVersionOption(_ text: String) -> String? {
     guard text.contains("--\(VersionOption.otherName) <id>") else { return nil }
     return text.split(separator: "\n", omittingEmptySubsequences: false).filter { !$0.hasPrefix("  --version  ") }

@@ -93,7 +93,7 @@ struct HostCommand: ParsableCommand {
           throw CommandError(.usage, "this host is \(name); if it has a new address, run \(command)")
         }
         let old = try change.member.other(named: name)
-        // It takes the old one's share and zone, unless the argument says otherwise.
+        // The new host inherits the old host's weight and zone, unless the argument overrides them.
         let new =
           named.map {
             Peer(
@@ -160,7 +160,7 @@ struct HostCommand: ParsableCommand {
 }
 
 extension Membership {
-  /// A host that is in the list, or was; not this one.
+  /// Returns the named host, which is or was in the peer list. Throws if the name is unknown or is this host's own.
   fileprivate func other(named name: String) throws(CommandError) -> Peer {
     guard name != configuration.nodeName else {
       throw CommandError(.usage, "this host is \(name); run this on a host that stays")
@@ -172,7 +172,8 @@ extension Membership {
     return peer
   }
 
-  /// Fails if another host has its name or its address. One that is listed just so is from an earlier run of the same command.
+  /// Throws if another host has the name or the address of `new`. An identical entry is accepted, because it comes from
+  /// an earlier run of the same command.
   fileprivate func checkFree(_ new: Peer, replacing old: Peer? = nil) throws(CommandError) {
     let others = configuration.peers.filter { $0.name != old?.name }
     let isRepeated = old.map { peer(named: $0.name) == nil } ?? true

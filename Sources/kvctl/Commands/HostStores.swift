@@ -3,13 +3,14 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The stores that a command about this host's files works on: the one that is named, or the data directory and all further disks.
+/// The stores that a command on this host's files works on: the directory that the user named, or the data directory
+/// and all further disks.
 struct HostStores: Sendable {
   let paths: [String]
 
   init(named: String?, _ configuration: Configuration?) throws(CommandError) {
     let first = named ?? configuration?.dataDirectory ?? ""
-    // The command itself says why a data directory cannot be opened.
+    // The command itself reports why a data directory cannot be opened.
     guard named == nil, let root = try? Directory(path: first) else {
       paths = [first]
       return
@@ -24,7 +25,7 @@ struct HostStores: Sendable {
     paths = [first] + disks.map { DiskFiles.storePath(on: $1.path) }.filter { seen.insert($0).inserted }
   }
 
-  /// Does the work on each. One that fails does not keep it from the others.
+  /// Runs `work` on each store, continuing after failures, and throws the collected errors at the end.
   func forEach(_ work: (String) throws(CommandError) -> Void) throws(CommandError) {
     var errors: [CommandError] = []
     for path in paths {
@@ -33,7 +34,8 @@ struct HostStores: Sendable {
     try Self.fail(with: errors)
   }
 
-  /// Throws all of them as one, unless there is none. Damage decides the exit status.
+  /// Throws the errors combined into one, unless there are none. A checksum mismatch takes precedence for the exit
+  /// status.
   static func fail(with errors: [CommandError]) throws(CommandError) {
     guard let worst = errors.first(where: { $0.status == .checksumMismatch }) ?? errors.first else { return }
     let cause = errors.map(\.cause).first { $0 == .dataDirectoryDenied } ?? worst.cause

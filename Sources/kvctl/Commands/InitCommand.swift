@@ -88,7 +88,8 @@ struct InitCommand: ParsableCommand {
     try FirstUse(member: try Membership(directory), movesValues: founding.raisesCopies).run()
   }
 
-  /// Names the command for a host that has these peers already, from a list that its administrator has written.
+  /// Throws if this host already has these peers in a hand-written configuration. The error shows the `--take-over`
+  /// command to run instead.
   private func checkIsNotMadeByHand(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
     guard try directory.read()[.identifier] == nil, try directory.configuration().peers == wish.peers, !requiresTLS,
       !takesBack

@@ -1,27 +1,27 @@
 import ArgumentParser
 import KVCore
 
-/// What a command line asks for, as far as the library that takes it apart gets it wrong.
+/// Analyses the raw command line in the cases that ArgumentParser misinterprets.
 enum Invocation {
-  /// What makes the library print something and end well.
+  /// The options that make ArgumentParser print a text and exit successfully.
   private static let questions: Set<String> = [
     "-h", "--help", "--help-hidden", "--version", "--generate-completion-script", "--experimental-dump-help",
     "---completion",
   ]
 
-  /// Whether an option that asks for help or the like stands there by itself; the library also takes the `h` in `-hash`
-  /// for one. Without any word, help is all there is to give.
+  /// Returns whether the command line really asks for help or a similar text, which an empty command line does too.
+  /// ArgumentParser would also mistake the `h` in `-hash` for such a request.
   static func asksForText(_ arguments: [String]) -> Bool {
     arguments.isEmpty || arguments.first == "help"
       || options(in: arguments).contains { questions.contains(String($0.prefix { $0 != "=" })) }
   }
 
-  /// The options that may stand before the command and have a value.
+  /// The options with a value that may precede the subcommand.
   private static let optionsWithValue: Set<String> = ["--config", "--node", "--token-file", "--ca", "--cert", "--key"]
   private static let optionsWithoutValue: Set<String> = ["--no-progress"]
 
-  /// The word in the place of the command, or of the one that `help` is wanted for; nil if it cannot be told which that
-  /// is, or where there is none.
+  /// Returns the name of the subcommand, or of the subcommand that follows `help`. Returns nil if there is none or it
+  /// cannot be identified.
   static func command(in arguments: [String]) -> String? {
     var words = arguments[...]
     while let word = words.popFirst() {
@@ -36,8 +36,8 @@ enum Invocation {
     return nil
   }
 
-  /// Gives `--version ID` its other name. Otherwise the library would answer any mistake in such a command line with the release's
-  /// number and the status 0.
+  /// Rewrites `--version ID` to its alternative name. Otherwise ArgumentParser would respond to any mistake in such a
+  /// command line by printing the release number and exiting with 0.
   static func renamingVersion(in arguments: [String]) -> [String] {
     let commands: [any ParsableCommand.Type] = [Get.self, Cat.self, Stat.self, Delete.self]
     guard let name = command(in: arguments), let start = arguments.firstIndex(of: name),
@@ -51,23 +51,24 @@ enum Invocation {
     return renamed
   }
 
-  /// The name that a misspelt one was meant to be, if one differs by no more than two letters.
+  /// Returns the name closest to a misspelt word, if one differs by at most two letters.
   static func nearest(to word: String, among names: [String]) -> String? {
     Spelling.nearest(to: word, among: names) { min($0.count - 1, 2) }
   }
 
-  /// One line on a command line that was refused, or that asked for help without meaning to. `reason` is the library's.
+  /// Returns a one-line error for a command line that was rejected or that triggered the help by accident. `reason` is
+  /// ArgumentParser's message.
   static func complaint(_ arguments: [String], reason: String) -> String {
     guard let word = suspect(in: arguments) else { return firstLine(reason) }
     return "'\(word)' is not an option; a key or file that begins with a hyphen comes last, after --"
   }
 
-  /// The first word with one hyphen and several letters, unless it is a number.
+  /// Returns the first word that has one hyphen and several letters and is not a number.
   private static func suspect(in arguments: [String]) -> String? {
     options(in: arguments).first { $0.count > 2 && !$0.hasPrefix("--") && Int($0) == nil }
   }
 
-  /// The words that the library may take for options.
+  /// Returns the words that ArgumentParser may interpret as options.
   private static func options(in arguments: [String]) -> [String] {
     arguments.prefix { $0 != "--" }.filter { $0.hasPrefix("-") }
   }

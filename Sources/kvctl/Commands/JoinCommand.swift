@@ -33,7 +33,7 @@ struct JoinCommand: ParsableCommand {
       let directory = try ownHost.directory()
       var lines = try Installation.run(bundle, in: directory, isDryRun: ownHost.isDryRun)
       if !ownHost.isDryRun {
-        // A command on another host has superseded the one that broke off here.
+        // A command on another host has superseded any command that was interrupted here.
         UnfinishedCommand.forget(in: directory)
         if self.bundle != "-", let line = BundleFile.removeKeys(from: self.bundle, of: bundle.cluster) {
           lines.append(line)

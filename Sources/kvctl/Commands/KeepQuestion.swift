@@ -2,22 +2,23 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What `kvctl rule` asks before it removes or shortens a keep rule.
+/// The confirmation prompt that `kvctl rule` shows before it removes or shortens a keep rule.
 struct KeepQuestion: Sendable {
   let prefix: [UInt8]
   /// The new time span; nil if the rule is removed.
   let seconds: Int?
-  /// False if it only reports.
+  /// Whether to ask for confirmation. If false, the loss is only reported.
   let asks: Bool
 
-  /// Says how much would be destroyed, and throws unless the answer is yes. It does nothing if no version is kept for less time.
+  /// Shows how many old versions would be destroyed, and throws unless the user confirms. Does nothing unless an
+  /// existing keep rule is shortened or removed.
   func ask(_ nodes: Nodes) async throws(CommandError) {
     var rules = try await PrefixRules.read(nodes)
     guard let before = rules.seconds[prefix], seconds ?? 0 < before else { return }
     rules.seconds[prefix] = seconds
     let text: String
     do throws(CommandError) { text = try await loss(by: rules, nodes) } catch {
-      // A key that may set rules need not be allowed to list.
+      // An access key that may set rules need not be allowed to list.
       if asks { throw CommandError(error.status, "\(error.message); add --yes to change the rule without a count") }
       text = "the old versions that would be destroyed cannot be counted: \(error.message)"
     }
@@ -30,7 +31,7 @@ struct KeepQuestion: Sendable {
     let sum = try await VersionListing([VersionListRequest(prefix: prefix)], nodes).total {
       $0.isOldValue && rules.releases($0)
     }
-    // A listing does not show which of them S3's versioning keeps.
+    // The count is only an upper bound, because a listing does not show which versions S3 versioning keeps.
     let isBound = sum.count > 0 && rules.versioning.keys.contains { $0.overlaps(prefix: prefix) }
     return "\(isBound ? "up to " : "")\(Counted(sum.count, "old version")) (\(Quantity.bytes(sum.bytes))) "
       + "below \(PrintableText.escape(prefix)) would be destroyed at once"

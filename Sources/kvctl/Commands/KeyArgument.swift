@@ -14,19 +14,19 @@ struct KeyArgument: ParsableArguments {
     help: "The key is percent-encoded, as in a URL, so that it can hold any byte.")
   var isEncoded = false
 
-  /// The key, or a usage error.
+  /// Returns the key, or throws a usage error.
   func parse() throws(CommandError) -> Key { try KeyText.key(key, isEncoded: isEncoded) }
 }
 
-/// Keys as they are written on a command line.
+/// Parses keys and prefixes from command-line arguments.
 enum KeyText {
-  /// The key, or a usage error.
+  /// Returns the key, or throws a usage error.
   static func key(_ text: String, isEncoded: Bool) throws(CommandError) -> Key {
     let bytes = try bytes(text, isEncoded: isEncoded, what: "the key")
     do throws(KeyError) { return try Key(bytes) } catch { throw CommandError(.usage, "\(error)") }
   }
 
-  /// The bytes of a key or a part of one, or a usage error that says what it is.
+  /// Returns the bytes of a key or prefix, or throws a usage error. `what` names the argument in messages.
   static func bytes(_ text: String, isEncoded: Bool, what: String) throws(CommandError) -> [UInt8] {
     let bytes = Array(text.utf8)
     guard isEncoded else {
@@ -42,7 +42,8 @@ enum KeyText {
 
   private static let hasWarned = Atomic(false)
 
-  /// Any bytes may be a key, so this is no error. But S3 clients would not find such a value.
+  /// Warns once if the text starts with `s3://`. This is not an error, because a key may contain any bytes, but S3
+  /// clients would not find such a value.
   private static func warnOfS3Address(_ text: String, what: String) {
     let scheme = "s3://"
     guard text.prefix(scheme.count).lowercased() == scheme, !hasWarned.exchange(true, ordering: .relaxed) else {
@@ -56,6 +57,6 @@ enum KeyText {
 }
 
 extension Key {
-  /// The key as it is written in JSON: percent-encoded, as in a listing, for a key can hold any byte.
+  /// The key as written in JSON. A key can contain any byte, so it is percent-encoded, as in a listing.
   var encodedText: String { String(decoding: PercentCoding.encode(bytes), as: UTF8.self) }
 }

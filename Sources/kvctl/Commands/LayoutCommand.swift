@@ -70,7 +70,7 @@ struct LayoutCommand: ParsableCommand {
       }
     }
 
-    /// How much room the wished hosts have, as far as they say.
+    /// Returns the free space of each planned host that reports its status.
     private static func freeBytes(_ nodes: Nodes) async -> [String: Int] {
       let limits = nodes.configuration.limits
       let answers = await nodes.each { ($0.name ?? "", await ClusterQuestion.answer(of: $0, limits)) }
@@ -175,7 +175,7 @@ struct LayoutCommand: ParsableCommand {
 }
 
 extension NodeOption {
-  /// For commands that are about the host on which they are run.
+  /// Rejects `--node`, for commands that act on the host on which they run.
   fileprivate func refuse(by command: String) throws {
     guard nodes.isEmpty else {
       throw ValidationError("\(command) is run on a host of the cluster: it does not take --node")

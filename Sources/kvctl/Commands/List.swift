@@ -71,13 +71,14 @@ struct List: ParsableCommand {
     }
   }
 
-  /// Programs get what they have always got.
+  /// Whether to list only one level. This applies only to plain output on a terminal, so that scripts always get all
+  /// keys.
   private var showsOneLevel: Bool {
     Terminal.isStandardOutput && !isRecursive && !json.isOn && !endsInNull && !total
   }
 
-  /// Prints the keys as they come. A node that is down makes it fail, at the end where a part was asked for: a listing is
-  /// never silently short.
+  /// Prints the keys as they arrive. If a node is down, the command fails, with `--partial` only at the end, so a
+  /// listing is never silently incomplete.
   private static func list(
     _ query: ListRequest, _ nodes: Nodes, valuesMax: Int, _ text: ListingText
   ) async throws(CommandError) {
@@ -86,7 +87,7 @@ struct List: ParsableCommand {
     var (text, isEmpty) = (text, true)
     try output.write(text.opening)
     while let page = try await listing.next() {
-      // `photos` means what is below `photos/`, unless other keys begin so too.
+      // `photos` lists the contents of `photos/`, unless other keys also start with `photos`.
       let level = query.prefix + query.delimiter
       if isEmpty, page.values.isEmpty, page.prefixes == [level], level != query.prefix {
         var below = query
@@ -105,7 +106,7 @@ struct List: ParsableCommand {
   }
 }
 
-/// The argument that says what keys begin with.
+/// The argument that names a key prefix.
 struct PrefixArgument: ParsableArguments {
   @Argument(help: "Only keys that begin with this prefix.", completion: .keys)
   var prefix = ""
@@ -115,7 +116,7 @@ struct PrefixArgument: ParsableArguments {
     help: "Read and print keys percent-encoded, as in a URL.")
   var isEncoded = false
 
-  /// The bytes, or a usage error.
+  /// Returns the prefix's bytes, or throws a usage error.
   func parse() throws(CommandError) -> [UInt8] { try bytes(of: prefix, what: "the prefix") }
 
   func bytes(of text: String, what: String) throws(CommandError) -> [UInt8] {

@@ -3,7 +3,7 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// `kvctl token new`.
+/// `kvctl access-key new`.
 struct NewToken: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "new", abstract: "Create an access key, and print its secret once.",
@@ -100,7 +100,7 @@ struct NewToken: ParsableCommand {
     }
   }
 
-  /// The tokens file; nil if the key is for the cluster.
+  /// Returns the path of the tokens file, or nil if the access key is to be stored in the cluster.
   private func path() throws(CommandError) -> String? {
     if let file { return file }
     let access = try nodeOptions.configurationOption.load().access
@@ -143,14 +143,16 @@ struct NewToken: ParsableCommand {
     return token
   }
 
-  /// Each prefix gets what is about keys; the state of nodes has none.
+  /// Returns the grants in the syntax that `Grants` parses. Permissions on keys are granted for each prefix, whereas
+  /// `status` takes no prefix.
   private func words() throws(CommandError) -> String {
     let allow = allow ?? Self.usualPermissions
     guard !prefixes.isEmpty || !buckets.isEmpty else { return allow }
     guard !allow.contains(where: { ": \t".contains($0) }) else {
       throw CommandError(.usage, "--allow: expected permissions alone, for their prefixes are named by --prefix")
     }
-    // What an unset variable leaves must not open all keys, nor a blank begin another permission.
+    // An empty prefix from an unset variable must not grant access to all keys, and a blank must not start another
+    // grant.
     guard prefixes.allSatisfy({ !$0.isEmpty && !$0.contains(where: \.isWhitespace) }) else {
       throw CommandError(.usage, "--prefix: expected the beginning of a key, percent-encoded")
     }

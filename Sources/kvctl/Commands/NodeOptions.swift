@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The option that names the configuration. It may stand before the subcommand or after it, as the others below.
+/// The option that names the configuration file. Like the other options in this file, it may precede or follow the
+/// subcommand.
 struct ConfigurationOption: ParsableArguments {
   static let variable = "KVNODE_CONFIG"
 
@@ -17,13 +18,14 @@ struct ConfigurationOption: ParsableArguments {
     completion: .file())
   var config: String?
 
-  /// Nil for the standard one.
+  /// The path of the configuration file, or nil for the standard file.
   var name: String? { config ?? Process.environment(Self.variable) }
 
-  /// The configuration alone.
+  /// Reads the configuration.
   func load() throws(CommandError) -> Configuration { try Self.read(name) }
 
-  /// What a file says, or the standard one. What is odd about it is the node's to tell.
+  /// Reads the named configuration file, or the standard file if `name` is nil. Warnings about its contents are left to
+  /// the node.
   static func read(_ name: String?) throws(CommandError) -> Configuration {
     do throws(ConfigurationError) {
       return try HostConfiguration(ConfigurationFiles(named: name), isNode: false).configuration
@@ -49,7 +51,7 @@ struct NodeOption: ParsableArguments {
   var nodes: [NodeAddress] { lists.flatMap(\.self) }
 }
 
-/// The options that say whom to ask.
+/// The options that select the nodes to contact and how to connect to them.
 struct NodeOptions: ParsableArguments {
   private static let nodesVariable = "KVNODE_NODES"
 
@@ -57,12 +59,12 @@ struct NodeOptions: ParsableArguments {
   @OptionGroup var nodeOption: NodeOption
   @OptionGroup var mannerOptions: MannerOptions
 
-  /// Reads the configuration, unless the nodes were named and it was not.
+  /// Returns the nodes to contact. The configuration is not read if nodes were named but no configuration file was.
   func load() throws(CommandError) -> Nodes {
     let (config, nodes) = try chosen()
     let isRead = config != nil || nodes.isEmpty
     let configuration = isRead ? try ConfigurationOption.read(config) : Configuration(nodeName: "")
-    // Root's token holds for this host's cluster also if its hosts are named.
+    // Root's access key also applies if the hosts of this host's cluster are named explicitly.
     let own = isRead ? configuration : mannerOptions.namesCaller ? nil : try? configurationOption.load()
     if let own, let listed = RootToken.listed(nodes, in: own), try mannerOptions.rootToken(own, listed) != nil {
       return Nodes(configuration, named: listed, manner: try mannerOptions.load(own, listed))
@@ -70,12 +72,12 @@ struct NodeOptions: ParsableArguments {
     return Nodes(configuration, named: nodes, manner: try mannerOptions.load(configuration, nodes))
   }
 
-  /// This host's files; nil if other hosts were named, or if this user may not change the files.
+  /// Returns this host's configuration directory, or nil if nodes were named or this user may not change the directory.
   func hostDirectory() throws(CommandError) -> HostDirectory? {
     try chosen().nodes.isEmpty ? try? HostDirectory(configurationOption) : nil
   }
 
-  /// What the options say, or the environment where there is neither of them.
+  /// Returns the configuration file and the nodes from the options, or from the environment if neither option is given.
   private func chosen() throws(CommandError) -> (config: String?, nodes: [NodeAddress]) {
     let (config, nodes) = (configurationOption.config, nodeOption.nodes)
     guard config == nil, nodes.isEmpty else { return (config, nodes) }

@@ -58,7 +58,7 @@ struct Purge: ParsableCommand {
 }
 
 extension LeftoversRequest {
-  /// What the first node that can be reached answers.
+  /// Sends the request to the first reachable node and returns its response.
   func answer(_ nodes: Nodes) async throws(CommandError) -> Leftovers {
     guard let leftovers = try await answerIfKnown(nodes) else {
       throw CommandError(.failure, "LEFTOVERS: the host that was asked runs an earlier release; upgrade it")
@@ -66,7 +66,7 @@ extension LeftoversRequest {
     return leftovers
   }
 
-  /// The same; nil if the node is of a release that does not know the request.
+  /// Sends the request like `answer`, but returns nil if the node's release does not support it.
   func answerIfKnown(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LEFTOVERS")
     let answer = try await connection.ask(head)
@@ -77,7 +77,7 @@ extension LeftoversRequest {
 }
 
 extension Leftovers {
-  /// For people.
+  /// A human-readable summary.
   var text: String {
     let kinds = [
       (unfinishedUploads, "unfinished upload", unfinishedBytes), (retainedParts, "retained part", retainedBytes),

@@ -69,7 +69,8 @@ struct Put: ParsableCommand {
           var terms = terms
           terms.contentType = terms.contentType ?? ContentTypeGuess.type(of: value.key, from: value.path)
           terms.idempotencyKey = .random()
-          // Only a file can be read again. After an attempt that went well unseen the nodes recognise the next one.
+          // Only a regular file can be read again. If an attempt succeeded but its response was lost, the nodes
+          // recognise the retry by its idempotency key.
           let isRepeatable = value.path != "-" && PutArguments.isFile(value.path)
           do throws(CommandError) {
             try await retries.run(isRepeatable: isRepeatable) { () async throws(CommandError) in
@@ -78,7 +79,7 @@ struct Put: ParsableCommand {
             }
           } catch {
             guard terms.isNew, values.count > 1, error.status == .preconditionFailed else { throw error }
-            // The other files are stored all the same.
+            // Continue with the remaining files.
             Process.writeError("kvctl: PUT \(value.key): it has a value, which was kept\n")
             isKept = true
           }
@@ -109,7 +110,7 @@ struct Put: ParsableCommand {
     return Upload.Terms(contentType: try contentType.parse(), entityTag: ifMatch, isNew: ifAbsent)
   }
 
-  /// `firstBytes` have been read from the file already.
+  /// Uploads one file. `firstBytes` are the bytes that have already been read from it.
   private static func put(
     _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.Terms, _ nodes: Nodes, showsProgress: Bool,
     isJSON: Bool
@@ -120,7 +121,7 @@ struct Put: ParsableCommand {
     }
     let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
     guard !status.isDirectory else { throw CommandError(.failure, "\(name): Is a directory") }
-    // Only a regular file tells its length, and it may have been read from before.
+    // Only a regular file has a known length, and its read position may not be at the start.
     let byteCount = status.isRegular ? max(status.byteCount - (file.place() ?? 0), 0) : nil
     let progress = ProgressBar("PUT \(key)", isWanted: showsProgress)
     progress.begin("PUT \(key)", totalBytes: byteCount)

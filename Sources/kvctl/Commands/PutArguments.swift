@@ -1,19 +1,21 @@
 import KVCore
 import KVLinux
 
-/// What `kvctl put` is to store under which keys, by the order of its arguments: `KEY FILE`, or `FILE… PREFIX` as in cp(1).
-/// A second argument that names something to read is the file, as it has always been; one that ends in a slash is a prefix.
+/// Determines from the arguments of `kvctl put` which files are stored under which keys: `KEY FILE`, or `FILE… PREFIX`
+/// as in cp(1). A second argument that names something readable is always the file, for compatibility; one that ends in
+/// a slash is a prefix.
 struct PutArguments {
+  /// A file and the key under which it is stored.
   struct Value: Sendable {
     let key: Key
-    /// - is standard input.
+    /// The file's path, or `-` for standard input.
     let path: String
   }
 
   let words: [String]
   let isEncoded: Bool
 
-  /// The values in order. All files are there.
+  /// Returns the files and their keys, in order. If there are several files, all are checked to exist.
   func values() throws(CommandError) -> [Value] {
     guard let last = words.last, words.count > 1 else { return [Value(key: try key(words[0]), path: "-")] }
     guard words.count == 2 else { return try several(words.dropLast(), last) }
@@ -24,7 +26,8 @@ struct PutArguments {
     return [Value(key: try key(last), path: words[0])]
   }
 
-  /// A script whose file is missing must not store another one that has the name of the key; a person is asked.
+  /// Asks the user to confirm the order `FILE KEY`. Without a terminal this throws, so that a script whose file is
+  /// missing does not store another file that is named like the key.
   private func confirm(_ path: String, _ key: String) throws(CommandError) {
     guard Terminal.isStandardInput else {
       throw CommandError(
@@ -59,11 +62,11 @@ struct PutArguments {
 
   static func isFile(_ path: String) -> Bool { (try? File.status(ofPath: path))??.isRegular == true }
 
-  /// Whether there is a file, a pipe or a device.
+  /// Returns whether the path exists and is a file, a pipe or a device.
   private static func isReadable(_ path: String) -> Bool {
     (try? File.status(ofPath: path))?.map { !$0.isDirectory } ?? false
   }
 
-  /// A file's name without its directories.
+  /// Returns the last component of a path.
   static func name(_ path: String) -> String { path.split(separator: "/").last.map(String.init) ?? path }
 }

@@ -44,7 +44,7 @@ struct RestoreCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let (place, directory) = (try choice.place(), try ownHost.directory())
-      // A broken configuration is one reason for a restore.
+      // An unreadable configuration is tolerated, because it is one reason for a restore.
       let (current, moved) = (try? directory.configuration(), try addresses.map(ClusterList.peer(parsing:)))
       let (own, peers) = try findHost(current, moved: moved)
       let step = BackupStep(
@@ -72,7 +72,7 @@ struct RestoreCommand: ParsableCommand {
     }
   }
 
-  /// This machine's name in the backup, and the hosts of its cluster with the addresses that they are to have.
+  /// Returns this machine's name in the backup, and the hosts of its cluster with the addresses that they will have.
   private func findHost(_ current: Configuration?, moved: [Peer]) throws(CommandError) -> (String, [Peer]) {
     let (place, archives) = (try choice.place(), try choice.archives(of: host))
     let latest = archives.values.max { $0.complete.reversed().lexicographicallyPrecedes($1.complete.reversed()) }
@@ -87,7 +87,7 @@ struct RestoreCommand: ParsableCommand {
         .failure, "\(place) has no backup of \(name), but of \(archives.keys.sorted().listed); choose one with --host")
     }
     let peers = try HostMove(moved, among: try archive.manifest(of: try archive.choose(choice.name)).peers).peers
-    // A trial on a spare machine must not overwrite the hosts that serve.
+    // A trial restore on a spare machine must not overwrite the hosts in production.
     if sshOptions.isOn, peers.count > 1, let own = peers.first(where: { $0.name == name }),
       current?.peers.contains(where: { $0.address == own.address }) != true, !OwnHost.isOwn(own.address.host)
     {
@@ -121,7 +121,8 @@ struct RestoreCommand: ParsableCommand {
     return lines + ["All that was stored there since the backup is lost, and access keys and rules go back too."]
   }
 
-  /// No restored host may meet one that still has the later state.
+  /// Stops all hosts, replaces their data, and starts them. All stop first, because a restored host must never contact
+  /// a host that still has the later state.
   private func restore(_ hosts: BackupHosts, stopping later: [Peer], _ command: UnfinishedCommand) throws(CommandError)
   {
     do throws(CommandError) {
@@ -142,7 +143,7 @@ struct RestoreCommand: ParsableCommand {
   private func awaitSettling(_ member: Membership) throws(CommandError) {
     try StandardOutput().write("The hosts run, and compare their copies. They go on if you stop waiting with Ctrl-C.\n")
     do throws(CommandError) { try member.awaitSettling(patience: Self.patience) } catch {
-      // Its advice to run the command again would destroy what clients have stored meanwhile.
+      // Drop the error's advice to run the command again, which would destroy whatever clients have stored meanwhile.
       throw CommandError(error.status, "\(error.line)\nall files are restored; see kvctl status")
     }
   }

@@ -1,17 +1,18 @@
 import KVCore
 import KVLinux
 
-/// The token that root's kvctl uses if none is named: `root.token`, beside the file of `Tokens=`. It goes only to the hosts of that
-/// configuration, and after they have shown their certificates if they have any for each other.
+/// The access key that root's kvctl uses by default: `root.token`, in the directory of the `Tokens=` file. The key is
+/// sent only to the hosts of that configuration, and, if the hosts have certificates for each other, only after they
+/// have presented them.
 enum RootToken {
-  /// Nil if there is none that this user may read.
+  /// Returns the key's secret, or nil if the file is missing or this user may not read it.
   static func load(_ configuration: Configuration) throws(CommandError) -> String? {
     guard let path = path(configuration) else { return nil }
     do throws(SystemError) { _ = try File(path: path) } catch { return nil }
     return try TokenOption.token(in: path)
   }
 
-  /// Whether this user lacks only the permission to read it.
+  /// Returns whether this user lacks only the permission to read the key's file.
   static func isUnreadable(_ configuration: Configuration) -> Bool {
     guard !Process.isRoot, configuration.isManaged, let path = path(configuration) else { return false }
     do throws(SystemError) { _ = try File(path: path) } catch { return !error.isAbsent }
@@ -23,13 +24,14 @@ enum RootToken {
     return tokens[...slash] + HostFile.rootToken.rawValue
   }
 
-  /// Whether the hosts can prove who they are. `kvctl init` writes the token only if they can.
+  /// Returns whether the hosts can authenticate themselves by TLS. `kvctl init` writes root's access key only if they
+  /// can.
   static func needsTLS(_ configuration: Configuration) -> Bool {
     let tls = configuration.tls
     return tls.betweenNodes != .no || tls.certificateFile != nil && tls.peerAuthoritiesFile != nil
   }
 
-  /// How root speaks to the hosts of its configuration.
+  /// Returns the options with which root connects to the hosts of the configuration.
   static func manner(_ configuration: Configuration) throws(CommandError) -> Endpoint.Manner {
     var manner = Endpoint.Manner(token: try load(configuration), isTokenFound: true)
     guard needsTLS(configuration) else { return manner }
@@ -41,8 +43,8 @@ enum RootToken {
     return manner
   }
 
-  /// The addresses at which the configuration lists the named hosts; nil if one is not listed, or is to be asked in clear text.
-  /// A host's name stands for its listed address, wherever DNS would lead.
+  /// Returns the configured addresses of the named hosts, or nil if any host is not configured or is named with
+  /// `http://`. A host's name always maps to its configured address, regardless of DNS.
   static func listed(_ nodes: [NodeAddress], in configuration: Configuration) -> [NodeAddress]? {
     let found = nodes.compactMap { node -> NodeAddress? in
       let isLocal = node.address.host == .name("localhost")

@@ -5,12 +5,12 @@ import KVLinux
 import Synchronization
 
 extension ParsableCommand {
-  /// Runs a command's work, and tells people why it failed and scripts by the exit status.
+  /// Runs a command's work. On failure, prints the error and exits with its status.
   func ending(_ work: () throws(CommandError) -> Void) throws {
     do throws(CommandError) {
       try work()
     } catch {
-      // A configuration may have several errors, a line each.
+      // A message may have several lines, such as one for each error in a configuration.
       for line in ForgottenSudo.explaining(error).split(separator: "\n") {
         Process.writeError("kvctl: \(line)\n")
       }
@@ -19,13 +19,14 @@ extension ParsableCommand {
   }
 }
 
-/// The threads on which kvctl waits for descriptors.
+/// Runs asynchronous work from kvctl's synchronous commands, on the threads of an `IOExecutor`.
 enum Runtime {
-  /// Does the work on such threads, while this one waits.
+  /// Runs `work` on a new executor, and blocks the calling thread until it has finished.
   static func run(
     threadCount: Int = 2, _ work: @escaping @Sendable () async throws(CommandError) -> Void
   ) throws(CommandError) {
-    // A status of many nodes or a bench opens many connections; where the limit stays, opening one fails and says so.
+    // The status of many nodes, or a benchmark, needs many connections. If the limit cannot be raised, the connection
+    // that exceeds it reports the error.
     _ = try? Process.raiseOpenFilesLimit()
     let executor: IOExecutor
     do throws(SystemError) {
@@ -40,7 +41,7 @@ enum Runtime {
     if let error = outcome.error { throw error }
   }
 
-  /// The same for work with a result.
+  /// Runs `work` like `run`, and returns its result.
   static func value<Value: Sendable>(
     _ work: @escaping @Sendable () async throws(CommandError) -> Value
   ) throws(CommandError) -> Value {
@@ -53,7 +54,7 @@ enum Runtime {
     return value
   }
 
-  /// Carries an error from one thread to the other.
+  /// Carries an error from the executor to the waiting thread.
   private final class Outcome: Sendable {
     private let stored = Mutex<CommandError?>(nil)
 
@@ -64,7 +65,7 @@ enum Runtime {
 }
 
 extension CommandError {
-  /// Runs a call whose error is about a file, or something like one.
+  /// Runs `call`, and converts its system error into a `CommandError` that names the file.
   static func naming<Result: ~Copyable>(
     _ name: String, _ call: () throws(SystemError) -> Result
   ) throws(CommandError) -> Result {

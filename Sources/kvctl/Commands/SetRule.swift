@@ -54,7 +54,7 @@ struct SetRule: ParsableCommand {
     }
   }
 
-  /// The rule is set whatever becomes of this.
+  /// Warns if the prefix's quota is already nearly used up. Errors are ignored, because the rule has been set.
   private static func warnIfNearlyFull(_ prefix: [UInt8], _ nodes: Nodes) async {
     guard let use = try? await PrefixRules.read(nodes).sizes.first(where: { $0.size.prefix == prefix }),
       use.isNearlyFull
@@ -62,7 +62,8 @@ struct SetRule: ParsableCommand {
     Process.writeError("kvctl: warning: \(use.text) already; nothing is deleted, but writes beyond it are refused\n")
   }
 
-  /// Says what would be deleted at once. A key that may set rules need not be allowed to list, so a failure only ends a question.
+  /// Shows how many values the expiry would delete immediately. An access key that may set rules need not be allowed to
+  /// list, so a failed count is an error only if confirmation is required.
   private static func announce(
     _ prefix: [UInt8], olderThanSeconds seconds: Int, asks: Bool, _ nodes: Nodes, showsProgress: Bool
   ) async throws(CommandError) {

@@ -20,7 +20,7 @@ struct OwnHostOptions: ParsableArguments {
   func directory() throws(CommandError) -> HostDirectory { try HostDirectory(configurationOption) }
 }
 
-/// The options that say how the other hosts get their files.
+/// The options that select ssh for delivering files to the other hosts.
 struct SSHOptions: ParsableArguments {
   @Flag(help: "Reach the other hosts with ssh: as root, or as the user that ssh's configuration names, with sudo.")
   var ssh = false
@@ -32,7 +32,7 @@ struct SSHOptions: ParsableArguments {
 
   var isOn: Bool { ssh || otherUser != nil }
 
-  /// A new one; nil without ssh.
+  /// A new remote shell, or nil if ssh is not used.
   var shell: RemoteShell? { isOn ? RemoteShell(user: otherUser) : nil }
 
   func validate() throws {
@@ -50,7 +50,7 @@ struct DisksOption: ParsableArguments {
       valueName: "pattern"))
   var texts: [String] = []
 
-  /// Nil if the option is not given.
+  /// The mount point patterns, or nil if the option is not given.
   var patterns: [String]? { texts.isEmpty ? nil : texts.flatMap { $0.split(separator: " ").map(String.init) } }
 
   func validate() throws {
@@ -61,7 +61,7 @@ struct DisksOption: ParsableArguments {
   }
 }
 
-/// The option that says how many copies there are.
+/// The option that sets the number of copies of each value.
 struct CopiesOption: ParsableArguments {
   @Option(
     name: .customLong("copies"), help: ArgumentHelp("The number of copies of each value, 1 to 7.", valueName: "count"))
@@ -72,7 +72,7 @@ struct CopiesOption: ParsableArguments {
   }
 }
 
-/// The option that puts further names into certificates.
+/// The option that adds DNS names or addresses to certificates.
 struct NamesOption: ParsableArguments {
   @Option(
     name: .customLong("name"),
@@ -85,7 +85,7 @@ struct NamesOption: ParsableArguments {
     transform: { try CertificateName(parsing: $0) })
   var names: [CertificateName] = []
 
-  /// The names; fails if one is for a host that is not there.
+  /// Returns the names. Throws if one is assigned to a host that is not among `peers`.
   func names(among peers: [Peer]) throws(CommandError) -> [CertificateName] {
     for case let owner? in names.map(\.owner) where !peers.contains(where: { $0.name == owner }) {
       throw CommandError(.usage, "--name: \(owner) is not one of the hosts")
@@ -109,13 +109,13 @@ struct ChangeOptions: ParsableArguments {
 
   var isDryRun: Bool { ownHost.isDryRun }
 
-  /// A change that is still to be told which hosts it is about.
+  /// Returns a new change, in which the caller must still set the hosts to add or remove.
   func change() throws(CommandError) -> HostChange {
     let member = try Membership(try ownHost.directory())
     return HostChange(member: member, rollout: Rollout(member, shell: sshOptions.shell), copies: copies.count)
   }
 
-  /// Fails unless the user agrees to the plan.
+  /// Throws unless the user confirms the plan or has given `--yes`.
   func confirm() throws(CommandError) {
     if !yes { try Confirmation.askAboutPlan() }
   }

@@ -135,12 +135,13 @@ extension CertificateCommand {
     private static func time(_ seconds: Int) -> String { HTTPDate(secondsSince1970: seconds).timestamp }
   }
 
-  /// The options of `add` and `remove`.
+  /// The options of `kvctl cert add` and `kvctl cert remove`.
   struct SiteOptions: ParsableArguments {
     @OptionGroup var sshOptions: SSHOptions
     @OptionGroup var ownHost: OwnHostOptions
 
-    /// `edit` returns what it means for clients.
+    /// Edits the list of added certificates and delivers it to the hosts. `edit` returns a sentence that describes the
+    /// effect on clients.
     fileprivate func change(_ edit: (inout SiteList) throws(CommandError) -> String) throws(CommandError) {
       let member = try Membership(try ownHost.directory())
       guard member.files[.certificate] != nil else {

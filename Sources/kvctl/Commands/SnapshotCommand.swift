@@ -15,7 +15,7 @@ struct SnapshotCommand: ParsableCommand {
       Disks=, each disk has a snapshot too: copy every directory that finish prints. kvctl backup does all of this.
       """)
 
-  /// The two steps, and the removal of what they have left.
+  /// The two steps of taking a snapshot, and the step that removes snapshots.
   enum Step: String, CaseIterable, ExpressibleByArgument {
     case begin, finish, discard
   }
@@ -41,7 +41,7 @@ struct SnapshotCommand: ParsableCommand {
     try ending { () throws(CommandError) in
       let configuration = try configurationOption.load()
       let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
-      // A backup that is running needs its snapshots. Only root can run one.
+      // Take the backup lock, because a running backup needs its snapshots. Only root can run a backup.
       var lock: File?
       if step == .discard, let directory = try? HostDirectory(configurationOption) {
         lock = try directory.lockForBackup()
@@ -54,7 +54,7 @@ struct SnapshotCommand: ParsableCommand {
     }
   }
 
-  /// Returns what came of it.
+  /// Runs the step on one store, and returns a line that describes the result.
   private func takeStep(in path: String, _ configuration: Configuration) throws(CommandError) -> String {
     let snapshot = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
       () throws(StoreOpenError) in try Snapshot(dataDirectory: path)

@@ -4,7 +4,7 @@ import KVFollow
 import KVLinux
 import KVS3
 
-/// The options that say how the other store is reached.
+/// The options that specify the source store and how to connect to it.
 struct SourceOptions: ParsableArguments {
   private static let fileBytesMax = 1 << 20
 
@@ -61,13 +61,13 @@ struct SourceOptions: ParsableArguments {
       retries: Retries(retriesMax: retries), skipsDenied: skipDenied)
   }
 
-  /// The same options for a follower, without those that name files.
+  /// These options as arguments for a follower, except those that name files.
   var arguments: [String] {
     ["--from=\(from)", "--retries=\(retries)", profile.map { "--profile=\($0)" }, skipDenied ? "--skip-denied" : nil]
       .compactMap(\.self)
   }
 
-  /// The contents of those files.
+  /// Returns the contents of the files named by `--key-file` and `--from-ca`.
   func files() throws(CommandError) -> [FollowerDirectory.Name: [UInt8]] {
     var files: [FollowerDirectory.Name: [UInt8]] = [:]
     files[.key] = try keyFile.map(Self.secret)

@@ -55,14 +55,14 @@ struct Stat: ParsableCommand {
   }
 }
 
-/// Asks for what a node knows of a value, without its bytes.
+/// A request for a value's metadata, without its bytes.
 struct ValueQuery {
   let key: Key
   var version: VersionName?
 
   private var subject: String { "STAT \(key)" }
 
-  /// The description, or an error where there is no value. The connection can be used again.
+  /// Returns the value's metadata, or throws if there is no value. The connection remains usable.
   func run(over connection: NodeConnection) async throws(CommandError) -> ValueDescription {
     connection.subject = subject
     let answer = try await connection.ask(.reading(.head, key, version), about: version)

@@ -12,7 +12,7 @@ struct Status: ParsableCommand {
       """)
 
   private static let watchPeriod = Duration.seconds(2)
-  /// The cursor goes to the upper left corner, and what is below it is erased (ECMA-48 CUP, ED).
+  /// Moves the cursor to the upper left corner and erases the screen below it (ECMA-48 CUP, ED).
   private static let screenStart = "\u{1B}[H\u{1B}[J"
 
   @Flag(help: "Refresh every 2 seconds, until Ctrl-C.")
@@ -39,7 +39,7 @@ struct Status: ParsableCommand {
         let report = await question.report()
         try StandardOutput().write(Status.text(report, isJSON: isJSON))
         guard !report.problems.isEmpty else { return }
-        // People have read more of it by then.
+        // On a terminal, the problems have just been shown in detail, so no summary is needed.
         let isSaid = Terminal.isStandardOutput && !isJSON
         throw CommandError(
           report.isReached ? .failure : .unreachable,
@@ -68,10 +68,11 @@ struct Status: ParsableCommand {
   }
 }
 
-/// `kvctl status --wait`: asks until nothing is left to do.
+/// Implements `kvctl status --wait`, which polls the cluster until it has no work left.
 struct SettlingWait: Sendable {
   private static let period = Duration.seconds(1)
-  /// A host that has just come back needs a moment to find out what it has missed.
+  /// The number of consecutive settled reports required. A host that has just returned needs a moment to find out what
+  /// it has missed.
   private static let quietCount = 3
   private static let problemsMax = 5
 
@@ -82,8 +83,8 @@ struct SettlingWait: Sendable {
     try StandardOutput().write(isJSON ? StatusText.json(report) : "all copies are where they belong\n")
   }
 
-  /// The first report in which nothing is left to do, also by `lack`. With `patience`, it fails if the reason for waiting stays
-  /// the same for so long.
+  /// Polls until the cluster has settled and `lack` returns no further reason to wait, and returns the last report. If
+  /// `patience` is set, throws once the reason for waiting has stayed the same for that long.
   func settled(
     patience: Duration? = nil, lack: (ClusterReport) -> String? = { _ in nil }
   ) async throws(CommandError) -> ClusterReport {
@@ -102,7 +103,7 @@ struct SettlingWait: Sendable {
         error.advice = "\(details)correct that, and run the same command again"
         throw error
       }
-      // Figures change all the time; a log gets a line only for what is new.
+      // Numbers change constantly, so print a line only if the rest of the text has changed.
       let kind = (reason ?? told).filter { !$0.isNumber }
       if let reason, kind != told { Process.writeError("kvctl: waiting: \(reason)\n") }
       told = kind

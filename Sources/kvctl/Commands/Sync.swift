@@ -69,17 +69,17 @@ struct Sync: ParsableCommand {
   }
 }
 
-/// What `sync`, `put -r` and `get -r` have in common.
+/// The transfer between a directory and a prefix that `sync`, `put -r` and `get -r` share.
 struct TreeCommand: Sendable {
   var deletes = false
-  /// Whether an empty prefix is meant, whatever there is.
+  /// Whether `--all` has confirmed that an empty prefix is intended, regardless of the existing values.
   var coversAll = false
   var isDryRun = false
-  /// Whether values that are there already stay as they are.
+  /// Whether existing values are left unchanged.
   var keepsValues = false
-  /// Whether it is a failure if there is no value to fetch.
+  /// Whether the command fails if there is no value to fetch.
   var needsValues = false
-  /// What the values that are stored are said to be.
+  /// The Content-Type for the stored values.
   var contentType: String?
   private let directory: String
   private let prefix: [UInt8]

@@ -37,7 +37,7 @@ struct TokenCommand: ParsableCommand {
         .map { $0 ?? "-" }
       }
       let table = [["NAME", "KEPT IN", "S3", "UNTIL", "LAST USED", "ALLOWS", "MADE BY"]] + rows
-      // Scripts take the rest of a line for the permissions, which may contain blanks.
+      // Omit the last column in a pipe: scripts read the rest of the line as the permissions, which may contain blanks.
       return TableText.text(Terminal.isStandardOutput ? table : table.map { $0.dropLast() })
     }
   }

@@ -1,14 +1,14 @@
 import KVCore
 import KVLinux
 
-/// The file with the hashes of tokens, to which a line can be added.
+/// The tokens file, which has one line with a hash for each access key. This type appends new lines.
 struct TokensFile {
   private static let bytesMax = 1 << 20
 
   let path: String
 
-  /// Makes the file if it is missing and its directory is not for all users: then it belongs to the same user and group, who
-  /// alone may read it. In /etc/kvnode these are root and the nodes' group.
+  /// Creates the file if it is missing and its directory is not readable by all users. The file gets the directory's
+  /// owner and group, and only they may read it. In /etc/kvnode these are root and the nodes' group.
   private func makeForGroup() throws(SystemError) {
     let slash = path.lastIndex(of: "/")
     let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
@@ -17,7 +17,7 @@ struct TokensFile {
     else { return }
     let file: File
     do throws(SystemError) { file = try File(newPrivatePath: path) } catch {
-      // Another token may have been made at the same time.
+      // Another kvctl may have created the file at the same time.
       if try File.status(ofPath: path) != nil { return }
       throw error
     }
@@ -25,7 +25,7 @@ struct TokensFile {
     try file.shareWithGroup()
   }
 
-  /// Adds a line, unless what comes out would be refused by a node. Nothing else adds one meanwhile.
+  /// Appends the access key's line under a lock. Throws if a node would reject the resulting file.
   func add(_ token: Token) throws(CommandError) {
     try CommandError.naming(path) { () throws(SystemError) in try makeForGroup() }
     let file = try CommandError.naming(path) { () throws(SystemError) in

@@ -18,7 +18,7 @@ struct Undo: ParsableCommand {
       longer known is left unchanged, and the command fails.
       """)
 
-  /// How many lines of the plan are shown before the question.
+  /// The number of lines of the plan that are shown before the prompt.
   private static let previewLines = 20
 
   @Argument(help: "A key, or the prefix of all keys that begin with it and a slash.", completion: .keys)
@@ -66,7 +66,7 @@ struct Undo: ParsableCommand {
           .usage, "UNDO: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
       }
       let nodes = try nodeOptions.load()
-      // Before any thread starts.
+      // Signals must be blocked before any thread starts.
       let interruption = dryRun ? nil : Interruption("UNDO")
       let (asks, dryRun, retries, jobs) = (!yes && !dryRun, dryRun, manyOptions.forMany, manyOptions.jobs)
       let showsProgress = !progress.isOff
@@ -97,7 +97,7 @@ struct Undo: ParsableCommand {
     }
   }
 
-  /// The goal and the keys. It says what the user has to know about them.
+  /// Returns the goal and the listing requests for the affected keys, and prints notes about the undo's limits.
   private static func scope(_ prefix: [UInt8], _ time: Moment, _ token: String?, _ rules: PrefixRules)
     throws(CommandError) -> (UndoGoal, [VersionListRequest])
   {
@@ -105,7 +105,8 @@ struct Undo: ParsableCommand {
       throw CommandError(.usage, "--since: \(time) is in the future; the cluster's time is \(rules.now)")
     }
     let folder = TreePrefix.bytes(prefix)
-    // An access key for the folder may not list the key of the same name, which then has no rule either.
+    // An access key for the folder may not list the key of the same name, so that key is included only if a rule covers
+    // it.
     let named = folder == prefix ? [] : rules.parts(of: VersionListRequest(prefix: prefix, isOfOneKey: true))
     let all = named + (folder.count <= Key.bytesMax ? [VersionListRequest(prefix: folder)] : [])
     let kept = all.flatMap(rules.parts)
@@ -130,7 +131,7 @@ struct Undo: ParsableCommand {
     return (.before(writer: VersionWriter(tokenName: token).description, since: time), kept)
   }
 
-  /// False if there is nothing to change. Throws if the user says no.
+  /// Asks the user to confirm the plan. Returns false if there is nothing to change, and throws if the user declines.
   private static func confirm(_ counts: ManyReport.Counts) throws(CommandError) -> Bool {
     let (restored, deleted) = (counts.outcomes[.restored] ?? 0, counts.outcomes[.deleted] ?? 0)
     guard restored + deleted > 0, counts.obstacle == nil else { return false }

@@ -48,12 +48,13 @@ struct Unfollow: ParsableCommand {
 
   private static func end(_ prefix: [UInt8], _ nodes: Nodes) async throws(CommandError) {
     let (question, name) = (SettingsQuestion(nodes), PrintableText.escape(prefix))
-    // A report that cannot be read must not keep a site from taking over.
+    // An unreadable report must not prevent a failover.
     let fresh = try? await PrefixRules.read(nodes, by: .readReport(prefix: prefix))
     let rules = if let fresh { fresh } else { try await PrefixRules.read(nodes) }
     let rule = rules.followed[prefix]
     if let rule, rule.isHolding, let since = rule.since {
-      // From now on the hosts let old versions expire, also those that the follower has held back.
+      // The hosts will now expire old versions, including those that the follower has held back, so extend the keep
+      // rule.
       let age = Int(max(rules.now.milliseconds - since.milliseconds, 0) / 1000)
       let seconds = min((age + (rules.keepSeconds(of: prefix) ?? 0)) / 86_400 * 86_400 + 86_400, Expiry.secondsMax)
       try await question.change(.setRules(prefix: prefix, [.keep(seconds: seconds)]))

@@ -1,17 +1,18 @@
 import KVCore
 import KVLinux
 
-/// Standard input as the value of `kvctl put KEY`, which names no file. An empty one is refused: under cron it is
-/// /dev/null, and a forgotten file name would replace the value by nothing.
+/// Standard input as the value of `kvctl put KEY` without a file. Empty input is refused, because under cron it is
+/// /dev/null, and a forgotten file name would overwrite the value with an empty one.
 struct UnnamedInput {
-  /// As much as a pipe holds.
+  /// The capacity of a pipe.
   private static let firstBytesMax = 64 << 10
 
   /// The key as it was typed.
   let argument: String
   let key: Key
 
-  /// The bytes that had to be read to see that there are some. Of a file none are read, since its size tells.
+  /// Checks that the input is not empty, and returns the bytes that the check had to read. Nothing is read from a
+  /// regular file, whose size is known.
   func firstBytes() throws(CommandError) -> [UInt8] {
     guard !Terminal.isStandardInput else { throw refusal("is a terminal", dash: "to type the value") }
     let bytes = try CommandError.naming("standard input") { () throws(SystemError) -> [UInt8]? in
@@ -31,7 +32,7 @@ struct UnnamedInput {
       .usage, "PUT \(key): standard input \(state): name a file, or write - \(purpose)\(guess.map { "; \($0)" } ?? "")")
   }
 
-  /// What was meant most likely, if the one argument names a file.
+  /// A suggestion for the intended command, if the only argument names a file.
   private var guess: String? {
     guard let status = try? File.status(ofPath: argument), status.isRegular else { return nil }
     return "did you mean: kvctl put \(ShellWord(PutArguments.name(argument))) \(ShellWord(argument))"

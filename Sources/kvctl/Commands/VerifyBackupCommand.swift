@@ -23,7 +23,8 @@ struct VerifyBackupCommand: ParsableCommand {
   func run() throws {
     try ending { () throws(CommandError) in
       let all = try choice.archives(of: host)
-      // A run may lack hosts. If no host has it, each says which it has.
+      // A backup may be missing for some hosts. If no host has it, each host's error lists the backups that it does
+      // have.
       let having = all.filter { _, archive in choice.name.map(archive.complete.contains) ?? true }
       var (errors, listed) = ([CommandError](), Set<String>())
       for (host, archive) in (having.isEmpty ? all : having).sorted(by: { $0.key < $1.key }) {

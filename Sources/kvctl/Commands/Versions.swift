@@ -69,16 +69,17 @@ struct Versions: ParsableCommand {
     try output.write(text.closing)
   }
 
-  /// Empty unless this client may list the access keys.
+  /// Returns the names of the access keys by their `VersionWriter`. The result is empty unless this client may list the
+  /// access keys.
   private static func writers(_ nodes: Nodes) async -> [String: String] {
     let names = (try? await SettingsQuestion(nodes).ask(.listTokens))?.rows.compactMap { $0["name"] } ?? []
     return Dictionary(names.map { (VersionWriter(tokenName: $0).description, $0) }) { first, _ in first }
   }
 }
 
-/// The option of commands that can be about one version of a key.
+/// The option that selects one version of a key.
 struct VersionOption: ParsableArguments {
-  /// The name under which `Invocation` passes the option on.
+  /// The alternative name to which `Invocation` rewrites `--version`.
   static let otherName = "version-id"
 
   @Option(
@@ -97,7 +98,7 @@ struct VersionOption: ParsableArguments {
 }
 
 extension HTTPRequestHead {
-  /// A GET or HEAD of a version, or without a name of the key's value.
+  /// Returns a GET or HEAD request for a version, or for the key's current value if `version` is nil.
   static func reading(_ operation: Operation, _ key: Key, _ version: VersionName?) -> HTTPRequestHead {
     version.map { VersionRequest.read(ValueRequest(operation, key), $0).head }
       ?? HTTPRequestHead(method: operation == .head ? "HEAD" : "GET", target: HTTPTarget(key: key.bytes))
@@ -105,7 +106,8 @@ extension HTTPRequestHead {
 }
 
 extension NodeConnection {
-  /// Asks for a value or a version. An earlier release ignores the query, and its answer must not pass for that version.
+  /// Requests a value or one of its versions. An earlier release ignores the query, so this throws unless a successful
+  /// response names the requested version.
   func ask(_ head: HTTPRequestHead, about version: VersionName?) async throws(CommandError) -> HTTPResponseHead {
     let answer = try await ask(head)
     if case .number(let number)? = version, (200...299).contains(answer.status),

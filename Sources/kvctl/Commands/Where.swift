@@ -52,11 +52,11 @@ struct Where: ParsableCommand {
     }
   }
 
-  /// Where the copies lie.
+  /// The locations of a key's copies on disk.
   private struct Files {
     /// The path on the first owner.
     let first: String
-    /// Each with what its host says of it, if that answers.
+    /// The disk of each copy, with its status if its host responds.
     let disks: [(name: String, status: DiskStatus?)]
 
     init(_ file: String, of owner: KeyOwner, _ nodes: Nodes) async {
@@ -72,11 +72,11 @@ struct Where: ParsableCommand {
     }
   }
 
-  /// What a node says of a value of the key that it does not answer for.
+  /// The result of asking one node whether it has a stranded value of the key.
   private struct Place: Sendable {
     let endpoint: Endpoint
     var isThere = false
-    /// Why that is not known.
+    /// The reason why the node could not be checked, if any.
     var unknownBecause: String?
   }
 

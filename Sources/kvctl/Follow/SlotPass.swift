@@ -1,14 +1,15 @@
 import KVCore
 import KVFollow
 
-/// One pass between two kvnode clusters. Its cost grows with the number of changes.
+/// A pass that compares the slot digests of two kvnode clusters. Its cost grows with the number of changes, not with
+/// the number of keys.
 struct SlotPass: Sendable {
   let work: KeyWork
   let notes: SlotNotes
   /// Called with each group whose notes may have changed.
   let save: @Sendable (Int) -> Void
 
-  /// `source` has the digests of all its groups.
+  /// Visits the groups that need attention. `source` is the source's response with the digests of all groups.
   func run(source: SlotsAnswer, _ connections: ConnectionCache) async throws(CommandError) {
     let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.order.prefix))
     let groups = notes.groups(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
@@ -27,7 +28,7 @@ struct SlotPass: Sendable {
         await work.take(key, listed: listed, sites)
       }
     } catch {
-      // No other group would fare better with a store that is away.
+      // If a store is unreachable, all other groups would fail too.
       if error.status == .unreachable { work.report.end(with: error) } else { work.report.fail(error, isTold: false) }
     }
     save(group)

@@ -1,6 +1,6 @@
 import KVCore
 
-/// Where another S3 store is reached: `https://minio:9000`.
+/// The address of the source S3 store, such as `https://minio:9000`.
 struct SourceAddress: Sendable, CustomStringConvertible {
   let address: PeerAddress
   let isEncrypted: Bool
@@ -14,7 +14,7 @@ struct SourceAddress: Sendable, CustomStringConvertible {
     self.isEncrypted = isEncrypted
   }
 
-  /// The Host field. Proxies drop a usual port, which would break the signature.
+  /// The value of the Host field. A default port is omitted, because proxies drop it, which would break the signature.
   var authority: String {
     let text = address.description
     return address.port == (isEncrypted ? 443 : 80) ? String(text.dropLast(":\(address.port)".count)) : text

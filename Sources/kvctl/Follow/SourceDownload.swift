@@ -5,19 +5,21 @@ import KVLinux
 import KVS3
 import KVWire
 
-/// One version as it comes from the source. After a break it goes on at the next byte. It belongs to one task.
+/// The download of one version from the source, which resumes at the next byte after an interruption. An instance must
+/// be used by only one task.
 final class SourceDownload {
+  /// Selects what is downloaded.
   enum Wanted {
     /// The listed version with its bytes, or only its headers.
     case listed, headers
-    /// What its key has now. A key without versions may be replaced faster than it can be listed and read.
+    /// The key's current value. A key without versions may be replaced faster than it can be listed and read.
     case latest
   }
 
   private static let pieceBytes = 256 << 10
 
   private(set) var version: SourceVersion
-  /// Those of the first answer.
+  /// The header fields of the first response.
   private(set) var fields = HTTPFields()
   private(set) var offset = 0
   private let source: SourceStore
@@ -25,7 +27,7 @@ final class SourceDownload {
   private var transfer: (connection: NodeConnection, body: BodyReader)?
   private let wanted: Wanted
 
-  /// Nil if the source no longer has that version.
+  /// Starts the download. Returns nil if the source no longer has the version.
   init?(_ version: SourceVersion, _ source: SourceStore, _ connections: ConnectionCache, _ wanted: Wanted = .listed)
     async throws(CommandError)
   {
@@ -41,7 +43,7 @@ final class SourceDownload {
 
   private var byteCount: Int { version.fingerprint.byteCount }
 
-  /// The next bytes, of which there must be some.
+  /// Returns the next piece. The download must not be complete yet.
   func next() async throws(CommandError) -> [UInt8] {
     try await source.retrying { () async throws(CommandError) in
       if transfer == nil, try await open() == nil {
@@ -75,7 +77,7 @@ final class SourceDownload {
       return nil
     }
     if takesAny, let latest = version.replaced(by: answer.fields) { version = latest }
-    // Not all stores heed If-Match.
+    // Not all stores honour If-Match.
     guard SourcePage.entityTag(in: answer.fields["ETag"]) == version.fingerprint.entityTag else { return nil }
     let start = offset == 0 ? 0 : answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound
     guard start == offset, answer.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }) == byteCount - offset
@@ -90,20 +92,20 @@ final class SourceDownload {
     return answer.fields
   }
 
-  /// Whether the store has encrypted it so that its ETag need not come from its bytes.
+  /// Whether the source has encrypted the object in a way that may make its ETag unrelated to its bytes.
   var hasOpaqueTag: Bool {
     let isMultipart = version.fingerprint.entityTag?.contains("-") == true
     return fields["x-amz-server-side-encryption"].map { $0 != "AES256" || isMultipart } ?? false
   }
 
   func lock() throws(CommandError) -> VersionLock {
-    // A retention that is over is kept too.
+    // A time before 1970 is passed so that an expired retention is copied too.
     do throws(S3Error) { return try VersionLock(s3: fields, now: HTTPDate(secondsSince1970: -1)) } catch {
       throw source.unreadable(PrintableText.sanitize(error.message.utf8), version.subject)
     }
   }
 
-  /// Nil if the version is gone.
+  /// Fetches the version's tags. Returns nil if the version no longer exists.
   func tags() async throws(CommandError) -> S3Tags? {
     guard fields["x-amz-tagging-count"] ?? "0" != "0" else { return try? S3Tags() }
     let reply = try await source.ask("GET", version.target(["tagging": []]), connections, subject: version.subject)
@@ -119,7 +121,8 @@ final class SourceDownload {
     }
   }
 
-  /// The sizes of the parts that it was uploaded in; none if it was not, or the store does not say.
+  /// Returns the sizes of the parts in which the object was uploaded. The result is empty if it is not a multipart
+  /// object or the source does not report the sizes.
   func partSizes() async throws(CommandError) -> [Int] {
     guard let count = version.fingerprint.entityTag.flatMap(PartsDigest.partCount) else { return [] }
     var (sizes, rest) = ([Int](), byteCount)
@@ -139,7 +142,8 @@ final class SourceDownload {
 }
 
 extension SourceVersion {
-  /// The value that an answer has in its place; nil if it has this one.
+  /// Returns the value described by a response's fields if it has replaced this version, or nil if the response is
+  /// about this version.
   fileprivate func replaced(by fields: HTTPFields) -> SourceVersion? {
     guard let tag = SourcePage.entityTag(in: fields["ETag"]), tag != fingerprint.entityTag,
       let time = fields["Last-Modified"].flatMap({ HTTPDate.parse($0, now: .now) })?.millisecondsSince1970,
@@ -147,7 +151,7 @@ extension SourceVersion {
     else { return nil }
     var latest = SourceVersion(
       key: key, id: nil, Fingerprint(storedAtMilliseconds: time, byteCount: byteCount, entityTag: tag), isCurrent: true)
-    // Nothing has checked its time.
+    // The new value's time has not been validated.
     latest.isMisdated = true
     return latest
   }

@@ -3,7 +3,7 @@ import KVFollow
 import KVHTTP
 import KVLinux
 
-/// A walk through the source's objects or versions. It belongs to one task.
+/// Iterates, page by page, over the source's objects or versions. An instance must be used by only one task.
 final class SourceListing {
   private static let emptyPagesMax = 100_000
 
@@ -12,14 +12,15 @@ final class SourceListing {
   private let connections: ConnectionCache
   private var previous: [SourceVersion] = []
   private var emptyCount = 0
-  /// The request for the last page whose number is a power of two. A listing that goes in circles comes back to one.
+  /// The request for the last page whose number is a power of two. A listing that loops eventually repeats such a
+  /// request.
   private var milestone: (request: SourceListRequest?, pageCount: Int) = (nil, 0)
 
   init(_ request: SourceListRequest, _ source: SourceStore, _ connections: ConnectionCache) {
     (self.request, self.source, self.connections) = (request, source, connections)
   }
 
-  /// The entries of the next page, which may be none; nil after the last page.
+  /// Returns the entries of the next page, which may be empty, or nil after the last page.
   func next() async throws(CommandError) -> [SourceVersion]? {
     guard let request else { return nil }
     let subject = "LIST \(request.bucket)/\(PrintableText.escape(request.prefix))"
@@ -29,7 +30,7 @@ final class SourceListing {
     do { page = try SourcePage(try XMLDocument.parse(reply.text), answering: request) } catch {
       throw source.unreadable("\(error)", subject)
     }
-    // A page that begins amid a key's versions may repeat some.
+    // A page that starts in the middle of a key's versions may repeat some of them.
     let known = Set(previous.reversed().prefix { $0.key == previous.last?.key }.map(\.id))
     let fresh = page.versions.filter { $0.key != previous.last?.key || !known.contains($0.id) }
     emptyCount = fresh.isEmpty ? emptyCount + 1 : 0

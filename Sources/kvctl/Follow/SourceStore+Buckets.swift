@@ -3,7 +3,7 @@ import KVFollow
 import KVHTTP
 import KVS3
 
-/// What the source says of its buckets.
+/// Requests for the source's buckets and their settings.
 extension SourceStore {
   private static let bucketPagesMax = 1000
 
@@ -23,8 +23,8 @@ extension SourceStore {
     throw unreadable("the list does not end", "BUCKETS")
   }
 
-  /// A setting of a bucket or an object; nil if there is none, or the store has no such thing. If the access key may not read it and the
-  /// user does without, that is noted among the losses.
+  /// Fetches a setting of a bucket or an object. Returns nil if the setting is absent or unsupported. If the access key
+  /// may not read the setting and `skipsDenied` is set, the setting is recorded in `losses` and the result is nil.
   func setting(
     _ target: HTTPTarget, _ words: String, of subject: String, losses: inout BucketSettings,
     _ connections: ConnectionCache
@@ -33,7 +33,7 @@ extension SourceStore {
     switch (reply.head.status, reply.code) {
     case (200, _): return reply
     case (_, "NoSuchBucket"): throw failure(reply, subject)
-    // A page of a proxy is no answer of the store. Garage's own have no body.
+    // A 404 with a body but no S3 code comes from a proxy and proves nothing. Garage's own 404s have no body.
     case (404, nil) where reply.text.isEmpty: return nil
     case (204, _), (404, _?), (405, _?), (501, _?), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
       return nil
@@ -65,12 +65,12 @@ extension SourceStore {
     return settings
   }
 
-  /// All of them, and what cannot be kept.
+  /// Fetches all settings of a bucket, and records those that cannot be copied.
   func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
     var settings = try await settings(of: bucket, kinds: BucketSettings.Kind.allCases, connections)
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
     if settings.settings[.policy] != nil { try await checkPolicyHolds(at: path, &settings, subject, connections) }
-    // These are never copied, so an error about them costs only a line of the plan.
+    // These settings are never copied, so an error only omits a line from the plan.
     for name in ["encryption", "replication", "notification", "website", "acl"] {
       let reply = try? await ask("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
       if reply?.head.status == 200, let document = reply?.document { settings.noteOther(name, document) }
@@ -78,7 +78,8 @@ extension SourceStore {
     return settings
   }
 
-  /// A bucket that is private there must not become public here.
+  /// Drops the bucket policy if a PublicAccessBlock may override it. A bucket that is private at the source must not
+  /// become public here.
   private func checkPolicyHolds(
     at path: [UInt8], _ settings: inout BucketSettings, _ subject: String, _ connections: ConnectionCache
   )
@@ -90,7 +91,8 @@ extension SourceStore {
     settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 
-  /// Without the permission, a store sends an object as if it had no tags and no lock.
+  /// Checks that the access key may read an object's tags and locks. Without that permission, a store sends the object
+  /// as if it had neither.
   func checkMayReadDetails(of version: SourceVersion, _ settings: inout BucketSettings, _ connections: ConnectionCache)
     async throws(CommandError)
   {

@@ -4,9 +4,9 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// The S3 store that is followed. It is only sent GET and HEAD.
+/// A client for the S3 store that is imported or followed. The client sends only GET and HEAD requests.
 struct SourceStore: Sendable {
-  /// An answer that has been read to its end.
+  /// A response that has been read completely.
   struct Reply {
     let head: HTTPResponseHead
     let text: [UInt8]
@@ -16,24 +16,24 @@ struct SourceStore: Sendable {
       (self.head, self.text, document) = (head, text, try? XMLDocument.parse(text))
     }
 
-    /// S3's name for its error.
+    /// The S3 error code, if any.
     var code: String? { document?["Code"]?.word }
   }
 
-  /// What a store answers if it throttles, restarts, or stands behind a proxy that cannot reach it.
+  /// The statuses of temporary failures: the store is throttling, is restarting, or cannot be reached by its proxy.
   private static let passingStatuses = [408, 429, 500, 502, 503, 504]
   private static let hashes = S3Hashes(
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
 
   let address: SourceAddress
   let endpoint: Endpoint
-  /// Nil for a public bucket.
+  /// The source's access key, or nil for a public bucket.
   var credentials: S3Credentials?
   var retries: Retries
-  /// Whether the user does without what the access key may not read.
+  /// Whether anything that the access key may not read is skipped instead of causing an error.
   var skipsDenied = false
 
-  /// Asks, and again while the store cannot answer.
+  /// Sends a request and reads the whole response, retrying while the store is unavailable.
   func ask(_ method: String = "GET", _ target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError) -> Reply
   {
@@ -43,7 +43,8 @@ struct SourceStore: Sendable {
     }
   }
 
-  /// Nil if the store tells no digests: it is no kvnode or an earlier one, or the access key lacks `status`.
+  /// Fetches slot digests or listings. Returns nil if the source provides none, because it is not kvnode, runs an
+  /// earlier release, or the access key lacks the `status` permission.
   func slots(_ request: SlotsRequest, of listing: SourceListRequest, _ connections: ConnectionCache)
     async throws(CommandError) -> SlotsAnswer?
   {
@@ -71,7 +72,7 @@ struct SourceStore: Sendable {
     }
   }
 
-  /// Sends a request once, and reads the head of its answer.
+  /// Sends a request without retries, and reads the response head.
   func begin(
     _ method: String, _ target: HTTPTarget, _ fields: HTTPFields, _ connections: ConnectionCache, subject: String
   )
@@ -80,12 +81,13 @@ struct SourceStore: Sendable {
     var head = HTTPRequestHead(method: method, target: target, fields: ["Host": address.authority])
     head.fields.append(contentsOf: fields)
     credentials?.sign(&head, at: .now, Self.hashes)
-    // Proxies change this one, so it is not signed.
+    // Proxies change this field, so it is added after signing.
     head.fields.append("Accept-Encoding", "identity")
     return try await connections.ask([endpoint], subject: subject, head)
   }
 
-  /// Reads the rest of an answer that is no object. Throws if asking again may help.
+  /// Reads the body of a response that does not carry an object. Throws a retryable error if the status indicates a
+  /// temporary failure.
   func finish(
     _ head: HTTPResponseHead, to method: String, over connection: NodeConnection, _ connections: ConnectionCache
   )
@@ -98,7 +100,7 @@ struct SourceStore: Sendable {
     throw CommandError(.unreachable, failure(reply, connection.subject).message)
   }
 
-  /// What is told of an answer that was not expected.
+  /// Returns the error that is reported for an unexpected response.
   func failure(_ reply: Reply, _ subject: String) -> CommandError {
     let words = [reply.code, reply.document?["Message"]?.word, reply.document?["Endpoint"]?.word].compactMap(\.self)
       .joined(separator: ": ")
@@ -115,8 +117,8 @@ struct SourceStore: Sendable {
     CommandError(.failure, "\(subject): the answer of \(address) cannot be used: \(reason)")
   }
 
-  /// The first request. It is not retried if the store cannot be reached, which is most likely a wrong address. If the store refuses the
-  /// region and names another, later requests are signed for that.
+  /// Sends the first request to the source. A connection failure is not retried, because the address is most likely
+  /// wrong. If the store rejects the region and names another, later requests are signed for that region.
   mutating func greet(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError)
   {

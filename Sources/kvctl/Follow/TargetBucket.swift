@@ -3,7 +3,7 @@ import KVFollow
 import KVHTTP
 import KVLinux
 
-/// The bucket that an import fills in this cluster: its settings and its rules.
+/// The bucket in this cluster that an import fills, with operations on its settings and rules.
 struct TargetBucket: Sendable {
   let order: ImportOrder
 
@@ -30,7 +30,8 @@ struct TargetBucket: Sendable {
     return settings
   }
 
-  /// Fails if another follower is at work there. A second site may take the place of an import, and get another address.
+  /// Reads the cluster's rules, and throws if another import or follower overlaps the prefix. A follower may replace an
+  /// import of the same prefix, and may change its source address.
   func rules() async throws(CommandError) -> PrefixRules {
     let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(order.nodes) }
     for (prefix, rule) in rules.followed where prefix.overlaps(prefix: order.prefix) {
@@ -66,7 +67,7 @@ struct TargetBucket: Sendable {
     for kind in kinds { _ = try await ask("PUT", [kind.rawValue: []], source.settings[kind]?.document ?? []) }
   }
 
-  /// From now on only the follower writes below the prefix.
+  /// Sets the rule that lets only the follower or the import write below the prefix.
   func beginFollowing() async throws(CommandError) {
     let rule = Following(source: order.source.address.description)
     let effects: [PrefixRule.Effect]? = order.policy.map { [.keep(seconds: $0.keepSeconds), .following(rule.forGood)] }

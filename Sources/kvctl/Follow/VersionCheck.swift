@@ -4,14 +4,15 @@ import KVHTTP
 import KVLinux
 import KVS3
 
-/// Compares what no listing shows of a version: its bytes, metadata, tags and lock. Tags and locks can change at the source without a new
-/// version, so they are brought here. A lock is only extended.
+/// Compares the properties of a version that listings do not show: its bytes, metadata, tags and lock. Tags and locks
+/// can change at the source without a new version, so such changes are copied. A lock is only ever extended.
 struct VersionCheck {
   let source: SourceVersion
   let target: TargetVersion
   let sites: ClusterSites
 
-  /// Fails if the bytes or the metadata differ.
+  /// Reads the version from the source again and copies changed tags and locks. Throws if the bytes or the metadata
+  /// differ.
   func verify() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.order.source, sites.connections),
       case let checksum = try await checksum(of: download), let hasMetadata = try await amend(like: download)
@@ -22,8 +23,9 @@ struct VersionCheck {
       .checksumMismatch, "\(source.subject): its \(what) here and at the source differ; find out which are right")
   }
 
-  /// Reads no bytes, unless the source has stored the same ones with other metadata within a second. A version that either store has
-  /// lost meanwhile has changed a digest, and is looked at again.
+  /// Copies changed tags and locks. The bytes are read only if the source has stored the same bytes with different
+  /// metadata within one second. If either store has lost the version meanwhile, a digest has changed and the key will
+  /// be checked again.
   func amend() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.order.source, sites.connections, .headers),
       try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = Expectation(target)
@@ -31,7 +33,8 @@ struct VersionCheck {
     _ = try await sites.copy(source, over: present)
   }
 
-  /// Returns whether the metadata are the same; only then is anything changed. Nil if either version is gone.
+  /// Returns whether the metadata match, and copies changed tags and locks only if they do. Returns nil if either
+  /// version no longer exists.
   private func amend(like download: SourceDownload) async throws(CommandError) -> Bool? {
     let key = try ClusterSites.key(source.key)
     guard let tags = try await download.tags(), let head = try await sites.head(of: key, target.name),
@@ -40,7 +43,7 @@ struct VersionCheck {
     guard (try? ValueFields(S3Answer.kept(of: download.fields))).map(Self.metadata) == Self.metadata(kept) else {
       return false
     }
-    // Tags that the access key may not read look like none.
+    // Tags that the access key may not read are indistinguishable from no tags.
     let hasOtherTags = S3Properties(kept).tags != tags.tags && !(tags.tags.isEmpty && sites.order.source.skipsDenied)
     let documents = lockChanges(from: VersionRecord(head)?.lock ?? VersionLock(), to: try download.lock(), of: key)
     for (name, document) in documents + (hasOtherTags ? [("tagging", tags.document)] : []) {
@@ -50,7 +53,7 @@ struct VersionCheck {
     return true
   }
 
-  /// The documents that make a lock as strict as the source's, with their names in queries.
+  /// Returns the S3 documents that make a lock as strict as the source's, each with the name of its query parameter.
   private func lockChanges(from present: VersionLock, to wanted: VersionLock, of key: Key) -> [(String, [UInt8])] {
     if present.hasLegalHold, !wanted.hasLegalHold {
       sites.report.tell("\(key): its legal hold stays, although the source shows none")
@@ -82,7 +85,7 @@ struct VersionCheck {
     var query = [name: [UInt8]()]
     if source.id != nil { query["versionId"] = Array(target.name.description.utf8) }
     var fields = HTTPFields.ofFollower
-    // Without it, governance cannot become compliance.
+    // Without this field, a governance retention cannot be changed to compliance.
     if name == S3LockPart.retention.rawValue { fields.append("x-amz-bypass-governance-retention", "true") }
     _ = try await BucketQuestion(nodes: sites.order.nodes).ask(
       "PUT", HTTPTarget(s3: key.bytes, query), fields, document, subject: "PUT \(key)")

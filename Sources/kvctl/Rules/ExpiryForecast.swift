@@ -4,14 +4,16 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// How many of the values that `kvctl adopt` stores would expire. They keep their old times, so some may go at once.
+/// Counts how many of the values imported by `kvctl adopt` would expire. The values keep their old times, so some may
+/// expire immediately.
 struct ExpiryForecast {
   private let rules: [PrefixRule]
   private let now = HTTPDate.now
   private var coveredCount = 0
   private var overdueCount = 0
 
-  /// By the host's copy of the rules; nil if no key with that prefix can expire. If the copy cannot be read, the node reports that.
+  /// Reads the host's copy of the rules. Returns nil if no key with the prefix can expire, or if the copy is
+  /// unreadable, which the node reports itself.
   init?(dataDirectory path: String, prefix: [UInt8]) {
     guard let file = try? SettingsCopyFile(in: Directory(path: path)) else { return nil }
     rules = file.version.settings.rules.filter { $0.overlaps(prefix) }
@@ -19,7 +21,7 @@ struct ExpiryForecast {
   }
 
   mutating func add(_ key: [UInt8], byteCount: Int, storedAtNanoseconds: Int64) {
-    // A version has the time at which it is made.
+    // A version gets the time of its creation, not the file's time.
     let storedAt = VersionPolicy(of: key, rules).isOff ? HTTPDate(nanosecondsSince1970: storedAtNanoseconds) : now
     let expiries = rules.filter { key.starts(with: $0.prefix) }.compactMap(\.expiry).filter(\.tags.isEmpty)
     guard let end = expiries.compactMap({ $0.end(ofBytes: byteCount, storedAt: storedAt) }).min() else { return }

@@ -2,9 +2,10 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// What a prefix covers now, in words. A key that may set rules need not be allowed to list, so nothing here fails.
+/// Describes to the user which values and buckets a prefix currently covers. An access key that may set rules need not
+/// be allowed to list, so a failure is never thrown.
 struct PrefixReach: Sendable {
-  /// A change that closes access must not wait for a long listing.
+  /// The most values that are counted. A change that restricts access must not wait for a long listing.
   private static let countedMax = 100_000
   private static let namedMax = 10
 
@@ -31,7 +32,7 @@ struct PrefixReach: Sendable {
     }
   }
 
-  /// The buckets and top folders whose names begin with the prefix, and are longer.
+  /// Returns the buckets and top-level folders whose names start with the prefix but are longer.
   private func otherBuckets() async throws(CommandError) -> [String] {
     guard !prefix.contains(HTTPByte.slash) else { return [] }
     var request = ListRequest(prefix: prefix)
@@ -42,7 +43,7 @@ struct PrefixReach: Sendable {
     return folders.subtracting([prefix + [HTTPByte.slash]]).map { PrintableText.escape($0) }.sorted()
   }
 
-  /// Only S3 shows a bucket that is empty.
+  /// Lists the buckets through S3, because a key listing does not show empty buckets.
   private func buckets() async -> [[UInt8]] {
     ((try? await BucketQuestion(nodes: nodes).list(prefix: prefix)) ?? []).map { Array("\($0.name)/".utf8) }
   }

@@ -23,7 +23,8 @@ struct SizeForecast {
 }
 
 extension UndoWork.Order {
-  /// Why the copies that an undo stores would not fit; nil if they do. Deletions alone are never refused.
+  /// Describes the quota that the undo's restored copies would exceed, or returns nil if they fit. Deletions alone are
+  /// never refused.
   func shortage() async throws(CommandError) -> String? {
     let uses = rules.sizes.filter { use in requests.contains { $0.prefix.overlaps(prefix: use.size.prefix) } }
     guard !uses.isEmpty else { return nil }

@@ -2,13 +2,14 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Warnings about arguments that are valid, and probably not what was meant. Scripts rely on their meanings, so none is corrected.
+/// Warnings about arguments that are valid but probably mistakes. The arguments are never corrected, because scripts
+/// rely on their meanings.
 enum Slips {
   static func warn(_ warnings: [String?]) {
     for case let warning? in warnings { Process.writeError("kvctl: warning: \(warning)\n") }
   }
 
-  /// About a prefix that was written like a path, a pattern, a URL or a bucket's name.
+  /// Returns a warning if a prefix is written like a path, a pattern, a URL or a bucket name.
   static func of(prefix: [UInt8]) -> String? {
     let (likely, shown) = (likelyForm(of: prefix), PrintableText.escape(prefix))
     guard likely != prefix else { return nil }
@@ -31,7 +32,7 @@ enum Slips {
     return Array(names.joined(separator: [HTTPByte.slash])) + (isFolder && !names.isEmpty ? [HTTPByte.slash] : [])
   }
 
-  /// About a time span that ends without a unit, or in the `m` that could stand for months.
+  /// Returns a warning if a time span ends without a unit, or in `m`, which could be mistaken for months.
   static func of(span text: String?, option: String) -> String? {
     guard let text, let seconds = try? Expiry.seconds(in: text) else { return nil }
     let span = text.filter { !$0.isWhitespace }
@@ -42,7 +43,8 @@ enum Slips {
     return "\(meaning); for months write \(count * 30)d, and for minutes \(count)min"
   }
 
-  /// About options of which only the last counts. `meaning` parses a command line: the library does not say which options are lists.
+  /// Returns warnings about repeated options of which only the last takes effect. `meaning` parses a command line,
+  /// which is needed because ArgumentParser does not reveal which options are lists.
   static func ofRepeats(in arguments: [String], meaning: ([String]) -> String?) -> [String] {
     let words = arguments.prefix { $0 != "--" }
     var uses: [Substring: [Range<Int>]] = [:]

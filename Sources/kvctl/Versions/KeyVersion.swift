@@ -6,39 +6,40 @@ struct KeyVersion: Equatable, Sendable {
   var key: Key
   var name: VersionName
   var time: Moment
-  /// Of an old version: the time of the version that replaced it.
+  /// For an old version, the time of the version that replaced it.
   var replacedAt: Moment?
   var byteCount = 0
   var entityTag: EntityTag?
-  /// The ETag for clients of S3, if that is another.
+  /// The ETag that S3 clients see, if it differs from `entityTag`.
   var s3Tag: String?
   var contentType: String?
-  /// The `VersionWriter` of its access key.
+  /// The `VersionWriter` of the access key that wrote the version.
   var writer: String?
   var isCurrent = false
-  /// Whether it stands for a deletion.
+  /// Whether the version is a delete marker.
   var isMarker = false
-  /// Whether the key had no value before it.
+  /// Whether the key had no value before this version.
   var isCreation = false
   var isDamaged = false
   var isUndecided = false
   var hasLegalHold = false
-  /// The mode and the end of its retention.
+  /// The retention mode. `lockedUntil` is the end of the retention.
   var lock: String?
   var lockedUntil: Moment?
 
-  /// Whether it takes room beside the key's value.
+  /// Whether this is an old version with a value, which uses space in addition to the key's current value.
   var isOldValue: Bool { !isCurrent && !isMarker }
 
   var isOfFollower: Bool { writer.flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }?.isFollower == true }
 
-  /// Whether nothing is missing between the two. At a second site a version replaces its predecessor some time after it was stored.
+  /// Returns whether this version directly succeeds `older`, with no version missing between them. At a second site, a
+  /// version replaces its predecessor some time after it was stored at the source.
   func follows(_ older: KeyVersion) -> Bool {
     guard isOfFollower, let end = older.replacedAt else { return time == older.replacedAt }
     return time.milliseconds <= end.milliseconds + VersionRecord.leadMillisecondsMax
   }
 
-  /// Whether a listing shows no difference between the two values.
+  /// Returns whether both values have the same entity tag, size and content type.
   func looksLike(_ other: KeyVersion) -> Bool {
     entityTag != nil && (entityTag, byteCount, contentType) == (other.entityTag, other.byteCount, other.contentType)
   }
@@ -77,7 +78,7 @@ extension KeyVersion {
   }
 }
 
-/// A page of the answer to `?versions`.
+/// One page of the response to `?versions`.
 struct KeyVersionPage: Equatable, Sendable {
   private(set) var versions: [KeyVersion] = []
   private(set) var next: VersionPlace?

@@ -2,14 +2,14 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A point in time, as exact as the times of versions are.
+/// A point in time with millisecond precision, which is the precision of version times.
 struct Moment: Comparable, Sendable, CustomStringConvertible {
-  /// Since 1970.
+  /// Milliseconds since the start of 1970, UTC.
   let milliseconds: Int64
 
   init(milliseconds: Int64) { self.milliseconds = min(max(milliseconds, 0), HTTPDate.millisecondsMax) }
 
-  /// By this machine's clock.
+  /// The current time by this machine's clock.
   static var now: Moment { Moment(milliseconds: Instant.wallMilliseconds) }
 
   /// Reads `2026-01-31T12:00:00.123Z`. The fraction and the seconds may be left out, a blank may stand for the T, and an offset such as
@@ -40,8 +40,8 @@ struct Moment: Comparable, Sendable, CustomStringConvertible {
     return (hours * 3600 + minutes * 60) * (zone[0] == UInt8(ascii: "-") ? -1 : 1)
   }
 
-  /// The cluster's time, from the Date of an answer that came between two readings of this machine's clock. That clock is finer,
-  /// and is used if it agrees.
+  /// Estimates the cluster's time from the Date field of a response that arrived between two readings of this machine's
+  /// clock. The local clock is more precise, so it is used if it agrees with the field.
   init(date: HTTPDate?, askedAt: Moment, answeredAt: Moment) {
     guard let start = date?.millisecondsSince1970,
       answeredAt.milliseconds < start || askedAt.milliseconds >= start + 1000
@@ -59,7 +59,7 @@ struct Moment: Comparable, Sendable, CustomStringConvertible {
   static func < (left: Moment, right: Moment) -> Bool { left.milliseconds < right.milliseconds }
 }
 
-/// The argument of `--since`.
+/// The argument of `--since`: a time span before now, or an absolute time.
 enum PastTime: Equatable, Sendable {
   case ago(seconds: Int)
   case at(Moment)
@@ -84,7 +84,7 @@ enum PastTime: Equatable, Sendable {
 }
 
 extension Expiry {
-  /// A user who writes 7 may mean days.
+  /// Parses a time span whose unit is required, because a user who writes 7 may mean days.
   static func seconds(withUnit text: String) throws(SettingError) -> Int {
     guard text.last?.isLetter == true else {
       throw SettingError(expected: "a time span with its unit, such as 12h or 7d")

@@ -1,11 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// The rules by which keys keep old versions, follow another store or share a size, as far as this client may see them.
+/// The rules by which keys keep old versions, follow another store or share a quota, as far as this client may see
+/// them.
 struct PrefixRules: Equatable, Sendable {
+  /// The state of a prefix that follows another store or is being imported.
   struct Followed: Equatable, Sendable {
     let source: String
-    /// Nil for an import.
+    /// The time at which following began, or nil for an import.
     let since: Moment?
     let completeUpTo: Moment?
     let isHolding: Bool
@@ -17,30 +19,33 @@ struct PrefixRules: Equatable, Sendable {
       )
     }
 
-    /// Nil for an import.
+    /// A description of how far the copy is complete, or nil for an import.
     var progress: String? { since.map { _ in FollowerReport.text(ofComplete: completeUpTo?.milliseconds) } }
   }
 
   /// The time span of each prefix's keep rule.
   var seconds: [[UInt8]: Int] = [:]
-  /// Whether S3's versioning is enabled, for the prefix of each bucket that has ever had it.
+  /// Whether S3 versioning is enabled, for the prefix of each bucket that has ever had versioning.
   var versioning: [[UInt8]: Bool] = [:]
-  /// After how long S3's lifecycle may remove old versions, for each prefix that has such a rule.
+  /// The number of seconds after which an S3 lifecycle rule may remove old versions, for each prefix that has such a
+  /// rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
   var followed: [[UInt8]: Followed] = [:]
   var sizes: [SizeUse] = []
-  /// Whether nothing may expire, as after a restore.
+  /// Whether all expiry is paused, as it is after a restore.
   var isExpiryPaused = false
-  /// The cluster's time when they were read.
+  /// The cluster's time when the rules were read.
   var now: Moment
 
-  /// For how long the keep rules keep what is replaced under a key; nil if none fits.
+  /// Returns how long the keep rules retain a key's replaced values, or nil if no keep rule applies.
   func keepSeconds(of key: [UInt8]) -> Int? { seconds.filter { key.starts(with: $0.key) }.values.max() }
 
-  /// Whether a write of the key keeps the version that it replaces. For a prefix: whether that holds for all keys below it.
+  /// Returns whether a write of the key keeps the replaced version. For a prefix, returns whether that holds for all
+  /// keys below it.
   func keeps(_ key: [UInt8]) -> Bool { keepSeconds(of: key) != nil || isVersioned(key) }
 
-  /// For how long old versions are known to stay; nil if no rule says so, as with S3's versioning without a lifecycle.
+  /// Returns how long old versions are known to be retained, or nil if no rule states a period, as with S3 versioning
+  /// without a lifecycle rule.
   func limitSeconds(of key: [UInt8]) -> Int? {
     guard isVersioned(key) else { return keepSeconds(of: key) }
     return lifecycleSeconds.filter { key.starts(with: $0.key) }.values.min().map { max($0, keepSeconds(of: key) ?? 0) }
@@ -48,7 +53,7 @@ struct PrefixRules: Equatable, Sendable {
 
   private func isVersioned(_ key: [UInt8]) -> Bool { versioning.contains { $0.value && key.starts(with: $0.key) } }
 
-  /// The parts of a listing that can have old versions, in order and without overlap.
+  /// Splits a listing request into the parts that can have old versions, in order and without overlap.
   func parts(of request: VersionListRequest) -> [VersionListRequest] {
     let prefixes = Array(seconds.keys) + versioning.keys
     if prefixes.contains(where: { request.prefix.starts(with: $0) }) { return [request] }
@@ -60,7 +65,7 @@ struct PrefixRules: Equatable, Sendable {
     return outermost.map { VersionListRequest(prefix: $0) }
   }
 
-  /// Whether these rules let an old version go now, unless S3's versioning keeps it.
+  /// Returns whether these rules allow an old version to be removed now. S3 versioning may still keep the version.
   func releases(_ version: KeyVersion) -> Bool {
     guard !version.hasLegalHold, version.lockedUntil ?? now <= now else { return false }
     return version.replacedAt ?? now <= now.earlier(bySeconds: keepSeconds(of: version.key.bytes) ?? 0)

@@ -1,52 +1,57 @@
 import KVCore
 
-/// What a key is to be put back to.
+/// The state to which a key is to be restored.
 enum UndoGoal: Equatable, Sendable {
-  /// What it was at that time.
+  /// The key's state at the given time.
   case state(at: Moment)
-  /// What it was before the newest versions that this writer has stored since that time.
+  /// The key's state before the newest versions that `writer` has stored since the given time.
   case before(writer: String, since: Moment)
-  /// Its newest value, if it has none now.
+  /// The key's newest value, if the key is currently deleted.
   case undeleted
 }
 
-/// What has to be done about one key.
+/// The action that an undo has decided on for one key.
 struct UndoStep: Equatable, Sendable {
+  /// The change to make, or the reason why none is made.
   enum Action: Equatable, Sendable {
-    /// The goal is not about this key.
+    /// The goal does not affect this key.
     case none
-    /// It had no value, and has none.
+    /// The key had no value then, and has none now.
     case staysDeleted
     case restore(KeyVersion)
     case delete
-    /// Another client has written it after the writer, so it stays. `before` is the value that the writer replaced, if it is known.
+    /// Another client has written the key after the writer, so the key is left unchanged. `before` is the value that
+    /// the writer replaced, if known.
     case overwritten(before: KeyVersion?)
     case impossible(Obstacle)
   }
 
+  /// The reason why a key cannot be restored.
   enum Obstacle: Equatable, Sendable {
     /// The version that is needed has expired, was removed, or was never kept.
     case missing
     /// No rule would keep the current version.
     case unkept
-    /// Too few hosts answer to know the history.
+    /// Too few hosts respond to determine the key's versions.
     case undecided
-    /// A clock that was ahead has dated a version, which may be from before the time or after it.
+    /// A version was dated by a clock that was ahead, so it may be from before or after the target time.
     case misdated
   }
 
   let key: Key
-  /// The version on whose condition the key is changed; nil if there is none, not even a marker.
+  /// The version that must still be current when the key is changed, or nil if the key has none, not even a delete
+  /// marker.
   let current: KeyVersion?
   let action: Action
 }
 
-/// The decision about one key, made from its versions, newest first. It holds four of them at most, and does no I/O.
+/// Decides how to undo the changes of one key, given its versions, newest first. The planner holds at most four
+/// versions and does no I/O.
 ///
-/// A history may have gaps. A version is known to have been current only from its `time` until its `replacedAt`, so no version is
-/// restored in the place of a missing one.
+/// A history may have gaps. A version is known to have been current only from its `time` until its `replacedAt`, so no
+/// version is restored in the place of a missing one.
 struct UndoPlanner: Sendable {
-  /// What the key is to have.
+  /// The state that the key should have after the undo.
   private enum Target {
     case version(KeyVersion)
     case noValue
@@ -58,18 +63,20 @@ struct UndoPlanner: Sendable {
   private let goal: UndoGoal
   private let rules: PrefixRules
   private var current: KeyVersion?
-  /// The last of the versions so far that have to be taken back.
+  /// The oldest version seen so far that must be undone.
   private var oldestUndone: KeyVersion?
   private var target: Target?
-  /// Whether the first version that has to be taken back is the current one.
+  /// Whether the newest version that must be undone is the current version.
   private var undoesCurrent = false
   private var isUndecided = false
-  /// A version of a second site whose time means nothing. It has become current when the next older one was replaced.
+  /// A version at a second site whose own time is unreliable. It became current when the next older version was
+  /// replaced.
   private var undated: KeyVersion?
 
   init(_ key: Key, _ goal: UndoGoal, _ rules: PrefixRules) { (self.key, self.goal, self.rules) = (key, goal, rules) }
 
-  /// Takes the next older version. `now` is the cluster's time, if it is later than that of the rules.
+  /// Adds the next older version. `now` is the cluster's time, if that is later than the time at which the rules were
+  /// read.
   mutating func add(_ version: KeyVersion, now: Moment? = nil) {
     if var newer = undated.take() {
       newer.time = version.replacedAt ?? newer.time
@@ -142,8 +149,8 @@ struct UndoPlanner: Sendable {
     }
   }
 
-  /// What the key had at a time before all its versions. A creation proves that it had no value only if a deletion between that
-  /// time and the creation would still be listed.
+  /// Returns the key's state at a time before all its listed versions. A creation proves that the key had no value only
+  /// if a deletion between that time and the creation would still be listed.
   private func start(after time: Moment) -> Target {
     guard let first = oldestUndone, first.isCreation, first.writer != VersionWriter.followerOfMisdated.description
     else { return .unknown }
@@ -163,7 +170,7 @@ struct UndoPlanner: Sendable {
   }
 }
 
-/// The planners of the keys of a listing, one after the other.
+/// Turns a listing of versions into undo steps, by running an `UndoPlanner` for each key in turn.
 struct UndoPlan: Sendable {
   let goal: UndoGoal
   let rules: PrefixRules
@@ -171,7 +178,8 @@ struct UndoPlan: Sendable {
 
   init(_ goal: UndoGoal, _ rules: PrefixRules) { (self.goal, self.rules) = (goal, rules) }
 
-  /// Takes a page, or nil after the last one. Returns the steps of the keys whose histories have ended.
+  /// Adds a page of versions, or nil after the last page. Returns the steps for the keys whose versions are now
+  /// complete.
   mutating func add(_ versions: [KeyVersion]?, now: Moment? = nil) -> [UndoStep] {
     guard let versions else { return planner.take().map { [$0.step] } ?? [] }
     var steps: [UndoStep] = []

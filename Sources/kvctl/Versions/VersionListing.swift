@@ -2,9 +2,10 @@ import KVCore
 import KVDialect
 import KVHTTP
 
-/// A walk through the versions of some keys, by key and then newest first. It belongs to one task.
+/// Iterates over the versions of a set of keys, ordered by key and then newest first. An instance must be used by only
+/// one task.
 final class VersionListing {
-  /// A full page of the longest keys and types, each byte escaped.
+  /// Enough for a full page of the longest keys and content types, with every byte escaped.
   private static let pageBytesMax = 16 << 20
 
   private var requests: ArraySlice<VersionListRequest>
@@ -18,7 +19,7 @@ final class VersionListing {
     self.connections = connections ?? ConnectionCache(nodes)
   }
 
-  /// The versions of the next page, which may be none; nil after the last page.
+  /// Returns the versions of the next page, which may be empty, or nil after the last page.
   func next() async throws(CommandError) -> [KeyVersion]? {
     guard var request = requests.popFirst() else { return nil }
     let page = try await retries.run { () async throws(CommandError) -> KeyVersionPage in
@@ -36,7 +37,7 @@ final class VersionListing {
     return page.versions
   }
 
-  /// How many of the versions from here on count, and their bytes.
+  /// Consumes the rest of the listing, and returns the number and total size of the versions that `counts` accepts.
   func total(where counts: (KeyVersion) -> Bool) async throws(CommandError) -> (count: Int, bytes: Int) {
     var sum = (count: 0, bytes: 0)
     while let versions = try await next() {

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// How `kvctl versions` writes a listing.
+/// Formats the output of `kvctl versions`, as a table or as JSON.
 struct VersionsText: Sendable {
   let isJSON: Bool
   /// Whether keys are percent-encoded.
@@ -31,7 +31,7 @@ struct VersionsText: Sendable {
     return Self.line(["\(version.name)", "\(version.time)", size, Self.state(version), writer, key])
   }
 
-  /// One word, so that scripts can split the line.
+  /// Returns the version's state as a single word without blanks, so that scripts can split the line.
   private static func state(_ version: KeyVersion) -> String {
     var words = [version.isMarker ? "deleted" : version.isCurrent ? "current" : "old"]
     if let lock = version.lock, let until = version.lockedUntil { words.append("\(printable(lock)):\(until)") }
