@@ -1,12 +1,12 @@
 import KVCore
 import KVHTTP
 
-/// How answers of the store look to clients of S3.
+/// Translates the store's responses into the HTTP responses that S3 clients expect.
 package struct S3Answer {
   private static let metadataPrefix = "x-amz-meta-"
 
   private let asked: HTTPRequestHead
-  /// Nil if the head could not be understood.
+  /// The parsed request, or nil if its head could not be parsed.
   private let request: S3Request?
   private let requestID: String
   private let nodeName: String
@@ -15,7 +15,7 @@ package struct S3Answer {
     (self.asked, self.request, self.requestID, self.nodeName) = (asked, request, requestID, nodeName)
   }
 
-  /// How the object was to be read, if it was.
+  /// The read options of a GetObject or HeadObject request; nil for other actions.
   private var reading: S3Reading? {
     switch request?.action {
     case .getObject(let reading), .headObject(let reading): reading
@@ -23,7 +23,8 @@ package struct S3Answer {
     }
   }
 
-  /// The answer in HTTP. Lengths, dates and what is about the connection are added to every answer.
+  /// Converts `response` to an HTTP response. The length, date and connection headers are added later, as for every
+  /// response.
   package func written(_ response: Response, now: HTTPDate) -> Response {
     var (head, text) = parts(response, now: now)
     head.fields.append("x-amz-request-id", requestID)
@@ -33,7 +34,8 @@ package struct S3Answer {
   private func parts(_ response: Response, now: HTTPDate) -> (HTTPResponseHead, [UInt8]) {
     switch response {
     case .value(let value):
-      // Of an empty value, S3 refuses a range with a first byte. Plain HTTP and suffix ranges get the whole, empty value.
+      // For an empty value, S3 refuses a range with a first offset. Plain HTTP and suffix ranges get the whole, empty
+      // value.
       if value.byteCount == 0, case .from? = asked.fields["Range"].flatMap({ ByteRange(parsing: $0) }) {
         return parts(.rangeNotSatisfiable(byteCount: 0), now: now)
       }
@@ -41,7 +43,7 @@ package struct S3Answer {
     case .notModified(let value):
       var fields: HTTPFields = [:]
       appendWhatTellsVersions(value, S3Object(value), now: now, to: &fields)
-      // Caches use these from now on (RFC 9110 section 15.4.5).
+      // Caches update their stored response with these headers (RFC 9110 section 15.4.5).
       var kept: HTTPFields = [:]
       appendKept(value.fields, to: &kept)
       for name in ["Cache-Control", "Expires"] { if let text = kept[name] { fields.append(name, text) } }
@@ -86,7 +88,7 @@ package struct S3Answer {
     return HTTPResponseHead(status: 206, fields: fields)
   }
 
-  /// The checksum of all that is sent: of the whole, or of a part that was asked for.
+  /// Returns the checksum that covers exactly the bytes sent: that of the whole object or of the requested part.
   private func checksum(of value: ValueHead, _ object: S3Object) -> S3Checksum? {
     guard value.range != nil else { return object.checksum }
     if reading?.part != nil, object.properties.partCount == nil { return object.checksum }
@@ -96,7 +98,7 @@ package struct S3Answer {
     return object.parts[number - 1].checksum.map { S3Checksum($0.algorithm, whole.kind, text: $0.text) }
   }
 
-  /// What is kept of an object, unless the request wants something else to be said.
+  /// Appends the object's stored headers, replacing those that the request overrides.
   private func appendKept(_ kept: ValueFields, to fields: inout HTTPFields) {
     var all: HTTPFields = [:]
     kept.append(to: &all)
@@ -119,10 +121,10 @@ package struct S3Answer {
     fields.append(version: value.versionRecord)
   }
 
-  /// What a request says of the object that it stores, under the names by which the store keeps it.
+  /// Returns the request headers that are stored with the object, under the names that the store uses.
   package static func kept(of head: HTTPRequestHead) -> HTTPFields { kept(of: head.fields) }
 
-  /// The same of any head, such as another store's answer.
+  /// Returns the headers to store with an object, taken from any message, such as another store's response.
   package static func kept(of fields: HTTPFields) -> HTTPFields {
     var kept: HTTPFields = [:]
     for name in ["Content-Type"] + ValueFields.names where name != ValueFields.s3Name && name != "Content-Encoding" {
@@ -137,7 +139,7 @@ package struct S3Answer {
 }
 
 extension S3Error {
-  /// What went wrong in the store, under S3's name for it.
+  /// Converts a failure of the store to the corresponding S3 error.
   package init(_ failure: Failure) {
     var details: [Detail: String] = [:]
     for name in Detail.allCases { details[name] = failure.s3Details[name.rawValue] }
@@ -168,7 +170,7 @@ extension S3Error.Code {
 }
 
 extension Failure {
-  /// An error of S3 as the parts of the node that know no S3 pass it on.
+  /// Wraps an S3 error so that it can pass through the parts of the node that do not know S3.
   package init(_ error: S3Error) {
     self.init(
       Kind(rawValue: error.status) ?? (error.status < 500 ? .badRequest : .storeFailed), error.message,

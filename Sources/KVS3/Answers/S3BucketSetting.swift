@@ -1,14 +1,15 @@
 import KVCore
 
-/// What S3 keeps of a bucket beside its objects, under its names in queries. Lifecycle, CORS, policy, versioning and
-/// Object Lock are rules (`S3BucketRules`). Of most others all buckets have what new ones have in S3; clients ask in
-/// passing, and go on.
+/// A bucket subresource, named as in the query string. Lifecycle, CORS, policy, versioning and Object Lock are stored
+/// as rules (`S3BucketRules`). Most others always have S3's default value, and exist because clients query them
+/// routinely.
 package enum S3BucketSetting: String, CaseIterable, Sendable {
   case location, versioning, logging, notification, requestPayment, accelerate
   case policyStatus, policy, lifecycle, cors, encryption, objectLock = "object-lock", website, replication
   case ownershipControls, publicAccessBlock
 
-  /// The document of a new bucket, or an error if S3 has one for what is not set. `region` is where buckets are.
+  /// Returns the default document for a bucket in `region`, or throws the error that S3 reports when the setting is
+  /// absent.
   package func document(region: String) throws(S3Error) -> [UInt8] {
     switch self {
     case .location: locationDocument(region)
@@ -30,7 +31,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     }
   }
 
-  /// Whether a document asks for what holds for every bucket.
+  /// Returns whether `wanted` requests only the fixed configuration that every bucket already has.
   package func isInForce(_ wanted: XMLElement) -> Bool {
     func says(_ root: String, _ allowed: [String: [String]] = [:]) -> Bool {
       wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.word) ?? false }
@@ -50,7 +51,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     }
   }
 
-  /// The region that was there before all others has no name here.
+  /// Returns the location document. S3 reports its original region, us-east-1, as an empty string.
   private func locationDocument(_ region: String) -> [UInt8] {
     let first = "us-east-1"
     return XMLWriter.document("LocationConstraint", text: region == first ? "" : region)

@@ -1,28 +1,28 @@
 import KVCore
 
-/// What a client of S3 is told where it does not get what it asked for.
+/// An error response for an S3 client.
 package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
   package let code: Code
-  /// One line for people.
+  /// A one-line, human-readable explanation.
   package let message: String
-  /// What the error is about, for programs.
+  /// Machine-readable details, such as the key or argument concerned.
   package let details: [Detail: String]
 
-  /// An error, with the usual message where there is no better one.
+  /// Creates an error. If `message` is nil, the code's default message is used.
   package init(_ code: Code, _ message: String? = nil, details: [Detail: String] = [:]) {
     self.code = code
     self.details = details
     self.message = message ?? code.usualMessage
   }
 
-  /// Why a document that a client sent is none.
+  /// Creates the error for a client's document that is not well-formed XML.
   package init(_ error: XMLError) { self.init(.malformedXML, "the document is not well-formed: \(error)") }
 
   package var status: Int { code.status }
 
   package var description: String { "\(code.rawValue): \(message)" }
 
-  /// The document that goes with the status. `resource` is the path that was asked for.
+  /// Returns the XML body of the error response. `resource` is the requested path.
   package func document(resource: String, requestID: String, nodeName: String) -> [UInt8] {
     XMLWriter.document("Error", hasNamespace: false) { writer in
       writer.element("Code", code.rawValue)
@@ -99,7 +99,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension S3Error.Code {
-  /// The status of HTTP that goes with the code.
+  /// The HTTP status of the code.
   package var status: Int {
     switch self {
     case .notModified: 304
@@ -127,7 +127,7 @@ extension S3Error.Code {
     }
   }
 
-  /// What people are told where there is nothing more exact to say.
+  /// The default message, used when no more specific one is given.
   fileprivate var usualMessage: String {
     switch self {
     case .accessDenied: "Access Denied"

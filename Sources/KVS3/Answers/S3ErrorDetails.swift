@@ -1,8 +1,8 @@
 import KVHTTP
 
 extension S3Error {
-  /// The names of the elements that S3 adds to an error, in the order in which they are written. Clients act on some: AWS's CRT
-  /// takes a 416 for an empty object only if `ActualObjectSize` is 0.
+  /// The names of the elements that S3 adds to an error, in the order in which they are written. Clients depend on
+  /// some: AWS's CRT interprets a 416 as an empty object only if `ActualObjectSize` is 0.
   package enum Detail: String, CaseIterable, Sendable {
     case bucketName = "BucketName"
     case key = "Key"
@@ -45,25 +45,25 @@ extension S3Error {
     case versionField = "x-amz-version-id"
     case modifiedField = "Last-Modified"
 
-    /// These are headers of the answer, and no elements.
+    /// The details that are sent as response headers instead of XML elements.
     static let fields: [Detail] = [.deleteMarkerField, .versionField, .modifiedField]
 
     var isField: Bool { Self.fields.contains(self) }
   }
 
-  /// A parameter or header that cannot be used. `value` is nil if it is missing.
+  /// Creates the error for an invalid parameter or header. `value` is nil if the argument is missing.
   package init(argument name: String, _ value: String?, _ message: String) {
     var details: [Detail: String] = [.argumentName: name]
     details[.argumentValue] = value
     self.init(.invalidArgument, message, details: details)
   }
 
-  /// The error with more details. Those that it has already are kept.
+  /// Returns the error with additional details. Existing details take precedence.
   package func with(_ more: [Detail: String]) -> S3Error {
     S3Error(code, message, details: details.merging(more) { own, _ in own })
   }
 
-  /// The error with the details that follow from its code and the request.
+  /// Returns the error with the details that can be derived from its code and the request.
   func completed(for head: HTTPRequestHead, _ request: S3Request?) -> S3Error {
     with(statedDetails(head, request).compactMapValues { $0 })
   }
@@ -93,7 +93,8 @@ extension S3Error {
     }
   }
 
-  /// The first condition in the order of RFC 9110 section 13.2.2. A token that may only create writes under If-None-Match.
+  /// Returns the request's first conditional header in the order of RFC 9110 section 13.2.2. The default is
+  /// If-None-Match, which also applies implicitly to writes with a create-only access key.
   private static func failedCondition(_ head: HTTPRequestHead) -> String {
     ["If-Match", "If-Unmodified-Since"].first { head.fields.contains($0) } ?? "If-None-Match"
   }

@@ -1,9 +1,9 @@
 import KVCore
 import KVHTTP
 
-/// What a form has stored, for the browser that sent it.
+/// The result of a form upload, from which the response to the browser is built.
 package struct S3FormResult: Equatable, Sendable {
-  /// Where it can be fetched, as an URL.
+  /// The URL of the stored object.
   package let location: String
   package let bucket: String
   package let key: [UInt8]
@@ -13,7 +13,7 @@ package struct S3FormResult: Equatable, Sendable {
     (self.location, self.bucket, self.key, self.object) = (location, bucket, key, object)
   }
 
-  /// The answer that the form wants: another page, a document, or nothing.
+  /// Returns the response that the form requests: a redirect, an XML document or an empty body.
   package func response(to form: S3Form) -> Response {
     var fields = object.receipt
     if let target = ["success_action_redirect", "redirect"].compactMap({ form[$0].flatMap(redirection) }).first {
@@ -26,12 +26,13 @@ package struct S3FormResult: Equatable, Sendable {
     case "201":
       fields.append("Content-Type", "application/xml")
       return .written(HTTPResponseHead(status: 201, fields: fields), document)
-    // As S3 does, also where it is a status that it does not know.
+    // Like S3, respond with 204 also if the requested status is unknown.
     default: return .written(HTTPResponseHead(status: 204, fields: fields), [])
     }
   }
 
-  /// The page with what was stored in its query; nil for what is no URL, which S3 ignores.
+  /// Returns the redirect URL with the bucket, key and ETag added to its query. Returns nil if `text` is not a URL, in
+  /// which case S3 ignores the field.
   private func redirection(_ text: [UInt8]) -> String? {
     let page = text[HTTPByte.trim(text.span, 0..<text.count)]
     guard Self.isAbsoluteURL(page) else { return nil }
@@ -45,7 +46,8 @@ package struct S3FormResult: Equatable, Sendable {
     return String(decoding: start + (separator + query.joined(separator: "&")).utf8 + fragment, as: UTF8.self)
   }
 
-  /// Whether it has a scheme and a path or host. Applications have schemes of their own; those that run code are none.
+  /// Returns whether `page` has a scheme and a path or host. Custom application schemes are accepted, except those that
+  /// run code.
   private static func isAbsoluteURL(_ page: ArraySlice<UInt8>) -> Bool {
     let start = page.prefix { $0 != HTTPByte.colon }
     let scheme = String(decoding: start, as: UTF8.self).lowercased()

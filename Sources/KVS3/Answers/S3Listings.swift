@@ -5,9 +5,9 @@ package struct S3ListedObject: Equatable, Sendable {
   package let key: [UInt8]
   package let byteCount: Int
   package let modified: HTTPDate
-  /// What follows that second, below 1000.
+  /// The milliseconds to add to `modified`, below 1000.
   package let millisecond: UInt16
-  /// Without quotes.
+  /// The ETag, without quotes.
   package let tag: String
   package let owner: S3Owner
 
@@ -18,7 +18,7 @@ package struct S3ListedObject: Equatable, Sendable {
 }
 
 extension S3BucketListing {
-  /// The answer. `next` is the name that the page ends with where there are more buckets.
+  /// Returns the ListBuckets response. `next` is the last name of the page if more buckets follow.
   package func document(
     _ buckets: [(name: String, created: HTTPDate)], owner: S3Owner, next: String? = nil
   ) -> [UInt8] {
@@ -39,7 +39,8 @@ extension S3BucketListing {
 }
 
 extension S3ObjectListing {
-  /// The answer. `prefixes` are those that were rolled up; `next` is the last key or prefix of the page where there is more.
+  /// Returns the listing's response. `prefixes` are the common prefixes; `next` is the last key or prefix of a
+  /// truncated page.
   package func document(
     bucket: String, _ objects: [S3ListedObject], prefixes: [[UInt8]], next: [UInt8]?
   ) -> [UInt8] {
@@ -92,8 +93,8 @@ extension S3ObjectListing {
     }
   }
 
-  /// Of what AWS encodes, Python's library does not decode the prefix of the first form, and others do: so it is encoded only
-  /// where that makes a difference to those.
+  /// The text of the `Prefix` element. In a version 1 listing, Python's library does not URL-decode the prefix, whereas
+  /// other clients do. The prefix is therefore encoded there only if decoding would otherwise change it.
   private var prefixText: String {
     let isSame = form == .version1 && !prefix.contains { "%+".utf8.contains($0) }
     return S3KeyText.text(prefix, isEncoded: encodesKeys && !isSame)
@@ -102,7 +103,7 @@ extension S3ObjectListing {
   func text(_ key: [UInt8]) -> String { S3KeyText.text(key, isEncoded: encodesKeys) }
 }
 
-/// How keys stand in documents.
+/// Formats keys for XML documents, optionally URL-encoded.
 enum S3KeyText {
   static func text(_ key: [UInt8], isEncoded: Bool) -> String {
     String(decoding: isEncoded ? PercentCoding.encode(key) : key, as: UTF8.self)
@@ -110,6 +111,6 @@ enum S3KeyText {
 }
 
 extension XMLWriter {
-  /// Adds the class that all objects have.
+  /// Adds the storage class, which is `STANDARD` for all objects.
   mutating func storageClass() { element("StorageClass", "STANDARD") }
 }

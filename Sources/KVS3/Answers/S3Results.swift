@@ -1,13 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// What a completed upload has become.
+/// The result of CompleteMultipartUpload.
 package struct S3CompleteResult: Equatable, Sendable {
-  /// Where it can be fetched, as an URL.
+  /// The URL of the object.
   package let location: String
   package let bucket: String
   package let key: [UInt8]
-  /// Without quotes.
+  /// The ETag, without quotes.
   package let tag: String
   package let checksum: S3Checksum?
 
@@ -26,9 +26,9 @@ package struct S3CompleteResult: Equatable, Sendable {
   }
 }
 
-/// What a copy has become.
+/// The result of CopyObject or UploadPartCopy.
 package struct S3CopyResult: Equatable, Sendable {
-  /// Without quotes.
+  /// The ETag, without quotes.
   package let tag: String
   package let modified: HTTPDate
   package let checksum: S3Checksum?
@@ -37,7 +37,7 @@ package struct S3CopyResult: Equatable, Sendable {
     (self.tag, self.modified, self.checksum) = (tag, modified, checksum)
   }
 
-  /// Of an object, or of a part.
+  /// Returns the response document for a copied object or part.
   package func document(isPart: Bool) -> [UInt8] {
     XMLWriter.document(isPart ? "CopyPartResult" : "CopyObjectResult") { writer in
       writer.element("ETag", "\"\(tag)\"")
@@ -47,16 +47,16 @@ package struct S3CopyResult: Equatable, Sendable {
   }
 }
 
-/// One key of a request that deletes many, and what became of it.
+/// One entry of a DeleteObjects request, and its outcome.
 package struct S3DeleteResult: Sendable {
   package let key: [UInt8]
-  /// As the client has named it.
+  /// The version ID as the client sent it.
   package let version: String?
-  /// Whether the client has sent an empty id.
+  /// Whether the client sent an empty version ID.
   package var hasEmptyVersion = false
   /// The ETag that the object must have, in quotes, or `*` for any.
   package let tag: String?
-  /// Nil if the object is gone, or was not there.
+  /// The reason why the deletion failed; nil if the object was deleted or did not exist.
   package let error: S3Error?
   /// The delete marker that was added or removed.
   package var marker: VersionName?
@@ -65,13 +65,13 @@ package struct S3DeleteResult: Sendable {
     (self.key, self.version, self.tag, self.error) = (key, version, tag, error)
   }
 
-  /// The version that is named, if there can be one of that id.
+  /// The parsed `version`, or nil if it is absent or invalid.
   package var versionName: VersionName? { version.flatMap { VersionName($0.utf8) } }
 
-  /// The same key, which was not deleted.
+  /// Returns a copy of this entry that has failed with `error`.
   package func failing(_ error: S3Error) -> S3DeleteResult { Self(key: key, version: version, tag: tag, error: error) }
 
-  /// The answer. `isQuiet` leaves out what went well.
+  /// Returns the DeleteObjects response. If `isQuiet` is true, successful deletions are omitted.
   package static func document(_ results: [S3DeleteResult], isQuiet: Bool) -> [UInt8] {
     XMLWriter.document("DeleteResult") { writer in
       for result in results where result.error != nil || !isQuiet {

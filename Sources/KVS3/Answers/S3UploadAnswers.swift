@@ -1,13 +1,14 @@
 import KVHTTP
 
-/// A part of an upload, or of an object that was uploaded so.
+/// A part of a multipart upload, or of the object that such an upload created.
 package struct S3Part: Equatable, Sendable {
   package let number: Int
   package let byteCount: Int
   package let checksum: S3Checksum?
-  /// When it came and its tag, without quotes; nil once it is part of an object.
+  /// The part's upload time and ETag; nil once the part belongs to a completed object.
   package let arrival: Arrival?
 
+  /// The time at which a part was uploaded, and its ETag without quotes.
   package struct Arrival: Equatable, Sendable {
     package let date: HTTPDate
     package let tag: String
@@ -32,7 +33,7 @@ package struct S3Part: Equatable, Sendable {
   }
 }
 
-/// An upload that has begun and not ended.
+/// A multipart upload in progress.
 package struct S3Upload: Sendable {
   package let key: [UInt8]
   package let id: String
@@ -47,7 +48,7 @@ package struct S3Upload: Sendable {
     (self.key, self.id, self.begun, self.owner, self.checksum) = (key, id, begun, owner, checksum)
   }
 
-  /// The answer to who began it.
+  /// Returns the CreateMultipartUpload response.
   package func document(bucket: String) -> [UInt8] {
     XMLWriter.document("InitiateMultipartUploadResult") { writer in
       writer.element("Bucket", bucket)
@@ -68,7 +69,7 @@ package struct S3Upload: Sendable {
 }
 
 extension S3PartListing {
-  /// The answer: a page of the parts, and whether there are more.
+  /// Returns the ListParts response for one page of parts.
   package func document(bucket: String, _ upload: S3Upload, _ parts: [S3Part], isTruncated: Bool) -> [UInt8] {
     XMLWriter.document("ListPartsResult") { writer in
       writer.element("Bucket", bucket)
@@ -85,7 +86,7 @@ extension S3PartListing {
 }
 
 extension S3UploadListing {
-  /// The answer. `next` is the last upload of the page where there are more.
+  /// Returns the ListMultipartUploads response. `next` is the last upload of the page if more follow.
   package func document(
     bucket: String, _ uploads: [S3Upload], prefixes: [[UInt8]] = [], next: (key: [UInt8], id: String)? = nil
   ) -> [UInt8] {
@@ -116,8 +117,8 @@ extension S3UploadListing {
 }
 
 extension S3AttributesQuestion {
-  /// The answer. Parts are told only of objects that were uploaded in parts; `parts` are all of them, or none where only
-  /// their number is known.
+  /// Returns the GetObjectAttributes response. Parts are reported only for multipart objects. `parts` holds all parts,
+  /// or is empty if only their count is known.
   package func document(
     tag: String, byteCount: Int, checksum: S3Checksum?, partCount: Int?, parts: [S3Part]
   ) -> [UInt8] {

@@ -4,7 +4,7 @@ import KVHTTP
 extension VersionName {
   package static let s3Field = "x-amz-version-id"
 
-  /// Reads the id that a client of S3 states; nil for an empty one.
+  /// Parses the version ID that an S3 client sent. Returns nil if it is absent or empty.
   init?(s3 text: String?) throws(S3Error) {
     guard let text, !text.isEmpty else { return nil }
     guard let name = VersionName(text.utf8) else { throw S3Error(.noSuchVersion, details: [.versionID: text]) }
@@ -13,19 +13,20 @@ extension VersionName {
 }
 
 extension HTTPFields {
-  /// Names the version that was read or changed, if its bucket has versioning.
+  /// Appends the ID of the version that was read or changed, if its bucket has versioning.
   package mutating func append(version record: VersionRecord?, as name: String = VersionName.s3Field) {
     if let record { append(name, record.s3Name.description) }
   }
 
-  /// Names the version that was stored. S3 does not name a new version `null`.
+  /// Appends the ID of a newly stored version. Like S3, omits the header for the `null` version.
   package mutating func append(newVersion record: VersionRecord?) {
     if record?.isNull == false { append(version: record) }
   }
 }
 
 extension ValueHead {
-  /// The head as S3 sees it: it has a record exactly if its bucket has versioning, whatever other rules keep.
+  /// Returns the head as S3 clients see it: with a version record if and only if the bucket has versioning, even if
+  /// other rules keep versions.
   package func shownToS3(hasVersioning: Bool) -> ValueHead {
     guard hasVersioning != (versionRecord != nil) else { return self }
     var (head, record) = (
@@ -38,7 +39,8 @@ extension ValueHead {
 }
 
 extension S3Error {
-  /// Why a delete marker cannot be read: the key has no value, or the version that was named has none.
+  /// Creates the error for reading a delete marker: MethodNotAllowed if the request named that version, otherwise
+  /// NoSuchKey.
   package init(marker: VersionRecord, isNamed: Bool, method: String) {
     var details: [Detail: String] = [.deleteMarkerField: "true", .versionField: marker.s3Name.description]
     guard isNamed else {
@@ -53,7 +55,7 @@ extension S3Error {
 
 /// ListObjectVersions of a bucket that has versioning.
 extension S3ObjectListing {
-  /// The answer. The page has the store's keys, which begin with the bucket.
+  /// Returns the ListObjectVersions response. `page` contains the store's keys, which begin with the bucket name.
   package func document(bucket: String, _ page: VersionPage, owner: S3Owner) -> [UInt8] {
     let shown = { (key: [UInt8]) in S3KeyText.text(Array(key.dropFirst(bucket.utf8.count + 1)), isEncoded: encodesKeys)
     }
@@ -66,7 +68,8 @@ extension S3ObjectListing {
       writer.element("KeyMarker", text(marker ?? []))
       writer.element("VersionIdMarker", versionMarker ?? "")
       writer.element("NextKeyMarker", ifPresent: next.map { shown($0.key) })
-      // Also for the version null: its number still names the place after the client has removed it.
+      // The number is used even for the `null` version, because it still marks the position after the client deletes
+      // that version.
       if let next, next.after != .lowest { writer.element("NextVersionIdMarker", next.after.description) }
       writer.element("MaxKeys", max)
       writer.element("Delimiter", ifPresent: delimiter.map(text))
@@ -96,6 +99,6 @@ extension XMLWriter {
 }
 
 extension ListedValue {
-  /// The entity tag by which clients of S3 know it.
+  /// The ETag that S3 clients see.
   package var s3Tag: String { tag ?? checksum?.entityTag ?? "" }
 }

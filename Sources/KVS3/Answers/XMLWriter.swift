@@ -1,23 +1,24 @@
 import KVCore
 import KVHTTP
 
-/// Writes the documents that S3 answers with. All text is escaped, and names of elements stand in our source, so that
-/// nothing from outside can add an element.
+/// Writes the XML documents of S3 responses. All text is escaped and element names are string literals, so that
+/// external input cannot inject an element.
 package struct XMLWriter: Sendable {
-  /// A name that stands in our source: it can only be a literal.
+  /// An element name, which can only be created from a string literal.
   package struct Name: ExpressibleByStringLiteral {
     fileprivate let text: String
 
     package init(stringLiteral text: String) { self.text = text }
   }
 
-  /// What every document begins with.
+  /// The XML declaration that starts every document.
   package static let declaration = Array("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n".utf8)
 
   private var bytes = declaration
-  /// Whether the client learns names from this document, as from a listing. A character that XML 1.0 lacks is then written all the
-  /// same, and most parsers refuse the document: better than the name of another object. The client can ask for
-  /// `encoding-type=url`. Other documents only repeat what the client has sent, and have U+FFFD in its place.
+  /// Whether characters that XML 1.0 forbids are written anyway. Set this for documents from which the client learns
+  /// keys, such as listings. Most parsers then reject the document, which is safer than reporting the name of another
+  /// object, and the client can request `encoding-type=url`. Other documents only echo the client's input, and
+  /// substitute U+FFFD.
   package var keepsAllCharacters = false
 
   private init() {}
@@ -25,7 +26,7 @@ package struct XMLWriter: Sendable {
   /// The namespace of all documents but errors.
   private static let namespace = " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
 
-  /// A document with that root. Errors have no namespace.
+  /// Returns a document with the given root element. Error documents have no namespace.
   package static func document(
     _ root: Name, hasNamespace: Bool = true, _ content: (inout XMLWriter) -> Void = { _ in }
   ) -> [UInt8] {
@@ -36,12 +37,12 @@ package struct XMLWriter: Sendable {
     return writer.bytes
   }
 
-  /// A document that is one element with a text.
+  /// Returns a document whose root element contains only `text`.
   package static func document(_ root: Name, text: String) -> [UInt8] {
     document(root) { $0.append(text) }
   }
 
-  /// A document that was parsed, less its attributes. The parser has checked its names.
+  /// Serializes a parsed document, without its attributes. The parser has already validated the element names.
   package static func document(_ root: XMLElement) -> [UInt8] {
     document(Name(stringLiteral: root.name)) { $0.append(contentOf: root) }
   }
@@ -51,14 +52,14 @@ package struct XMLWriter: Sendable {
     for child in parsed.children { element(Name(stringLiteral: child.name)) { $0.append(contentOf: child) } }
   }
 
-  /// Adds an element that holds others.
+  /// Adds an element whose children `content` writes.
   package mutating func element(_ name: Name, _ content: (inout XMLWriter) -> Void) {
     open(name)
     content(&self)
     close(name)
   }
 
-  /// Adds an element that holds others and has a type of XML Schema.
+  /// Adds an element with an `xsi:type` attribute, whose children `content` writes.
   package mutating func element(_ name: Name, type: Name, _ content: (inout XMLWriter) -> Void) {
     open(name, " xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"\(type.text)\"")
     content(&self)
@@ -79,7 +80,7 @@ package struct XMLWriter: Sendable {
     bytes += "</\(name.rawValue)>".utf8
   }
 
-  /// Adds an element where there is a text for it.
+  /// Adds a text element unless `text` is nil.
   package mutating func element(_ name: Name, ifPresent text: String?) {
     if let text { element(name, text) }
   }
@@ -87,7 +88,7 @@ package struct XMLWriter: Sendable {
   /// Adds an element that holds a number.
   package mutating func element(_ name: Name, _ number: Int) { element(name, "\(number)") }
 
-  /// Adds a moment as S3 writes it, with milliseconds.
+  /// Adds a timestamp in S3's format, with milliseconds.
   mutating func element(_ name: Name, _ date: HTTPDate, millisecond: UInt16 = 0) {
     open(name)
     bytes.append(addingCapacity: HTTPDate.dayAndTimeBytes) { date.writeDayAndTime(to: &$0) }
@@ -104,10 +105,10 @@ package struct XMLWriter: Sendable {
     close(name)
   }
 
-  /// Adds an element that holds a truth value.
+  /// Adds an element that holds a Boolean.
   package mutating func element(_ name: Name, _ value: Bool) { element(name, value ? "true" : "false") }
 
-  /// Adds who owns something, or began it.
+  /// Adds an element with the ID and display name of an owner or initiator.
   package mutating func element(_ name: Name, _ owner: S3Owner) {
     element(name) { writer in
       writer.element("ID", owner.id)
@@ -134,7 +135,7 @@ package struct XMLWriter: Sendable {
   }
 
   private mutating func append(_ text: String) {
-    // Text that a path can hold as it is has no markup either.
+    // Text that needs no percent-encoding in a path needs no XML escaping either.
     if PercentCoding.isOwnPath(text.utf8.span) { return bytes += text.utf8 }
     for scalar in text.unicodeScalars {
       switch scalar {
@@ -151,13 +152,13 @@ package struct XMLWriter: Sendable {
   }
 }
 
-/// Who owns a bucket, an object or an upload, as S3 names them.
+/// The owner of a bucket, an object or an upload, as reported to S3 clients.
 package struct S3Owner: Equatable, Sendable {
   package let id: String
   package let displayName: String
 
   package init(id: String, displayName: String) { (self.id, self.displayName) = (id, displayName) }
 
-  /// An owner that has one name for everything.
+  /// Creates an owner whose ID and display name are both `name`.
   package init(_ name: String) { self.init(id: name, displayName: name) }
 }

@@ -1,16 +1,18 @@
 import KVHTTP
 
-/// The characters in a document that XML 1.0 lacks: all but three control characters, U+FFFE and U+FFFF. Keys may have any, and clients
-/// write them all the same: so that one of them does not spoil a list of a thousand, the parser is given others in their place.
+/// Escapes the characters that XML 1.0 forbids before a document is parsed, and restores them afterwards.
+///
+/// These are U+FFFE, U+FFFF and all but three control characters. Keys may contain them and clients send them
+/// regardless; without escaping, one such key would invalidate a list of a thousand.
 package struct ControlCharacters {
-  /// What can be parsed.
+  /// The document with the forbidden characters escaped, ready for parsing.
   package private(set) var document: [UInt8]
-  /// Stands before what is in the place of one; nil if there is none.
+  /// The escape character that precedes each substitute; nil if nothing was escaped.
   private var mark: Unicode.Scalar?
 
   package init(_ document: [UInt8]) {
     self.document = document
-    // One that the document does not have.
+    // Choose a private-use character that does not occur in the document.
     let marks = (0xF0000...0xF00FF).lazy.compactMap(Unicode.Scalar.init(_:))
     guard Self.first(in: document, from: 0) != nil,
       let mark = marks.first(where: { !document.contains(Array("\($0)".utf8)) })
@@ -26,7 +28,7 @@ package struct ControlCharacters {
     self.document = replaced + document[end...]
   }
 
-  /// A text of the parsed document as it was meant.
+  /// Returns a text from the parsed document with its original characters restored.
   package func restored(_ text: String) -> String {
     guard let mark else { return text }
     var restored = String.UnicodeScalarView()
@@ -42,12 +44,12 @@ package struct ControlCharacters {
     return String(restored)
   }
 
-  /// Whether XML 1.0 cannot hold a character, not even as a reference.
+  /// Returns whether XML 1.0 forbids a character, even as a character reference.
   static func isAbsentFromXML(_ character: UInt32) -> Bool {
     character < 0x20 ? ![0x09, 0x0A, 0x0D].contains(character) : character == 0xFFFE || character == 0xFFFF
   }
 
-  /// What makes a letter or the like of the last six bits of such a character.
+  /// The offset that turns the low six bits of a forbidden character into its ASCII substitute.
   private static let shift: UInt8 = 0x40
 
   private static func character(writtenAs letter: Unicode.Scalar) -> Unicode.Scalar? {
@@ -56,7 +58,8 @@ package struct ControlCharacters {
     return Unicode.Scalar(bits < 0x20 ? bits : 0xFFC0 + bits)
   }
 
-  /// Where the next one is: itself, or a reference to it such as `&#1;` or `&#x1F;`.
+  /// Returns the range and value of the next forbidden character, written literally or as a reference such as `&#1;` or
+  /// `&#x1F;`.
   private static func first(in document: [UInt8], from start: Int) -> (Range<Int>, UInt32)? {
     for offset in start..<document.count {
       let byte = document[offset]
@@ -74,7 +77,7 @@ package struct ControlCharacters {
   }
 
   private static func reference(in document: [UInt8], at start: Int) -> (UInt32, end: Int)? {
-    // The longest has some zeros.
+    // Twelve bytes leave space for some leading zeros.
     let text = document[start...].prefix(12)
     guard text.dropFirst().first == UInt8(ascii: "#"), let end = text.firstIndex(of: UInt8(ascii: ";")) else {
       return nil

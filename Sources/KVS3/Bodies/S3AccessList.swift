@@ -1,6 +1,6 @@
 import KVCore
 
-/// Who may do what with a bucket or an object, as S3's access control lists say it.
+/// An S3 access control list (ACL) of a bucket or an object.
 package struct S3AccessList: Equatable, Sendable {
   package enum Grantee: Equatable, Sendable {
     case user(S3Owner)
@@ -26,13 +26,13 @@ package struct S3AccessList: Equatable, Sendable {
     package init(grantee: Grantee, permission: Permission) { (self.grantee, self.permission) = (grantee, permission) }
   }
 
-  /// A list can have no more.
+  /// The maximum number of grants in a list.
   package static let grantsMax = 100
 
   package let owner: S3Owner
   package let grants: [Grant]
 
-  /// The list that has such a name.
+  /// Creates the canned ACL with the given name.
   package init(canned name: String = "private", owner: S3Owner) throws(S3Error) {
     let others: [Grant]
     switch name {
@@ -63,7 +63,8 @@ package struct S3AccessList: Equatable, Sendable {
     (self.owner, self.grants) = (owner, grants)
   }
 
-  /// The name of the usual list that this one is for something of that owner; nil if it is none that can be in force.
+  /// Returns the name of the equivalent canned ACL for a resource of `owner`, or nil if the list matches no supported
+  /// canned ACL.
   package func cannedName(owner: S3Owner) -> String? {
     let others = grants.filter { grant in
       guard case .user(let user) = grant.grantee else { return true }
@@ -75,7 +76,7 @@ package struct S3AccessList: Equatable, Sendable {
     return [[.read]: "public-read", [.read, .write]: "public-read-write"][Set(others.map(\.permission))]
   }
 
-  /// The answer to who asks for it.
+  /// The response to GetBucketAcl or GetObjectAcl.
   package var document: [UInt8] {
     XMLWriter.document("AccessControlPolicy") { writer in
       writer.element("Owner", owner)

@@ -1,13 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// The parts that an object is to be made of.
+/// The body of a CompleteMultipartUpload request: the parts that make up the object.
 package struct S3Completion: Equatable, Sendable {
   package struct Part: Equatable, Sendable {
     package let number: Int
-    /// Without quotes.
+    /// The ETag, without quotes.
     package let tag: String
-    /// Where the client repeats it.
+    /// The part's checksum, if the client repeats it in the request.
     package let checksum: S3Checksum?
 
     package var wrongChecksum: S3Error {
@@ -18,8 +18,8 @@ package struct S3Completion: Equatable, Sendable {
 
   package static let partsMax = 10_000
 
-  /// By their numbers, which need not follow one another. Of one that is named twice in a row the later counts, as the later
-  /// of two uploads does.
+  /// The parts in ascending order of their numbers, which may have gaps. If a number appears twice in a row, the later
+  /// entry wins, as the later of two uploads does.
   package let parts: [Part]
 
   package init(_ document: XMLElement) throws(S3Error) {
@@ -40,7 +40,8 @@ package struct S3Completion: Equatable, Sendable {
     self.parts = parts
   }
 
-  /// Fails if the request states other checksums than the object has. An earlier request may have made it, with others.
+  /// Throws if the request's checksums differ from those of `object`, which an earlier request may have completed with
+  /// others.
   package func check(_ object: S3Object, _ stated: S3ChecksumRequest?) throws(S3Error) {
     if let stated, stated.text != nil {
       guard let checksum = object.checksum, checksum.algorithm == stated.algorithm else {
@@ -68,7 +69,8 @@ extension S3Completion.Part {
 }
 
 extension S3Checksum {
-  /// The one that an element holds. Some clients write empty elements for the algorithms that they do not use.
+  /// Parses the checksum in `element`, if any. Empty elements are ignored, because some clients write them for unused
+  /// algorithms.
   fileprivate init?(in element: XMLElement) throws(S3Error) {
     let prefix = "Checksum"
     let stated = element.children.filter { $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.word.isEmpty }
@@ -79,7 +81,7 @@ extension S3Checksum {
 }
 
 extension XMLElement {
-  /// The text without the blanks and line ends around it, for what has none itself.
+  /// The element's text without leading and trailing whitespace, for values in which whitespace is not significant.
   package var word: String {
     let isBlank = { (character: Character) in character.isWhitespace }
     return String(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())

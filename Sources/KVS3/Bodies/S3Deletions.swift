@@ -1,15 +1,15 @@
 import KVCore
 
-/// The objects of a bucket that are to be deleted at once.
+/// The body of a DeleteObjects request.
 package struct S3Deletions: Sendable {
   package static let keysMax = 1000
 
-  /// Whether only errors are wanted in the answer.
+  /// Whether the response should list only errors.
   package let isQuiet: Bool
-  /// In the order they came. What cannot be done has its error already.
+  /// The entries in request order. Invalid entries already have their `error` set.
   package let objects: [S3DeleteResult]
 
-  /// Reads what became of a document whose control characters had been replaced.
+  /// Parses the document. `controls` restores the control characters that were escaped before parsing.
   package init(
     _ document: XMLElement, bucket: String, _ controls: ControlCharacters = ControlCharacters([])
   ) throws(S3Error) {
@@ -25,7 +25,7 @@ package struct S3Deletions: Sendable {
       }
       let key = Array(text.utf8)
       let version = element["VersionId"].flatMap { $0.word.isEmpty ? nil : controls.restored($0.word) }
-      // An empty one is a condition too, which no object meets.
+      // An empty ETag is also a condition, which no object meets.
       let tag = element["ETag"].map { $0.word == "*" ? "*" : "\"\($0.word.filter { $0 != "\"" })\"" }
       var object = S3DeleteResult(key: key, version: version, tag: tag, error: Self.error(element, key, bucket))
       object.hasEmptyVersion = element["VersionId"]?.word == ""
@@ -34,8 +34,8 @@ package struct S3Deletions: Sendable {
     self.objects = objects
   }
 
-  /// The positions of each key's entries, in the order in which they are carried out. Older versions go first, so that none has to
-  /// become the current one only to be removed.
+  /// Returns the indices of the entries, grouped by key and in execution order. Older versions are deleted first, so
+  /// that none has to become the current version only to be removed.
   package static func turns(_ objects: [S3DeleteResult]) -> [[Int]] {
     let ranks = objects.map { object -> VersionNumber in
       if case .number(let number)? = object.versionName { number } else { object.version == nil ? .highest : .lowest }
@@ -48,7 +48,7 @@ package struct S3Deletions: Sendable {
     if let version = element["VersionId"]?.word, !version.isEmpty, VersionName(version.utf8) == nil {
       return S3Error(.noSuchVersion)
     }
-    // What was to go only if it is still the same must not go anyway.
+    // Refuse unsupported conditions: ignoring them would delete an object that has changed.
     for name in ["LastModifiedTime", "Size"] where element[name] != nil {
       return S3Error(.notImplemented, "deleting on the condition of \(name)")
     }
@@ -57,9 +57,9 @@ package struct S3Deletions: Sendable {
   }
 }
 
-/// Where a bucket is to be.
+/// Parses the location constraint of a CreateBucket request.
 package enum S3BucketLocation {
-  /// The region that a request to create a bucket names, or nil for none.
+  /// Returns the requested region, or nil if the document names none.
   package static func region(_ document: XMLElement) throws(S3Error) -> String? {
     guard document.name == "CreateBucketConfiguration" else {
       throw S3Error(.malformedXML, "the document is not a CreateBucketConfiguration")

@@ -16,7 +16,7 @@ extension VersionLock {
   private static let holdField = "x-amz-object-lock-legal-hold"
   fileprivate static let holdStates = ["ON": true, "OFF": false]
 
-  /// What a request wants for the version that it stores.
+  /// Parses the lock that a request's headers specify for the new version.
   package init(s3 fields: HTTPFields, now: HTTPDate) throws(S3Error) {
     self.init()
     guard fields.contains(prefix: Self.s3FieldPrefix) else { return }
@@ -41,7 +41,7 @@ extension VersionLock {
     retention = try Retention(mode, until: until, named: Self.untilField, now: now)
   }
 
-  /// Adds the headers of a GET or HEAD.
+  /// Appends the Object Lock headers of a GET or HEAD response.
   func appendForS3(to fields: inout HTTPFields) {
     if let retention {
       fields.append(Self.modeField, retention.mode.s3Name)
@@ -50,7 +50,7 @@ extension VersionLock {
     if hasLegalHold { fields.append(Self.holdField, "ON") }
   }
 
-  /// The answer to GetObjectRetention or GetObjectLegalHold.
+  /// Returns the response to GetObjectRetention or GetObjectLegalHold.
   package func document(of part: S3LockPart) throws(S3Error) -> [UInt8] {
     if part == .legalHold {
       return XMLWriter.document("LegalHold") { $0.element("Status", hasLegalHold ? "ON" : "OFF") }
@@ -63,7 +63,7 @@ extension VersionLock {
   }
 }
 
-/// The two parts of a lock, under their names in queries.
+/// The two components of an object lock, named as in the query string.
 package enum S3LockPart: String, CaseIterable, Sendable {
   case retention
   case legalHold = "legal-hold"
@@ -102,12 +102,12 @@ extension VersionLock.Retention {
 }
 
 extension HTTPRequestHead {
-  /// Whether it has a header about the lock of the version that it stores.
+  /// Whether the request has any Object Lock header for the version that it stores.
   package var statesLock: Bool { fields.contains(prefix: VersionLock.s3FieldPrefix) }
 
   package var asksToBypassGovernance: Bool { fields["x-amz-bypass-governance-retention"]?.lowercased() == "true" }
 
-  /// Whether the bucket that it creates is to have Object Lock.
+  /// Whether a CreateBucket request enables Object Lock.
   package var asksForLocks: Bool {
     get throws(S3Error) {
       let name = "x-amz-bucket-object-lock-enabled"

@@ -1,7 +1,7 @@
 import KVCore
 import KVHTTP
 
-/// What a client has written on an object or a bucket: values under names, by the names' order.
+/// The tag set of an object or a bucket: key-value pairs, sorted by key.
 package struct S3Tags: Equatable, Sendable {
   package struct Tag: Equatable, Sendable {
     package let key: String
@@ -10,12 +10,12 @@ package struct S3Tags: Equatable, Sendable {
     package init(key: String, value: String) { (self.key, self.value) = (key, value) }
   }
 
-  /// What may have tags.
+  /// The kind of resource that is tagged.
   package enum Owner: Sendable {
     case object
     case bucket
 
-    /// How many it may have.
+    /// The maximum number of tags on such a resource.
     package var tagsMax: Int { self == .object ? 10 : 50 }
   }
 
@@ -46,7 +46,7 @@ package struct S3Tags: Equatable, Sendable {
     self.tags = sorted
   }
 
-  /// Those in a head, written like a query; none where there is no such field.
+  /// Parses the `x-amz-tagging` header, which is encoded like a query string. The set is empty if the header is absent.
   package init(_ head: HTTPRequestHead) throws(S3Error) {
     let query: HTTPQuery
     do throws(HTTPSyntaxError) {
@@ -55,7 +55,7 @@ package struct S3Tags: Equatable, Sendable {
     try self.init(query.parameters.map { Tag(key: $0.name, value: String(decoding: $0.value, as: UTF8.self)) })
   }
 
-  /// Those in a document.
+  /// Parses a `Tagging` document.
   package init(_ document: XMLElement, of owner: Owner = .object) throws(S3Error) {
     guard document.name == "Tagging", let set = document["TagSet"] else {
       throw S3Error(.malformedXML, "the document is not a Tagging")
@@ -70,7 +70,7 @@ package struct S3Tags: Equatable, Sendable {
     try self.init(tags, of: owner)
   }
 
-  /// The answer to who asks for them.
+  /// The response to GetObjectTagging or GetBucketTagging.
   package var document: [UInt8] {
     XMLWriter.document("Tagging") { writer in
       writer.element("TagSet") { writer in

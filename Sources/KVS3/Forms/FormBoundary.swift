@@ -1,26 +1,28 @@
 import KVHTTP
 
-/// Finds what separates the parts of a form, however it is cut into pieces (RFC 2046 section 5.1.1).
+/// An incremental scanner for the boundary between the parts of a form (RFC 2046 section 5.1.1). A boundary may span
+/// several pieces of input.
 struct FormBoundary: Sendable {
   static let bytesMax = 70
 
-  /// A line's end, two hyphens and the text that the sender has chosen. The only CR in it is its first byte.
+  /// CRLF, two hyphens and the sender's boundary text. The only CR in the delimiter is its first byte.
   private let delimiter: [UInt8]
-  /// How many bytes of it have come last. The first boundary needs no line before it.
+  /// The number of delimiter bytes matched so far. Starts at 2, because the first boundary needs no preceding CRLF.
   private var matched = 2
 
-  /// Nil for a text that is no boundary.
+  /// Returns nil if `text` is not a valid boundary.
   init?(_ text: [UInt8]) {
     guard (1...Self.bytesMax).contains(text.count), text.allSatisfy(HTTPByte.isFieldValue) else { return nil }
     delimiter = Array("\r\n--".utf8) + text
   }
 
-  /// Whether all of it has come. It has to be told then when to look for the next one.
+  /// Whether a complete delimiter has been matched. Call `begin` to search for the next one.
   var isReached: Bool { matched == delimiter.count }
 
   mutating func begin() { matched = 0 }
 
-  /// Adds to `content` what comes before the next one. Returns where that ends, or the piece.
+  /// Appends the bytes before the next delimiter to `content`. Returns the index after the delimiter, or the end of
+  /// `piece`.
   mutating func pass(_ piece: [UInt8], from start: Int, to content: inout [UInt8]) -> Int {
     var index = start
     while index < piece.count, !isReached {
@@ -34,7 +36,7 @@ struct FormBoundary: Sendable {
         matched += 1
         index += 1
       } else {
-        // It was none, and none can begin within it. The byte is looked at again.
+        // The partial match was content, and no delimiter can start inside it. The current byte is examined again.
         content += delimiter[..<matched]
         matched = 0
       }

@@ -1,21 +1,21 @@
 import KVHTTP
 
-/// The value of a field that has parameters behind it, such as `form-data; name="key"` (RFC 9110 section 5.6.6).
+/// A header value followed by parameters, such as `form-data; name="key"` (RFC 9110 section 5.6.6).
 struct HeaderParameters {
   private static let quote = UInt8(ascii: "\"")
   private static let backslash = UInt8(ascii: "\\")
 
-  /// What stands before the parameters, in lower case.
+  /// The text before the parameters, in lower case.
   let value: String
   private var parameters: [String: [UInt8]] = [:]
 
-  /// Reads a value; nil for one that is not made so, or has a parameter twice.
+  /// Parses a header value. Returns nil if it is malformed or repeats a parameter.
   init?(_ text: [UInt8]) {
     var rest = text[...]
     value = String(decoding: Self.takeWord(&rest), as: UTF8.self).lowercased()
     while !rest.isEmpty {
       rest = rest.dropFirst().drop(while: HTTPByte.isBlank)
-      // Some write a semicolon behind the last one too.
+      // Some clients write a trailing semicolon.
       if rest.isEmpty { return }
       let name = rest.prefix(while: HTTPByte.isToken)
       rest = rest.dropFirst(name.count)
@@ -26,18 +26,18 @@ struct HeaderParameters {
     }
   }
 
-  /// The value of a parameter, whose name is in lower case.
+  /// Returns the value of a parameter. `name` must be in lower case.
   subscript(_ name: String) -> [UInt8]? { parameters[name] }
 
-  /// Takes all before the next semicolon, less the blanks around it.
+  /// Consumes the text up to the next semicolon, and returns it without surrounding blanks.
   private static func takeWord(_ rest: inout ArraySlice<UInt8>) -> [UInt8] {
     let word = Array(rest.prefix { $0 != HTTPByte.semicolon })
     rest = rest.dropFirst(word.count)
     return Array(word[HTTPByte.trim(word.span, 0..<word.count)])
   }
 
-  /// Takes a quoted text, behind which nothing may stand but a semicolon. Some browsers write the backslashes of a path as they
-  /// are, so only those count that must.
+  /// Consumes a quoted string, which only a semicolon may follow. Some browsers do not escape the backslashes in a
+  /// path, so a backslash is treated as an escape only before a quote or another backslash.
   private static func takeQuoted(_ rest: inout ArraySlice<UInt8>) -> [UInt8]? {
     var text: [UInt8] = []
     rest = rest.dropFirst()

@@ -1,10 +1,11 @@
 import KVHTTP
 
-/// What the fields of a form say that uploads an object. It comes to a PUT of that object, whose fields come in the body.
+/// The fields of a browser form that uploads an object. The form is equivalent to a PUT whose headers arrive in the
+/// body.
 package struct S3Form: Equatable, Sendable {
-  /// What stands for the name of the file in any field.
+  /// The placeholder that is replaced by the file name in any field.
   private static let fileNameVariable = Array("${filename}".utf8)
-  /// What a form may say of an object, beside the fields that begin with one of the prefixes.
+  /// The form fields that become headers of the PUT, in addition to those that start with one of `objectPrefixes`.
   private static let objectFields: Set<String> = [
     "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
     "content-digest", "expires", "repr-digest",
@@ -13,7 +14,7 @@ package struct S3Form: Equatable, Sendable {
   private static let objectPrefixes = [
     "x-amz-checksum-", "x-amz-grant-", "x-amz-meta-", "x-amz-object-lock-", "x-amz-server-side-encryption",
   ]
-  /// What needs neither a condition nor to come only once.
+  /// Fields with this prefix are ignored: they need no policy condition and may be repeated.
   private static let ignoredPrefix = "x-ignore-"
 
   private let bucket: String
@@ -22,9 +23,9 @@ package struct S3Form: Equatable, Sendable {
   /// The object's key in the bucket.
   package let key: [UInt8]
 
-  /// Reads the fields before the file, once that has begun, of a form that was sent to a bucket.
+  /// Reads the fields that precede the file. The decoder must have reached the start of the file.
   package init(_ decoder: S3FormDecoder, bucket: String) throws(S3Error) {
-    // Browsers of old give a whole path.
+    // Old browsers send the whole path.
     let fileName =
       (decoder.fileName ?? []).split(omittingEmptySubsequences: false) { "/\\".utf8.contains($0) }.last ?? []
     var fields: [String: [UInt8]] = [:]
@@ -36,7 +37,7 @@ package struct S3Form: Equatable, Sendable {
         throw S3Error(.maxPostPreDataLengthExceeded, "the fields are too long with the name of the file in them")
       }
       let value = variables == 0 ? field.value : field.value.replacing(Self.fileNameVariable, with: fileName)
-      // Like headers of one name, and as the policy has to name them.
+      // Repeated metadata fields are joined with commas, like repeated headers. The policy must match the joined value.
       if field.name.hasPrefix("x-amz-meta-"), let earlier = fields[field.name] {
         fields[field.name] = earlier + [HTTPByte.comma] + value
         continue
@@ -46,7 +47,7 @@ package struct S3Form: Equatable, Sendable {
           argument: field.name, nil, "the form has the field \(HTTPSyntaxError.quote(field.name.utf8.span)) twice")
       }
     }
-    // Policies name the bucket like a field, and mean the one that the form was sent to.
+    // Policies treat the bucket as a field, whose value is the bucket that the form was sent to.
     fields["bucket"] = Array(bucket.utf8)
     guard let key = fields["key"] else {
       throw S3Error(argument: "key", nil, "Bucket POST must contain a field named 'key', before the file")
@@ -59,13 +60,13 @@ package struct S3Form: Equatable, Sendable {
   /// The names of all fields that are not ignored, in lower case.
   var names: some Collection<String> { fields.keys }
 
-  /// The bytes of a field, whose name is in lower case.
+  /// Returns the bytes of a field. `name` must be in lower case.
   package subscript(_ name: String) -> [UInt8]? { fields[name] }
 
-  /// A field as text; bytes that are none become replacement characters.
+  /// Returns a field as text, with replacement characters for invalid UTF-8.
   func text(_ name: String) -> String? { self[name].map { String(decoding: $0, as: UTF8.self) } }
 
-  /// The head of the PUT that the form comes to.
+  /// Returns the head of the equivalent PUT request.
   package func head() throws(S3Error) -> HTTPRequestHead {
     var head = HTTPRequestHead(
       method: "PUT", target: HTTPTarget(key: Array("\(bucket)/".utf8) + key), fields: ["Transfer-Encoding": "chunked"])

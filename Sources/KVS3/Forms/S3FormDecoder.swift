@@ -1,37 +1,36 @@
 import KVHTTP
 
-/// Finds the fields and the file in a form as browsers send one (`multipart/form-data`, RFC 7578), however it is cut into
-/// pieces.
+/// An incremental decoder for the fields and the file of a browser form (`multipart/form-data`, RFC 7578).
 ///
-/// Show it all pieces in order with `take`. What stands before the file is kept, and the bytes of the file are handed over as
-/// they come. What stands behind the file counts for nothing, but the form must have an end.
+/// Pass all pieces of the body to `take`, in order. The fields before the file are stored, and the file's bytes are
+/// returned as they arrive. Fields after the file are ignored, but the form must have its closing boundary.
 package struct S3FormDecoder: Sendable {
-  /// A field that stands before the file.
+  /// A field that precedes the file.
   package struct Field: Equatable, Sendable {
-    /// In lower case.
+    /// The field's name, in lower case.
     package let name: String
     package let value: [UInt8]
   }
 
-  /// What lies between two boundaries.
+  /// The kind of content between two boundaries.
   private enum Content {
     case preamble
     case field(name: String)
     case file
-    /// Anything behind the file.
+    /// Any part after the file.
     case rest
   }
 
   private enum State {
     case content(Content)
-    /// Behind a boundary: there is another part, or none.
+    /// After a boundary, before it is known whether another part follows.
     case boundaryEnd
-    /// The fields of a part.
+    /// In the headers of a part.
     case heading
     case ended
   }
 
-  /// How many bytes a form may have besides those of the file. S3 has the same limit.
+  /// The maximum size of a form, excluding its file. S3 has the same limit.
   package static let bytesMax = 20 << 10
   package static let fieldsMax = 100
   private static let hyphen = UInt8(ascii: "-")
@@ -39,14 +38,14 @@ package struct S3FormDecoder: Sendable {
 
   private var boundary: FormBoundary
   private var state = State.content(.preamble)
-  /// The value, the heading or the end of a boundary so far.
+  /// The bytes received so far of the current field value, part header or boundary suffix.
   private var text: [UInt8] = []
-  /// How many bytes have come that are not the file's.
+  /// The number of bytes received that do not belong to the file.
   private var byteCount = 0
 
   /// The fields before the file, in order.
   package private(set) var fields: [Field] = []
-  /// What the file is called where it comes from; nil until it begins. From then on there are no more fields.
+  /// The client's name for the file; nil until the file begins. Once it is set, `fields` is complete.
   package private(set) var fileName: [UInt8]?
 
   /// A decoder for the body that follows a head.
@@ -58,7 +57,7 @@ package struct S3FormDecoder: Sendable {
     self.boundary = boundary
   }
 
-  /// Takes the next piece of the body, and adds to `file` what belongs to the file.
+  /// Decodes the next piece of the body, and appends any file content to `file`.
   package mutating func take(_ piece: [UInt8], to file: inout [UInt8]) throws(S3Error) {
     var index = 0
     while index < piece.count {
@@ -82,7 +81,7 @@ package struct S3FormDecoder: Sendable {
     }
   }
 
-  /// Fails unless all of the form has come, with a file in it.
+  /// Throws unless the form is complete and contains a file.
   package func finish() throws(S3Error) {
     guard case .ended = state else { throw Self.malformed("it ends without its last boundary") }
     guard fileName != nil else {
@@ -113,7 +112,8 @@ package struct S3FormDecoder: Sendable {
     throw S3Error(argument: name, nil, "the field \(quoted) comes too late to be checked: put it before the file")
   }
 
-  /// Behind the last boundary stand two hyphens; behind others a line ends, perhaps after blanks.
+  /// Consumes a byte after a boundary. Two hyphens follow the last boundary; optional blanks and CRLF follow the
+  /// others.
   private mutating func takeBoundaryEnd(_ byte: UInt8) throws(S3Error) {
     text.append(byte)
     if text == [Self.hyphen, Self.hyphen] {
@@ -136,7 +136,7 @@ package struct S3FormDecoder: Sendable {
     (state, text) = (.content(name == "file" ? .file : .field(name: name)), [])
   }
 
-  /// The names that the heading of a part gives to its field, in lower case, and to its file.
+  /// Returns the field name, in lower case, and the file name from the headers of a part.
   private static func names(in text: [UInt8]) throws(S3Error) -> (field: String, file: [UInt8]?) {
     let heading: HTTPFields
     do throws(HTTPSyntaxError) { heading = try HTTPFields.parse(section: text.dropLast(2)) } catch {

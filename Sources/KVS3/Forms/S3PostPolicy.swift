@@ -1,26 +1,26 @@
 import KVCore
 import KVHTTP
 
-/// What the client that signed a form lets its user fill in: a document in JSON that the form brings along.
+/// The signed JSON policy that accompanies a form and restricts the values that its user may submit.
 package struct S3PostPolicy: Equatable, Sendable {
-  /// What one of the fields has to be.
+  /// A constraint on the value of one form field.
   private struct Condition: Equatable {
     let `operator`: String
-    /// In lower case.
+    /// The field's name, in lower case.
     let name: String
     let value: String
 
     func holds(for form: S3Form) -> Bool {
       let field = form[name] ?? []
       guard `operator` == S3PostPolicy.startsWith else { return field.elementsEqual(value.utf8) }
-      // S3 takes it for a list.
+      // S3 treats Content-Type as a comma-separated list.
       guard name == "content-type" else { return field.starts(with: value.utf8) }
       return field.split(separator: HTTPByte.comma, omittingEmptySubsequences: false).allSatisfy { type in
         type.drop(while: HTTPByte.isBlank).starts(with: value.utf8)
       }
     }
 
-    /// For the message of an error.
+    /// The condition as it is quoted in error messages.
     var description: String {
       HTTPSyntaxError.quote("[\"\(`operator`)\", \"$\(name)\", \"\(value)\"]".utf8.span)
     }
@@ -29,15 +29,15 @@ package struct S3PostPolicy: Equatable, Sendable {
   private static let equals = "eq"
   private static let startsWith = "starts-with"
   private static let lengthRange = "content-length-range"
-  /// What needs no condition.
+  /// The fields that need no condition in the policy.
   private static let uncovered: Set<String> = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
 
   private var expiration: HTTPDate?
   private var conditions: [Condition] = []
-  /// How many bytes the file may have.
+  /// The permitted range of file sizes.
   package private(set) var byteCounts = 0...HTTPHeadLimits.bodyBytesMax
 
-  /// Reads the document, in base64.
+  /// Parses a base64-encoded policy document.
   package init(_ text: [UInt8]) throws(S3Error) {
     // Some tools break the lines of base64.
     let digits = String(decoding: text.filter { !HTTPByte.isBlank($0) && $0 > HTTPByte.carriageReturn }, as: UTF8.self)
@@ -49,7 +49,7 @@ package struct S3PostPolicy: Equatable, Sendable {
     S3Error(.invalidPolicyDocument, "Invalid Policy: \(reason)")
   }
 
-  /// Fails unless the form is as the policy wants it, all fields that it has are spoken of, and it is not too late.
+  /// Throws if the policy has expired, a condition fails, or the form has a field that no condition covers.
   package func check(_ form: S3Form, now: HTTPDate) throws(S3Error) {
     guard let expiration, now <= expiration else { throw Self.denied("Policy expired.") }
     for condition in conditions where !condition.holds(for: form) {
@@ -71,17 +71,18 @@ extension S3PostPolicy {
   private static let (opening, closing) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
   private static let (listOpening, listClosing) = (UInt8(ascii: "["), UInt8(ascii: "]"))
 
-  /// S3 documents these beside those of JSON.
+  /// The escape sequences that S3 documents in addition to those of JSON.
   private static let escapes: [UInt8: Unicode.Scalar] = [UInt8(ascii: "$"): "$", UInt8(ascii: "v"): "\u{0B}"]
 
-  /// Takes the comma before another member, or the end. S3's own examples have a comma before the end.
+  /// Consumes a comma or the closing `end`, and returns whether another member follows. A trailing comma is accepted,
+  /// because S3's own examples have one.
   private static func hasMore(_ reader: inout JSONReader, before end: UInt8) throws(JSONError) -> Bool {
     if reader.takeIfNext(HTTPByte.comma) { return !reader.takeIfNext(end) }
     try reader.take(end)
     return false
   }
 
-  /// Takes the end of a condition.
+  /// Consumes the closing bracket of a condition, after an optional comma.
   private static func takeEnd(_ reader: inout JSONReader, _ end: UInt8) throws(JSONError) {
     _ = reader.takeIfNext(HTTPByte.comma)
     try reader.take(end)
@@ -129,7 +130,7 @@ extension S3PostPolicy {
     } while try Self.hasMore(&reader, before: Self.listClosing)
   }
 
-  /// `["eq", "$key", "a"]`, `["starts-with", "$key", "a"]` or `["content-length-range", 0, 1000]`.
+  /// Parses `["eq", "$key", "a"]`, `["starts-with", "$key", "a"]` or `["content-length-range", 0, 1000]`.
   private mutating func takeList(_ reader: inout JSONReader) throws(JSONError) {
     try reader.take(Self.listOpening)
     let name = try reader.takeString().lowercased()
@@ -139,7 +140,7 @@ extension S3PostPolicy {
       let first = try Self.takeByteCount(&reader, rounded: .up)
       try reader.take(HTTPByte.comma)
       let last = try Self.takeByteCount(&reader, rounded: .down)
-      // Where there are two, both hold.
+      // If the policy has several ranges, all of them apply.
       let (lower, upper) = (max(first, byteCounts.lowerBound), min(last, byteCounts.upperBound))
       guard lower <= upper else { throw reader.expected("a length that is possible before this") }
       byteCounts = lower...upper
@@ -154,7 +155,7 @@ extension S3PostPolicy {
     try Self.takeEnd(&reader, Self.listClosing)
   }
 
-  /// Programs write a computed size as `1e9`, `1000000000.0` or `104857.6`.
+  /// Parses a size, which programs may write as a floating-point number such as `1e9`, `1000000000.0` or `104857.6`.
   private static func takeByteCount(
     _ reader: inout JSONReader, rounded rule: FloatingPointRoundingRule
   ) throws(JSONError) -> Int {
@@ -168,7 +169,7 @@ extension S3PostPolicy {
 }
 
 extension HTTPDate {
-  /// Reads `2030-01-01T00:00:00`, perhaps a fraction, and `Z` or an offset such as `+02:00`, `+0200` or `+02`.
+  /// Parses `2030-01-01T00:00:00`, an optional fraction, and `Z` or an offset such as `+02:00`, `+0200` or `+02`.
   init?(iso8601 text: String) {
     let bytes = Array(text.uppercased().utf8)
     guard let local = HTTPDate(timestamp: Array(bytes.prefix(19)) + Array("Z".utf8)) else { return nil }
@@ -180,7 +181,7 @@ extension HTTPDate {
     self.init(secondsSince1970: local.secondsSince1970 - offset)
   }
 
-  /// The same with its fraction, since 1970.
+  /// Parses an ISO 8601 timestamp, including its fraction, into milliseconds since 1970.
   package static func milliseconds(iso8601 text: String) -> Int64? {
     let fraction = text.utf8.drop { $0 != UInt8(ascii: ".") }.dropFirst().prefix(while: HTTPByte.isDigit)
     let milliseconds = (Array(fraction) + "000".utf8).prefix(3).reduce(Int64(0)) {
