@@ -1,19 +1,20 @@
 import KVCore
 import KVHTTP
 
-/// What clients of S3 are told of an object: by what is kept beside its value, or by the value alone where another client
-/// stored it.
+/// An object's metadata as S3 clients see it. It comes from the stored `S3Properties`, or from the value alone if
+/// another kind of client stored it.
 package struct S3Object: Equatable, Sendable {
   package let properties: S3Properties
-  /// The entity tag without quotes. Clients take 32 hexadecimal digits for the MD5, and nothing else has them.
+  /// The entity tag without quotes. Clients assume that 32 hexadecimal digits are the MD5, so no other tag has that
+  /// form.
   package let tag: String
   package let checksum: S3Checksum?
-  /// All that the store has computed of the bytes, also the MD5 that is only the tag.
+  /// All checksums that the store has computed, including an MD5 that only serves as the ETag.
   package let computedChecksums: [S3Checksum]
-  /// Nil unless its key keeps versions.
+  /// The object's version; nil unless its key keeps versions.
   package var version: VersionRecord?
 
-  /// `digests` are those that the store has computed, as `Repr-Digest` says them.
+  /// `digests` are the digests that the store has computed, in the format of `Repr-Digest`.
   package init(_ properties: S3Properties, digests: String?, _ checksum: ValueChecksum?) {
     self.properties = properties
     let computed = digests.flatMap { try? StatedDigest.parse($0, in: ValueFields.digestName) } ?? []
@@ -26,7 +27,7 @@ package struct S3Object: Equatable, Sendable {
     computedChecksums = checksums
   }
 
-  /// The parts that it was uploaded in, as far as they are known.
+  /// The parts in which the object was uploaded, if known.
   package var parts: [S3Part] { properties.parts(checksum?.algorithm) }
 
   package init(_ value: ValueHead) {
@@ -34,14 +35,14 @@ package struct S3Object: Equatable, Sendable {
     version = value.versionRecord
   }
 
-  /// Nil unless the response says that the request has stored it.
+  /// Describes the object that `request` stored. Returns nil unless `response` reports success.
   package init?(storedBy request: ValueRequest, _ response: Response) {
     guard case .stored(_, let checksum, _, let digests, _) = response else { return nil }
     self.init(S3Properties(request.options.fields), digests: digests, checksum)
     version = response.writtenVersion
   }
 
-  /// The headers for the client that has stored it.
+  /// The response headers for the client that stored the object.
   package var receipt: HTTPFields {
     var fields: HTTPFields = ["ETag": "\"\(tag)\""]
     checksum?.append(to: &fields)
@@ -51,6 +52,6 @@ package struct S3Object: Equatable, Sendable {
 }
 
 extension S3Properties {
-  /// Those that are kept with a value.
+  /// Decodes the properties that are stored with a value.
   package init(_ fields: ValueFields) { self.init(decoding: fields.others[ValueFields.s3Name] ?? "") }
 }

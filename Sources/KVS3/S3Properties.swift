@@ -1,39 +1,40 @@
 import KVCore
 import KVHTTP
 
-/// What S3 knows of an object beside the value: the text of the field `Kvnode-S3`, which is kept with it.
+/// The S3-specific metadata of an object, stored with its value in the field `Kvnode-S3`.
 ///
-/// It is written like a query, `etag=…&parts=…`, with a `*` before the name of each tag. A plus is a plus.
+/// The encoding resembles a query string, `etag=…&parts=…`, with a `*` before the name of each tag. A plus sign does
+/// not stand for a space.
 package struct S3Properties: Equatable, Sendable {
-  /// The longest text.
+  /// The maximum length of the encoded text.
   package static let bytesMax = 3920
 
   /// The entity tag without quotes, where it is not the MD5 of the value.
   package var tag: String?
-  /// The upload that it was made by: a client that completes it once more is answered the same.
+  /// The upload that created the object, so that a repeated completion gets the same response.
   package var uploadID: String?
-  /// How many parts it was uploaded in; nil for one that was not.
+  /// The number of parts; nil unless the object came from a multipart upload.
   package var partCount: Int?
-  /// Their sizes; empty if they did not fit.
+  /// The sizes of the parts; empty if they did not fit.
   package var partSizes: [Int] = []
-  /// Their checksums in base64; empty if there are none, or where they did not fit.
+  /// The checksums of the parts in base64; empty if there are none or they did not fit.
   package var partChecksums: [String] = []
-  /// The checksum of an object of parts. That of another is kept with the value, as `Repr-Digest`.
+  /// The checksum of a multipart object. Other objects store theirs with the value, as `Repr-Digest`.
   package var checksum: S3Checksum?
-  /// Whether the MD5 in `Repr-Digest` is the object's checksum. Otherwise it is only its tag.
+  /// Whether the MD5 in `Repr-Digest` is the object's checksum, rather than only its ETag.
   package var hasMD5Checksum = false
-  /// With the record of an upload: the digests that its creator has stated for the object, as `Repr-Digest` says them.
+  /// In an upload record: the digests that the upload's creator stated for the object, in the format of `Repr-Digest`.
   package var statedDigests: String?
-  /// With the record of a completion that has begun: what the object's key held before.
+  /// In the record of a completion in progress: identifies the value that the object's key held before.
   package var replaced: String?
-  /// With the record of an upload: the lock that the object is to get.
+  /// In an upload record: the lock to apply to the completed object.
   package var lock = VersionLock()
-  /// With a bucket whose creation with Object Lock is not finished: the name that its rule is to have.
+  /// In the record of a bucket whose creation with Object Lock is unfinished: the name for its versioning rule.
   package var pendingLocks: String?
   package var importMark: ImportMark?
-  /// Who stored it.
+  /// The name of the client that stored the object.
   package var owner: String?
-  /// With a bucket.
+  /// In a bucket record: the bucket's PublicAccessBlock.
   package var publicAccessBlock: S3PublicAccessBlock?
   package var tags: [S3Tags.Tag] = []
 
@@ -41,7 +42,7 @@ package struct S3Properties: Equatable, Sendable {
 
   package var isEmpty: Bool { self == S3Properties() }
 
-  /// The parts, as far as they are known. Their checksums are of that algorithm.
+  /// Returns the parts, if known. `algorithm` is the algorithm of their checksums.
   package func parts(_ algorithm: S3Checksum.Algorithm?) -> [S3Part] {
     let algorithm = partChecksums.count == partSizes.count ? algorithm : nil
     return partSizes.enumerated().map { index, size in
@@ -50,7 +51,8 @@ package struct S3Properties: Equatable, Sendable {
     }
   }
 
-  /// The text, of at most so many bytes. What does not fit is left out: first the checksums of the parts, then their sizes.
+  /// Returns the encoded text, of at most `bytesMax` bytes. To make it fit, the parts' checksums are omitted first,
+  /// then their sizes.
   package func encoded(bytesMax: Int = bytesMax) throws(S3Error) -> String {
     for (hasChecksums, hasSizes) in [(true, true), (false, true), (false, false)] {
       let text = text(hasChecksums: hasChecksums, hasSizes: hasSizes)
@@ -77,7 +79,7 @@ package struct S3Properties: Equatable, Sendable {
     return Array(present.joined(separator: [UInt8(ascii: "&")]))
   }
 
-  /// Only what would be misread is escaped, so that the largest tags that S3 allows fit.
+  /// Escapes only the bytes that would be misparsed, so that the largest tags that S3 allows still fit.
   private static func escaped(_ text: String) -> [UInt8] {
     text.utf8.flatMap { byte in
       byte <= HTTPByte.space || byte == 0x7F || "%&=".utf8.contains(byte)
@@ -85,7 +87,7 @@ package struct S3Properties: Equatable, Sendable {
     }
   }
 
-  /// `5242880x3,1048576`: most parts have the size of the one before.
+  /// Run-length encodes part sizes, as in `5242880x3,1048576`, since most parts have the same size.
   private static func runs(_ sizes: [Int]) -> String {
     var runs: [(size: Int, count: Int)] = []
     for size in sizes {
@@ -94,7 +96,7 @@ package struct S3Properties: Equatable, Sendable {
     return runs.map { $0.count == 1 ? "\($0.size)" : "\($0.size)x\($0.count)" }.joined(separator: ",")
   }
 
-  /// Reads what `encoded` wrote, of this version or another: what is not understood is left out.
+  /// Parses the output of `encoded` from any release, ignoring anything that is not understood.
   package init(decoding text: String) {
     for pair in HTTPFields.bytes(text).split(separator: UInt8(ascii: "&")) {
       let words = pair.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -143,12 +145,14 @@ package struct S3Properties: Equatable, Sendable {
     }
   }
 
-  /// Other clients can store such a text too, and these come into fields of an answer.
+  /// Returns whether `text` is safe in a response header. The check is needed because other clients can also store this
+  /// field.
   private static func isFieldText(_ text: String) -> Bool {
     text.utf8.allSatisfy { HTTPByte.isVisible($0) && $0 != UInt8(ascii: "\"") }
   }
 
-  /// Never more than an object can have, whatever the text says.
+  /// Parses run-length encoded part sizes. Returns an empty list if the text is invalid or exceeds the limits of an
+  /// object.
   private static func sizes(_ text: String) -> [Int] {
     var sizes: [Int] = []
     for run in text.split(separator: ",") {

@@ -1,23 +1,23 @@
 import KVCore
 
-/// What a client of S3 asks for. Where an object is needed, the request names one.
+/// The operation that an S3 client requests. The bucket and key are part of `S3Request`.
 package enum S3Action: Equatable, Sendable {
   case listBuckets(S3BucketListing)
   case createBucket
   case headBucket
   case deleteBucket
-  /// What a bucket is set to, or that there is no such setting.
+  /// Reads a bucket setting.
   case bucketSetting(S3BucketSetting)
-  /// The setting is in the body.
+  /// Changes a bucket setting to the document in the body.
   case putBucketSetting(S3BucketSetting)
-  /// Nil for a setting that cannot be asked for either.
+  /// Deletes a bucket setting. Nil stands for a setting that kvnode does not implement.
   case deleteBucketSetting(S3BucketSetting?)
   case getBucketTagging
   case putBucketTagging
   case deleteBucketTagging
 
   case listObjects(S3ObjectListing)
-  /// kvnode's own, for followers. Its prefix is within the bucket.
+  /// A kvnode extension for followers. The prefix is relative to the bucket.
   case listSlots(SlotsRequest)
   /// The keys are in the body: `S3Deletions`.
   case deleteObjects
@@ -45,26 +45,26 @@ package enum S3Action: Equatable, Sendable {
   case completeUpload(uploadID: String)
   case abortUpload(uploadID: String)
 
-  /// Of the object, or of the bucket where the request names none.
+  /// Reads the ACL of the object, or of the bucket if the request names no object.
   case getACL
-  /// One of the usual lists by its name, as `private`; where there is none, the list is in the body.
+  /// Sets a canned ACL such as `private`. If `canned` is nil, the ACL is in the body.
   case putACL(canned: String?)
 
-  /// Something that S3 has and we have not.
+  /// An S3 feature that kvnode does not implement.
   case notImplemented(String, header: String? = nil)
 }
 
-/// The buckets that are asked for.
+/// The parameters of a ListBuckets request.
 package struct S3BucketListing: Equatable, Sendable {
-  /// The most that a client may ask for on one page.
+  /// The largest page size that a client may request.
   package static let bucketsMax = 10_000
-  /// The most that an answer has if the client asks for no pages.
+  /// The maximum number of buckets in a response without pagination.
   package static let unpagedBucketsMax = 100_000
 
   package let prefix: String
-  /// The name that the page before ended with.
+  /// The last bucket name of the previous page.
   package let after: String?
-  /// How many buckets a page has at most; nil if all are wanted at once.
+  /// The page size; nil if the client does not paginate.
   package let max: Int?
 
   init(_ query: S3Query) throws(S3Error) {
@@ -76,9 +76,9 @@ package struct S3BucketListing: Equatable, Sendable {
   }
 }
 
-/// The objects that are asked for.
+/// The parameters of a request that lists objects or their versions.
 package struct S3ObjectListing: Equatable, Sendable {
-  /// What the answer has to look like.
+  /// The variant of the listing API, which determines the response format.
   package enum Form: Equatable, Sendable {
     case version1
     case version2
@@ -90,19 +90,19 @@ package struct S3ObjectListing: Equatable, Sendable {
 
   package let form: Form
   package let prefix: [UInt8]
-  /// Nil if nothing is rolled up.
+  /// The delimiter that groups keys into common prefixes; nil if keys are not grouped.
   package let delimiter: [UInt8]?
-  /// The `marker` of version 1, the `start-after` of version 2, or the `key-marker` of versions, as it was said.
+  /// The `marker` (version 1), `start-after` (version 2) or `key-marker` (versions) parameter, as sent.
   package let marker: [UInt8]?
-  /// The `version-id-marker` of versions, as it was said.
+  /// The `version-id-marker` parameter, as sent.
   package let versionMarker: String?
-  /// As it was said; only version 2 has one.
+  /// The `continuation-token` parameter, as sent. Only version 2 has one.
   package let continuationToken: String?
-  /// Only what comes behind this is wanted: a key, or a common prefix that the page before ended with. By the token where
-  /// there is one, or else by the marker.
+  /// The key or common prefix after which the listing starts: from the continuation token if present, otherwise from
+  /// the marker.
   package let after: [UInt8]?
   package let max: Int
-  /// Whether keys are percent-encoded in the answer, so that XML can hold each.
+  /// Whether keys are percent-encoded in the response, so that XML can represent every key.
   package let encodesKeys: Bool
   package let fetchesOwner: Bool
 
@@ -127,41 +127,42 @@ package struct S3ObjectListing: Equatable, Sendable {
   }
 }
 
-/// How an object is to be read.
+/// The options of a GetObject or HeadObject request.
 package struct S3Reading: Equatable, Sendable {
-  /// Only this part, where the object was uploaded in parts. The first is the whole of any other object.
+  /// The number of the requested part. For an object that was not uploaded in parts, part 1 is the whole object.
   package let part: Int?
-  /// Whether the checksum is to be told.
+  /// Whether the response should include the checksum.
   package let wantsChecksum: Bool
-  /// Fields that the answer shall have instead of those that are kept, as `Content-Type`. The name is as HTTP writes it.
+  /// Response headers, such as `Content-Type`, that replace the stored ones.
   package let overrides: [Override]
 
-  /// One of them.
+  /// A replacement response header, with its name as spelled in HTTP.
   package struct Override: Equatable, Sendable {
     package let name: String
     package let value: String
   }
 }
 
-/// Where the bytes of a new object or part come from.
+/// The source and options of a CopyObject or UploadPartCopy request.
 package struct S3Copy: Equatable, Sendable {
   package let bucket: String
   package var key: [UInt8]
-  /// Nil for the current one.
+  /// The source version; nil for the current version.
   package var version: VersionName?
-  /// The key, if the pluses in it are no blanks: clients write them for both. It is meant only where there is no other.
+  /// The key with plus signs taken literally instead of as spaces, since clients use them for both. Used only if no
+  /// object exists under `key`.
   package let keyWithPluses: [UInt8]?
-  /// The offsets of the first and last byte, or nil for all; only parts have them.
+  /// The byte range to copy, or nil for the whole object. Only part copies have a range.
   package let range: ClosedRange<Int>?
-  /// Whether the request says what is known of the object, and not the source.
+  /// Whether the metadata comes from the request instead of the source.
   package let replacesMetadata: Bool
-  /// Whether the request says what tags the object has, and not the source.
+  /// Whether the tags come from the request instead of the source.
   package let replacesTags: Bool
-  /// Who must own the source's bucket.
+  /// The required owner of the source bucket, if the client states one.
   package let expectedOwner: String?
 }
 
-/// What is asked about an object beside its bytes.
+/// The parameters of a GetObjectAttributes request.
 package struct S3AttributesQuestion: Equatable, Sendable {
   package enum Attribute: String, Sendable {
     case tag = "ETag"
@@ -172,17 +173,17 @@ package struct S3AttributesQuestion: Equatable, Sendable {
   }
 
   package let attributes: Set<Attribute>
-  /// The number of the part before the first one wanted.
+  /// The part number after which the list of parts starts.
   package let afterPart: Int
   package let partsMax: Int
 }
 
-/// The parts of an upload that are asked for.
+/// The parameters of a ListParts request.
 package struct S3PartListing: Equatable, Sendable {
   package static let partsMax = 1000
 
   package let uploadID: String
-  /// The number of the part before the first one wanted.
+  /// The part number after which the listing starts.
   package let afterPart: Int
   package let max: Int
   package let encodesKeys: Bool
@@ -195,13 +196,13 @@ package struct S3PartListing: Equatable, Sendable {
   }
 }
 
-/// The uploads that are asked for: those that have begun and not ended.
+/// The parameters of a ListMultipartUploads request, which lists uploads in progress.
 package struct S3UploadListing: Equatable, Sendable {
   package static let uploadsMax = 1000
 
   package let prefix: [UInt8]
   package let delimiter: [UInt8]?
-  /// Only what comes behind this key is wanted, or, where there is an upload too, behind that upload of the key.
+  /// The key after which the listing starts. If `afterUpload` is set, the listing starts after that upload of this key.
   package let afterKey: [UInt8]?
   package let afterUpload: String?
   package let max: Int

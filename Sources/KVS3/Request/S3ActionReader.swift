@@ -1,9 +1,10 @@
 import KVCore
 import KVHTTP
 
-/// Finds out what a request is to do, by its method, the names in its query and its fields.
+/// Determines a request's action from its method, query names and headers.
 ///
-/// What S3 has and we have not is an action of its own, so that no client takes an option for obeyed that was not.
+/// Unimplemented S3 features map to `S3Action.notImplemented`, so that a client never assumes that an ignored option
+/// took effect.
 struct S3ActionReader {
   let head: HTTPRequestHead
   let query: S3Query
@@ -61,7 +62,7 @@ struct S3ActionReader {
     }
   }
 
-  /// What these ask for would be missed if it were not done.
+  /// The prefixes of headers that request unimplemented features, and that must not be ignored silently.
   private static let absentFields = [
     "x-amz-server-side-encryption", "x-amz-copy-source-server-side-encryption",
     "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-",
@@ -132,7 +133,7 @@ struct S3ActionReader {
     return number
   }
 
-  /// All objects are kept alike.
+  /// Rejects unsupported storage classes. All objects are stored in the same way.
   private func checkStorageClass() throws(S3Error) {
     guard let name = head.fields["x-amz-storage-class"], !["", "STANDARD", "REDUCED_REDUNDANCY"].contains(name) else {
       return

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// What buckets may be called: 3 to 63 lower-case letters, digits, dots and hyphens, so that each can be part of a host's
+/// Validates bucket names: 3 to 63 lower-case letters, digits, dots and hyphens, so that each can be part of a host
 /// name.
 package enum S3BucketName {
   package static func check(_ name: String) throws(S3Error) {
@@ -14,7 +14,7 @@ package enum S3BucketName {
     }
   }
 
-  /// Begins and ends with a letter or digit.
+  /// Returns whether `label` is a valid DNS label, which begins and ends with a letter or digit.
   private static func isLabel(_ label: ArraySlice<UInt8>) -> Bool {
     let hyphen = UInt8(ascii: "-")
     return !label.isEmpty && label.first != hyphen && label.last != hyphen

@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// The checksum of an object or part, as S3 tells it: in a field or an element that is called after the algorithm.
+/// The checksum of an object or part, which S3 reports in a header or XML element named after the algorithm.
 package struct S3Checksum: Equatable, Sendable {
   package enum Algorithm: String, CaseIterable, Sendable {
     case crc32 = "CRC32"
@@ -14,10 +14,10 @@ package struct S3Checksum: Equatable, Sendable {
     case xxhash3 = "XXHASH3"
     case xxhash128 = "XXHASH128"
 
-    /// The field that has such a checksum.
+    /// The name of the header that carries a checksum of this algorithm.
     package var field: String { S3Checksum.fieldPrefix + rawValue.lowercased() }
 
-    /// The same among the digests that the store computes.
+    /// The store's corresponding digest algorithm.
     package var digest: StatedDigest.Algorithm {
       switch self {
       case .crc32: .crc32
@@ -57,7 +57,7 @@ package struct S3Checksum: Equatable, Sendable {
       }
     }
 
-    /// The algorithm that follows `prefix` in a name. `place` is where the client has written the name.
+    /// Parses the algorithm that follows `prefix` in `name`. `place` identifies the name's location in error messages.
     init(_ name: String, after prefix: String = "", in place: String) throws(S3Error) {
       let upper = name.uppercased()
       guard upper.hasPrefix(prefix.uppercased()), let known = Self(rawValue: String(upper.dropFirst(prefix.count)))
@@ -71,12 +71,12 @@ package struct S3Checksum: Equatable, Sendable {
   }
 
   package enum Kind: String, Sendable {
-    /// Over the checksums of the parts.
+    /// Computed over the checksums of the parts.
     case composite = "COMPOSITE"
-    /// Over all bytes.
+    /// Computed over all bytes of the object.
     case fullObject = "FULL_OBJECT"
 
-    /// Nil if a head names none.
+    /// Parses the `x-amz-checksum-type` header. Returns nil if it is absent.
     package init?(_ head: HTTPRequestHead) throws(S3Error) {
       guard let text = head.fields[kindField] else { return nil }
       guard let kind = Kind(rawValue: text.uppercased()) else {
@@ -89,34 +89,35 @@ package struct S3Checksum: Equatable, Sendable {
   package static let kindField = "x-amz-checksum-type"
   static let fieldPrefix = "x-amz-checksum-"
 
-  /// Whether a header of that name, in lower case, states a checksum, also one of an unknown algorithm.
+  /// Returns whether the lower-case header name carries a checksum, even of an unknown algorithm.
   static func isStated(by name: String) -> Bool {
     name.hasPrefix(fieldPrefix) && !["algorithm", "mode", "type"].contains(name.dropFirst(fieldPrefix.count))
   }
 
   package let algorithm: Algorithm
   package let kind: Kind
-  /// In base64; behind a composite one stand a hyphen and the number of parts.
+  /// The checksum in base64. A composite checksum is followed by a hyphen and the number of parts.
   package let text: String
 
   package init(_ algorithm: Algorithm, _ kind: Kind = .fullObject, text: String) {
     (self.algorithm, self.kind, self.text) = (algorithm, kind, text)
   }
 
-  /// The checksum of bytes that have that digest.
+  /// Creates a full-object checksum from a raw digest.
   package init(_ algorithm: Algorithm, digest: [UInt8]) { self.init(algorithm, text: Base64.encode(digest)) }
 
-  /// The checksum of an object of parts, whose digests these are.
+  /// Creates a composite checksum from the digest of the parts' digests.
   package init(_ algorithm: Algorithm, compositeDigest: [UInt8], partCount: Int) {
     self.init(algorithm, .composite, text: "\(Base64.encode(compositeDigest))-\(partCount)")
   }
 
-  /// Whether a client's text is this checksum. Some clients write the number of parts after a composite one, and some do not.
+  /// Returns whether a client's text equals this checksum. The part count of a composite checksum is optional, as some
+  /// clients omit it.
   package func matches(_ stated: String) -> Bool {
     stated == text || kind == .composite && stated == text.prefix { $0 != "-" }
   }
 
-  /// Adds it to an answer.
+  /// Appends the checksum and its type to the response headers.
   package func append(to fields: inout HTTPFields) {
     fields.append(algorithm.field, text)
     fields.append(Self.kindField, kind.rawValue)

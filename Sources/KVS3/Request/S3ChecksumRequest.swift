@@ -1,15 +1,15 @@
 import KVHTTP
 
-/// What a request says about the checksum of what it brings, or begins.
+/// The checksum headers of a request that uploads data or creates a multipart upload.
 package struct S3ChecksumRequest: Equatable, Sendable {
   package let algorithm: S3Checksum.Algorithm
-  /// The checksum, as the client states it in the head. If it is nil, it is in the trailer, or only wanted.
+  /// The checksum stated in the head. Nil if it follows in a trailer, or if the client only selects the algorithm.
   package let text: String?
   package let isInTrailer: Bool
-  /// Nil if the client leaves it to us.
+  /// The checksum type; nil if the client leaves the choice to the server.
   package let kind: S3Checksum.Kind?
 
-  /// Nil if a head says nothing of any. Fails if it states one that would not be checked.
+  /// Returns nil if the head mentions no checksum. Throws if it states a checksum that would not be verified.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
     guard ["x-amz-checksum-", "x-amz-sdk-checksum-", "x-amz-trailer"].contains(where: head.fields.contains(prefix:))
     else { return nil }
@@ -34,7 +34,7 @@ package struct S3ChecksumRequest: Equatable, Sendable {
     kind = try S3Checksum.Kind(head)
   }
 
-  /// What the checksum of a multipart upload will be.
+  /// Returns the checksum type for a multipart upload. Throws if the algorithm does not support the requested type.
   package func uploadKind() throws(S3Error) -> S3Checksum.Kind {
     let kind = kind ?? algorithm.uploadKinds[0]
     guard algorithm.uploadKinds.contains(kind) else {
@@ -43,7 +43,7 @@ package struct S3ChecksumRequest: Equatable, Sendable {
     return kind
   }
 
-  /// The digest in the head, as one of all bytes.
+  /// The checksum stated in the head, as a digest of the whole body.
   package var digest: StatedDigest? {
     get throws(S3Error) {
       guard let text else { return nil }
@@ -62,7 +62,8 @@ package struct S3ChecksumRequest: Equatable, Sendable {
       "the upload was created with \(wanted.rawValue), and this request has a checksum of \(algorithm.rawValue)")
   }
 
-  /// Fails if another checksum was stated, in the head or in the trailer, than that of what came.
+  /// Throws if a checksum stated in the head or trailer differs from `checksum`, which was computed from the received
+  /// data.
   package func check(_ checksum: S3Checksum, trailers: HTTPFields = [:]) throws(S3Error) {
     for case let stated? in [text, trailers[algorithm.field]] where !checksum.matches(stated) {
       let quoted = HTTPSyntaxError.quote(stated.utf8.span)
@@ -72,9 +73,10 @@ package struct S3ChecksumRequest: Equatable, Sendable {
 }
 
 extension HTTPRequestHead {
-  /// The head with the checksums that its query states.
+  /// Returns the head with the checksums from its query added as headers.
   ///
-  /// A presigned URL's checksum of no bytes is left out: AWS's libraries sign it into every URL for which they have no body yet.
+  /// A presigned URL's checksum of an empty body is omitted: AWS's libraries sign it into every URL for which they have
+  /// no body yet.
   package func withChecksumsOfURL(
     emptyDigest: (StatedDigest.Algorithm) -> [UInt8]
   ) throws(S3Error) -> HTTPRequestHead {
@@ -84,7 +86,7 @@ extension HTTPRequestHead {
       let isMD5 = name == "content-md5" && !parameter.value.isEmpty
       guard isMD5 || S3Checksum.isStated(by: name) else { continue }
       let algorithm = isMD5 ? .md5 : try S3Checksum.Algorithm(name, after: S3Checksum.fieldPrefix, in: "the query")
-      // A query has blanks where a client has not encoded the pluses of base64.
+      // Plus signs of base64 that the client did not percent-encode were decoded as spaces.
       let text = String(decoding: parameter.value, as: UTF8.self).replacing(" ", with: "+")
       guard name.utf8.allSatisfy(HTTPByte.isToken), text.utf8.allSatisfy(HTTPByte.isVisible) else {
         throw S3Error(argument: name, nil, "a checksum in the query is not in base64, or its name is not ASCII")
@@ -101,7 +103,7 @@ extension HTTPRequestHead {
     fields.contains { Self.statesDigest($0.name.lowercased()) }
   }
 
-  /// Whether a header of that name, in lower case, does.
+  /// Returns whether the lower-case header name states a digest of the body.
   static func statesDigest(_ name: String) -> Bool {
     S3Checksum.isStated(by: name) || ["content-digest", "content-md5", "repr-digest", "x-amz-trailer"].contains(name)
   }

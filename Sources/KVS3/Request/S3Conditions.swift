@@ -1,21 +1,21 @@
 import KVHTTP
 
-/// The conditions of requests as HTTP writes them. Clients of S3 may leave out the quotes around a tag, and have names of
-/// their own for the conditions on what is copied.
+/// Converts S3's conditional headers to standard HTTP. S3 clients may omit the quotes around an ETag, and use separate
+/// header names for conditions on the source of a copy.
 package enum S3Conditions {
   private static let names = ["If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"]
 
-  /// Those on what the request is about.
+  /// Returns the conditions on the request's target object.
   package static func ofObject(_ head: HTTPRequestHead) -> HTTPFields {
     var conditions = conditions(head, prefix: "")
     if let value = head.fields["If-Range"] {
-      // Dates have blanks, and tags none.
+      // Dates contain spaces, and ETags do not.
       conditions.append("If-Range", value.contains(" ") || value.hasPrefix("W/") ? value : quoted(value))
     }
     return conditions
   }
 
-  /// Those on the source of a copy.
+  /// Returns the conditions on the source of a copy.
   package static func ofSource(_ head: HTTPRequestHead) -> HTTPFields { conditions(head, prefix: "x-amz-copy-source-") }
 
   private static func conditions(_ head: HTTPRequestHead, prefix: String) -> HTTPFields {
@@ -32,7 +32,8 @@ package enum S3Conditions {
     return tags.split(separator: ",").map { "\"\($0.filter { $0 != " " })\"" }.joined(separator: ", ")
   }
 
-  /// What a Content-Encoding says of the object itself, or nil for nothing: the chunks of AWS's own go no further.
+  /// Returns the object's Content-Encoding without `aws-chunked`, which only describes the transfer. Returns nil if
+  /// nothing remains.
   package static func contentEncoding(_ fields: HTTPFields) -> String? {
     let codings = fields.all("Content-Encoding").joined(separator: ",").split(separator: ",")
       .map { $0.filter { $0 != " " && $0 != "\t" } }.filter { !$0.isEmpty && $0.lowercased() != "aws-chunked" }

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 
 extension S3Copy {
-  /// Reads where the bytes come from; nil if they come with the request.
+  /// Parses the copy headers. Returns nil if the request has no `x-amz-copy-source`.
   init?(_ head: HTTPRequestHead) throws(S3Error) {
     guard let source = head.fields["x-amz-copy-source"] else { return nil }
     let hasPluses = source.utf8.contains(UInt8(ascii: "+"))

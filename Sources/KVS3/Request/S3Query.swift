@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// The parameters of a request's query as S3 reads them.
+/// The query parameters of an S3 request, with accessors that throw S3 errors.
 struct S3Query {
   private let query: HTTPQuery
 
@@ -12,18 +12,18 @@ struct S3Query {
 
   func contains(_ name: String) -> Bool { query.parameters.contains { $0.name == name } }
 
-  /// The first of these that is there.
+  /// Returns the first of `names` that the query contains.
   func first(of names: [String]) -> String? { parameters.isEmpty ? nil : names.first(where: contains) }
 
   func bytes(_ name: String) -> [UInt8]? { query.parameters.first { $0.name == name }?.value }
 
-  /// The value as text; bytes that are none become replacement characters.
+  /// Returns a parameter's value as text, with replacement characters for invalid UTF-8.
   subscript(_ name: String) -> String? { bytes(name).map { String(decoding: $0, as: UTF8.self) } }
 
-  /// All of them, in the order in which they came.
+  /// All parameters, in request order.
   var parameters: [HTTPQuery.Parameter] { query.parameters }
 
-  /// A number, or nil if nothing is said.
+  /// Returns a numeric parameter, or nil if it is absent or empty. Throws if it is not a number within `range`.
   func number(_ name: String, in range: ClosedRange<Int>) throws(S3Error) -> Int? {
     guard let text = self[name], !text.isEmpty else { return nil }
     return try Self.number(text, name, in: range)
@@ -48,26 +48,28 @@ struct S3Query {
 }
 
 extension HTTPRequestHead {
-  /// The head with what its URL says in the query and others say in fields, such as `x-amz-acl` and `x-amz-meta-…`.
+  /// Returns the head with the query parameters that stand for headers, such as `x-amz-acl` and `x-amz-meta-…`, added
+  /// as headers.
   ///
-  /// Checksums are left to `withChecksumsOfURL`.
+  /// Checksums are handled by `withChecksumsOfURL`.
   package func withFieldsOfURL() throws(S3Error) -> HTTPRequestHead {
     guard target.query != nil else { return self }
-    // Libraries name their default algorithm in every URL, and its user need not send such a checksum.
+    // Libraries name their default algorithm in every URL, although the URL's user need not send such a checksum.
     return try withFieldsOfURL { !S3Checksum.isStated(by: $0) && $0 != "x-amz-sdk-checksum-algorithm" }
   }
 
-  /// The head with the checksums too, as signature version 2 covers it.
+  /// Like `withFieldsOfURL`, but includes the checksums, which signature version 2 covers.
   func withAllFieldsOfURL() throws(S3Error) -> HTTPRequestHead { try withFieldsOfURL { _ in true } }
 
   private func withFieldsOfURL(where isWanted: (String) -> Bool) throws(S3Error) -> HTTPRequestHead {
-    // Version 4 leaves these two among the fields.
+    // Signature version 4 does not move these two headers into the query.
     let others = target.isSignedByVersion2 ? ["content-md5", "content-type"] : []
     var head = self
     for parameter in try S3Query(target).parameters {
       let (name, value) = (parameter.name.lowercased(), parameter.value)
       guard name.hasPrefix("x-amz-") || others.contains(name), isWanted(name) else { continue }
-      // Neither of two values may be dropped, and only a header says how a body without a presigned URL comes.
+      // In an unsigned URL, a parameter must not contradict its header, and only a header may specify the payload
+      // format.
       if !target.isSigned, head.fields.contains(name) || name == S3Payload.field {
         if head.fields[name].map(HTTPFields.bytes) == value { continue }
         throw S3Error(argument: name, nil, "\(name) in the query is not what its header says; send only the header")
@@ -81,7 +83,7 @@ extension HTTPRequestHead {
     return head
   }
 
-  /// The parameters of signature version 4, which stand for no fields.
+  /// The query parameters of signature version 4, which do not stand for headers.
   private static let parametersOfSignature: Set<String> = [
     "X-Amz-Algorithm", "X-Amz-Content-Sha256", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires",
     "X-Amz-Security-Token", "X-Amz-Signature", "X-Amz-SignedHeaders",
@@ -89,10 +91,10 @@ extension HTTPRequestHead {
 }
 
 extension S3ObjectListing {
-  /// The token of the page that begins behind a key or common prefix. Clients give it back as it is.
+  /// Returns the opaque continuation token for the page that starts after a key or common prefix.
   package static func token(after position: [UInt8]) -> String { Base64.encode(position) }
 
-  /// What a token stands for; nil for an empty one, which some clients begin with.
+  /// Decodes a continuation token. Returns nil for an empty token, which some clients send for the first page.
   static func position(ofToken token: String) throws(S3Error) -> [UInt8]? {
     if token.isEmpty { return nil }
     guard let position = Base64.decode(token) else {

@@ -6,7 +6,7 @@ import KVHTTP
 /// S3 tells most of its operations apart by the query alone. If a name were ignored, `PUT /bucket/key?cors` would overwrite the
 /// object and `DELETE /bucket/key?policy` would delete it.
 struct S3QueryNames {
-  /// What a request's host and path name.
+  /// The kind of resource that a request's host and path address.
   enum Target: String, CaseIterable {
     case service = "the list of buckets"
     case bucket = "a bucket"
@@ -43,8 +43,8 @@ struct S3QueryNames {
     return names
   }()
 
-  /// Fails if the query may ask for something else than what would be done. Other parameters are ignored, as S3 ignores them:
-  /// applications add their own to presigned URLs.
+  /// Throws if the query may request an operation other than the one that would be performed. Other parameters are
+  /// ignored, as in S3, because applications add their own to presigned URLs.
   func check(_ query: S3Query) throws(S3Error) {
     if query.parameters.isEmpty { return }
     let entries = S3ActionTable.entries(for: target).filter { $0.method == method }
@@ -52,7 +52,7 @@ struct S3QueryNames {
     for parameter in query.parameters {
       let name = parameter.name
       if entries.contains(where: { $0.query == name || $0.options.contains(name) }) { continue }
-      // A name without a value looks like a sub-resource that S3 has gained since.
+      // A name without a value may be a subresource that S3 has added since.
       guard Self.known.contains(name) || writes && parameter.value.isEmpty && !Self.mayBeEmpty(name) else { continue }
       throw refusal("the query \(HTTPSyntaxError.quote(Array(name.utf8).span)) has no meaning")
     }

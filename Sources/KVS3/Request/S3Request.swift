@@ -1,27 +1,28 @@
 import KVCore
 import KVHTTP
 
-/// A request in the dialect of S3: a bucket, perhaps an object in it, and what is to be done.
+/// A parsed S3 request: its bucket, object key and action.
 package struct S3Request: Equatable, Sendable {
-  /// Nil if all buckets are asked for.
+  /// The bucket; nil for a request to the service itself, such as ListBuckets.
   package let bucket: String?
-  /// The bucket too, where it is the host that names it and not the path.
+  /// The bucket, if the host name specifies it instead of the path (virtual-hosted style).
   package let hostBucket: String?
   /// The object's key in the bucket.
   package let key: [UInt8]?
   package let action: S3Action
   /// The rights that the action requires, and its traits.
   package let profile: S3ActionProfile
-  /// The version of the object that the action is about; nil for the current one.
+  /// The object version that the action applies to; nil for the current version.
   package let version: VersionName?
   /// Whether the query has `versionId` without a value.
   package let hasEmptyVersion: Bool
-  /// Who must own the bucket, where the client says so.
+  /// The required owner of the bucket, if the client states one.
   package let expectedOwner: String?
 
-  /// Reads a head; nil for one that is none of S3's. `domain` is what comes after the bucket in names of hosts.
+  /// Parses a head, or returns nil if it is not an S3 request. `domain` is the suffix that follows the bucket in host
+  /// names.
   ///
-  /// Browsers ask beforehand whether they may send one: that is answered as to any script.
+  /// CORS preflight requests are not treated as S3 requests: they are handled as for plain HTTP.
   package init?(_ head: HTTPRequestHead, domain: String?) throws(S3Error) {
     guard Self.isOfS3(head, domain: domain) else { return nil }
     try self.init(head, host: domain.flatMap(head.bucketInHost))
@@ -31,9 +32,9 @@ package struct S3Request: Equatable, Sendable {
     head.method != "OPTIONS" && (domain.flatMap(head.bucketInHost) != nil || isMarked(head))
   }
 
-  /// Reads one that is known to be S3's. `host` is the bucket that its host names.
+  /// Parses a head that is known to be an S3 request. `host` is the bucket from the host name, if any.
   package init(_ head: HTTPRequestHead, host: String? = nil) throws(S3Error) {
-    // mc would take the object that it has stored in a bucket named minio for a new user.
+    // Otherwise mc would store an object in a bucket named minio, and believe that it had created a user.
     if host == nil, head.target.path.starts(with: "/minio/".utf8),
       head.fields["User-Agent"]?.contains("madmin-go") == true
     {
@@ -58,9 +59,9 @@ package struct S3Request: Equatable, Sendable {
     }
   }
 
-  /// Whether a head has something that only clients of S3 send.
+  /// Returns whether the head has a feature that only S3 clients send.
   private static func isMarked(_ head: HTTPRequestHead) -> Bool {
-    // The second is what AWS's libraries send also where they sign nothing.
+    // AWS's libraries send `amz-sdk-` headers even with unsigned requests.
     if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
     if isOfS3Program(head) || head.method == "POST" && head.target.asksToDelete { return true }
@@ -68,8 +69,9 @@ package struct S3Request: Equatable, Sendable {
       || head.method == "GET" && head.target.isFirstListing
   }
 
-  /// Without a key, these send what plain HTTP would answer with other tags and statuses. MinIO's libraries speak only S3. DuckDB
-  /// compares a listing's tag with that of a GET, and also reads plain URLs, which need not name an object.
+  /// Recognizes S3 clients by their User-Agent. Their anonymous requests look like plain HTTP, which responds with
+  /// different ETags and statuses. MinIO's libraries speak only S3. DuckDB compares a listing's ETag with that of a
+  /// GET, but also reads plain URLs, which need not name an object.
   private static func isOfS3Program(_ head: HTTPRequestHead) -> Bool {
     guard let position = head.fields.firstIndex(named: "User-Agent") else { return false }
     let agent = head.fields.value(at: position)
@@ -78,7 +80,7 @@ package struct S3Request: Equatable, Sendable {
       && (try? resource(head.target, nil))?.key != nil
   }
 
-  /// What the path is about, if a bucket is named by the host or is the path's first segment.
+  /// Returns the addressed bucket and key. The bucket is `host` if given, and otherwise the path's first segment.
   private static func resource(
     _ target: HTTPTarget, _ host: String?
   ) throws(S3Error) -> (bucket: String?, key: [UInt8]?) {
@@ -94,14 +96,15 @@ package struct S3Request: Equatable, Sendable {
 }
 
 extension HTTPRequestHead {
-  /// Whether a form follows, as browsers send it. Nothing else here takes one.
+  /// Whether the body is a browser form, which only the S3 gateway accepts.
   var bringsForm: Bool {
     method == "POST" && fields["Content-Type"]?.lowercased().hasPrefix("multipart/form-data") ?? false
   }
 }
 
 extension HTTPFields {
-  /// Whether a name is one of S3's. CloudFront adds another of the kind to whatever it passes on.
+  /// Returns whether the header at `position` belongs to S3. `x-amz-cf-id` does not: CloudFront adds it to every
+  /// request that it forwards.
   func isOfS3(at position: Int) -> Bool {
     let name = name(at: position)
     return name.span.startsIgnoringCase(with: "x-amz-") && !name.spellsIgnoringCase("x-amz-cf-id")
@@ -111,13 +114,13 @@ extension HTTPFields {
 }
 
 extension HTTPTarget {
-  /// What clients without keys ask a bucket or object for. These names stand alone; pages of the web have some of them with a
-  /// value.
+  /// The subresources that anonymous S3 clients request. They count only without a value, because web pages use some of
+  /// the same names with one.
   private static let questionsOfS3: Set<[UInt8]> = Set(
     ["acl", "attributes", "location", "policy", "tagging", "uploads", "versioning"].map { Array($0.utf8) })
   private static let parametersOfS3 = ["list-type=", "partNumber=", "uploadId=", "versionId="]
 
-  /// Whether the query has something that only S3 has.
+  /// Whether the query has a parameter that only S3 uses.
   fileprivate var asksForS3: Bool {
     encodedParameters.contains { parameter in
       Self.questionsOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
@@ -127,7 +130,8 @@ extension HTTPTarget {
 
   fileprivate var asksToDelete: Bool { encodedParameters.contains { $0.spells("delete") || $0.spells("delete=") } }
 
-  /// Plain HTTP has `?versions` too. It is S3's if the path is a bucket's name, and no parameter of plain HTTP stands beside it.
+  /// Whether this is S3's `?versions`, which plain HTTP also has: the path is a bucket name, and no plain HTTP
+  /// parameter is present.
   fileprivate var asksForVersionsOfBucket: Bool {
     let parameters = encodedParameters
     guard parameters.contains(where: { $0.spells("versions") || $0.spells("versions=") }) else { return false }
@@ -138,7 +142,8 @@ extension HTTPTarget {
       }
   }
 
-  /// Whether it is the first version of ListObjects, which has no name of its own: a bucket, and only that request's parameters.
+  /// Whether this is ListObjects version 1, which has no query name of its own. It is recognized by a bucket path with
+  /// only its parameters.
   fileprivate var isFirstListing: Bool {
     let parameters = encodedParameters
     guard !parameters.isEmpty, path.split(separator: HTTPByte.slash).count == 1 else { return false }
@@ -147,10 +152,11 @@ extension HTTPTarget {
   }
 }
 
-/// What objects may be called: UTF-8, and so long that bucket and key fit the store's keys.
+/// Validates object keys: they must be UTF-8, and short enough for bucket and key together to fit in a key of the
+/// store.
 package enum S3ObjectKey {
   package static func checked(_ key: [UInt8], in bucket: String) throws(S3Error) -> [UInt8] {
-    // Like S3, which takes no C1 control characters either.
+    // Like S3, reject C1 control characters.
     guard let text = String(validating: key, as: UTF8.self),
       !text.unicodeScalars.contains(where: { (0x80..<0xA0).contains($0.value) })
     else { throw S3Error(.invalidURI) }

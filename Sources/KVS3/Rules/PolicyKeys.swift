@@ -1,16 +1,16 @@
 import KVCore
 
-/// The keys that a resource or a condition of a policy names.
+/// The set of keys that a policy's resource or condition matches.
 struct PolicyKeys: Hashable {
-  /// What stands before the first wildcard, with the bucket.
+  /// The bucket and the literal text before the first wildcard.
   let prefix: [UInt8]
-  /// Nil if anything may follow.
+  /// The pattern for the rest of the key; nil if anything may follow the prefix.
   let pattern: KeyPattern?
 
-  /// All that begin so.
+  /// Creates the set of all keys that start with `prefix`.
   init(prefix: [UInt8]) { (self.prefix, pattern) = (prefix, nil) }
 
-  /// Reads what follows the bucket's name and its slash. With `hasVariables`, `${*}` is an asterisk.
+  /// Parses the text after the bucket name and its slash. If `hasVariables` is true, `${*}` is a literal asterisk.
   init(_ text: ArraySlice<UInt8>, in bucket: S3BucketRules, hasVariables: Bool, hasWildcards: Bool = true)
     throws(S3Error)
   {
@@ -40,9 +40,9 @@ struct PolicyKeys: Hashable {
     )
   }
 
-  /// Whether all of the other's keys are certainly among these.
+  /// Returns true if this set certainly contains all keys of `other`.
   func contains(_ other: PolicyKeys) -> Bool { self == other || pattern == nil && other.prefix.starts(with: prefix) }
 
-  /// Whether some key may be among both.
+  /// Returns true if the two sets may have a key in common.
   func overlaps(_ other: PolicyKeys) -> Bool { prefix.overlaps(prefix: other.prefix) }
 }

@@ -1,20 +1,22 @@
 import KVCore
 import KVHTTP
 
-/// One statement of a bucket's policy, if it allows or denies all clients something that rules can say.
+/// A statement of a bucket policy. Only statements that apply to all clients and can be expressed as rules are
+/// accepted.
 struct PolicyStatement {
   /// An action of S3 that a policy may name.
   struct Action {
-    /// What it takes; nil if it opens nothing.
+    /// The permission that the action requires; nil if allowing the action grants nothing.
     let permission: Permission?
     var isAboutBucket = false
-    /// Whether it is only a part of that permission. Then the policy must give the whole with another action.
+    /// Whether the action covers only part of `permission`. The policy must then grant the whole permission through
+    /// another action.
     var isPart = false
-    /// Whether it is about old versions. Then it is a part too.
+    /// Whether the action concerns old versions. Such an action also has `isPart` set.
     var isOfVersions = false
   }
 
-  /// An action for some keys.
+  /// One action applied to one set of keys.
   struct Clause {
     let name: String
     let action: Action
@@ -22,7 +24,7 @@ struct PolicyStatement {
   }
 
   static let resourceMark = "arn:aws:s3:::"
-  /// Says that a PUT must not overwrite.
+  /// The condition key with which a policy forbids a PUT to overwrite.
   static let creationKey = "s3:if-none-match"
 
   private static let actions: [String: Action] = [
@@ -37,12 +39,13 @@ struct PolicyStatement {
     "s3:deleteobjectversion": Action(permission: .delete, isPart: true),
     "s3:listbucketversions": Action(permission: .list, isAboutBucket: true, isPart: true, isOfVersions: true),
     "s3:getbucketlocation": Action(permission: nil, isAboutBucket: true),
-    // mc names it for uploads, which work without it. It would show the keys and IDs of other clients' uploads.
+    // mc includes this action for uploads, which work without it. Granting it would reveal the keys and IDs of other
+    // clients' uploads.
     "s3:listbucketmultipartuploads": Action(permission: nil, isAboutBucket: true),
   ]
 
   private let bucket: S3BucketRules
-  /// Whether the policy's version knows `${…}`.
+  /// Whether the policy's language version supports `${…}`.
   private let hasVariables: Bool
   /// The prefixes to which a condition confines listings.
   private var listed: [PolicyKeys]?
@@ -95,7 +98,8 @@ struct PolicyStatement {
     }
   }
 
-  /// Only a Deny may name several by a wildcard: an Allow would also give what is never public.
+  /// Returns the actions that `name` matches. Only a Deny may use a wildcard: an Allow would also grant actions that
+  /// are never public.
   private func actions(named name: String) throws(S3Error) -> [Action] {
     if isDenial, name.hasSuffix("*") {
       let named = Self.actions.filter { $0.key.hasPrefix(name.dropLast().lowercased()) }
@@ -111,7 +115,7 @@ struct PolicyStatement {
     return [onlyCreates ? Action(permission: .create) : action]
   }
 
-  /// Nil stands for the bucket itself.
+  /// Returns the key sets that a resource matches. A nil element stands for the bucket itself.
   private func keys(ofResource resource: String) throws(S3Error) -> [PolicyKeys?] {
     let (name, own) = (Array(resource.utf8), "\(Self.resourceMark)\(bucket.bucket)")
     if name.elementsEqual(own.utf8) { return [nil] }
@@ -133,7 +137,7 @@ struct PolicyStatement {
     switch (name, key.lowercased()) {
     case ("Null", Self.creationKey) where texts == ["false"]: onlyCreates = true
     case ("StringLike", "s3:prefix"), ("StringEquals", "s3:prefix"):
-      // The listing of a prefix shows all that the listings of longer ones show, so it need not end in a wildcard.
+      // Listing a prefix reveals everything that listing a longer one does, so the prefix need not end in a wildcard.
       listed = try texts.map { text throws(S3Error) in
         let keys = try PolicyKeys(
           Array(text.utf8)[...], in: bucket, hasVariables: hasVariables, hasWildcards: name == "StringLike")
@@ -152,7 +156,7 @@ extension S3Error {
     S3Error(.malformedPolicy, "the policy is not valid: \(reason)")
   }
 
-  /// A valid policy that rules cannot express.
+  /// Returns the error for a valid policy that rules cannot express.
   static func impossiblePolicy(_ reason: String) -> S3Error {
     S3Error(.notImplemented, "a policy can only open keys to all clients, and this one was not set: \(reason)")
   }

@@ -1,14 +1,14 @@
 import KVCore
 import KVHTTP
 
-/// A value in the JSON of a bucket's policy. Numbers and truth values are kept as text, as AWS compares them.
+/// A JSON value in a bucket policy. Numbers and Booleans are stored as text, which is how AWS compares them.
 enum PolicyValue {
   case text(String)
   case list([PolicyValue])
-  /// No name comes twice: readers differ in which of the two they take.
+  /// Duplicate names are rejected, because parsers disagree about which value applies.
   case object([String: PolicyValue])
 
-  /// A list of values in a condition of a statement is the deepest.
+  /// The nesting limit. The deepest valid value is a list in the condition of a statement.
   private static let depthMax = 8
 
   init(parsing text: [UInt8]) throws(JSONError) {
@@ -57,7 +57,7 @@ enum PolicyValue {
 
   var members: [String: PolicyValue]? { if case .object(let members) = self { members } else { nil } }
 
-  /// Without the empty ones, which libraries write for all that is not set.
+  /// The object's non-empty members. Libraries write empty members for everything that is not set.
   var statedMembers: [String: PolicyValue]? { members?.filter { !$1.isEmpty } }
 
   private var isEmpty: Bool {
@@ -68,10 +68,10 @@ enum PolicyValue {
     }
   }
 
-  /// A policy may have one value in the place of a list.
+  /// The list's elements, or the value itself: a policy may have a single value in place of a list.
   var values: [PolicyValue] { if case .list(let values) = self { values } else { [self] } }
 
-  /// Nil unless it is a text, or a list of at least one.
+  /// The strings of a single text or a non-empty list of texts; otherwise nil.
   var texts: [String]? {
     let texts = values.compactMap(\.text)
     return texts.isEmpty || texts.count < values.count ? nil : texts

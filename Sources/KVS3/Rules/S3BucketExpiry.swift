@@ -1,12 +1,13 @@
 import KVCore
 import KVHTTP
 
-/// The lifecycle configuration of a bucket, from and into its rules.
+/// Converts between a bucket's lifecycle configuration and its rules.
 ///
-/// S3 counts whole days. A rule of kvctl is shown with its days rounded up, and with its exact time span in its ID. If it comes
-/// back with that ID and those days, it keeps its time span. Under any other ID, a day is a day.
+/// S3 counts whole days. A rule set by kvctl is shown with its days rounded up and its exact time span in its ID. If a
+/// client puts it back with the same ID and days, it keeps the exact span. Under any other ID, the days apply as
+/// stated.
 extension S3BucketRules {
-  /// Replaces the bucket's rules of expiry; nil removes them.
+  /// Replaces the bucket's expiry rules; nil removes them.
   package func setLifecycle(_ lifecycle: S3Lifecycle?, in settings: inout SharedSettings) throws(S3Error) {
     let byID = Dictionary(all(in: settings).filter { $0.expiry != nil }.map { (lifecycleID(of: $0), $0) }) { first, _ in
       first
@@ -21,7 +22,8 @@ extension S3BucketRules {
     activateMarkerRules(in: &settings)
   }
 
-  /// A rule about markers says so only once its bucket has versioning. Until then hosts of earlier releases can read it.
+  /// Sets `removesLoneMarkers` on the delete-marker rules once the bucket has versioning. Until then the flag is unset,
+  /// so that hosts of earlier releases can read those rules.
   func activateMarkerRules(in settings: inout SharedSettings) {
     guard versioningRule(in: settings) != nil else { return }
     let rules = all(in: settings).compactMap { rule -> PrefixRule? in
@@ -32,11 +34,12 @@ extension S3BucketRules {
     settings.replaceRules(where: { contains($0) && $0.expiry != nil }, by: rules)
   }
 
-  /// A rule as a client has put it back, with the exact figures of all that the client has not changed.
+  /// Returns the rule that a client has put back, with the exact values of `present` restored wherever the client
+  /// changed nothing.
   private func restoring(_ present: PrefixRule, in wanted: PrefixRule) -> PrefixRule {
     guard let old = present.expiry, var expiry = wanted.expiry else { return wanted }
     let isSamePrefix = wanted.prefix == prefix + shownPrefix(of: present).utf8
-    // For other objects the days are meant as they stand: the exact time span may be far shorter.
+    // If the filter has changed, the days apply as stated: the exact time span may be far shorter.
     guard isSamePrefix, expiry.tags == old.tags, expiry.largerThanBytes == old.largerThanBytes,
       expiry.smallerThanBytes == old.smallerThanBytes
     else { return PrefixRule(prefix: isSamePrefix ? present.prefix : wanted.prefix, .expiry(expiry)) }
@@ -61,7 +64,7 @@ extension S3BucketRules {
     return kvctlID(of: rule, saying: ["\(seconds / length)\(unit)"])
   }
 
-  /// The answer to GetBucketLifecycleConfiguration.
+  /// Returns the response to GetBucketLifecycleConfiguration.
   package func lifecycleDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     var rules = all(in: settings).filter { $0.expiry != nil }[...]
     guard !rules.isEmpty else { throw S3Error(.noSuchLifecycleConfiguration) }
@@ -102,7 +105,8 @@ extension XMLWriter {
     }
     let isSingle = expiry.conditionCount + (prefix.isEmpty ? 0 : 1) <= 1
     func conditions(_ writer: inout XMLWriter) {
-      // OpenTofu waits until it gets what it has put, and puts an empty prefix unless one condition stands alone.
+      // OpenTofu waits until it reads back what it wrote, and it writes an empty prefix unless there is a single
+      // condition.
       if !isSingle || expiry.conditionCount == 0 { writer.element("Prefix", prefix) }
       for tag in expiry.tags {
         writer.element("Tag") { writer in

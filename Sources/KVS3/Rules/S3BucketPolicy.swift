@@ -1,25 +1,26 @@
 import KVCore
 import KVHTTP
 
-/// A bucket's policy, as rules of public access. A policy that says anything else is refused whole.
+/// A bucket policy, translated into public access rules. A policy that contains anything else is rejected entirely.
 package struct S3BucketPolicy: Equatable, Sendable {
-  /// As in S3.
+  /// The maximum size of a policy, as in S3.
   package static let bytesMax = 20 << 10
   fileprivate static let version = "2012-10-17"
 
-  /// As the client wrote it. Tools compare what they get with what they have put.
+  /// The policy exactly as the client wrote it, because tools compare what they read back with what they wrote.
   package let text: [UInt8]
   /// The public rules, and then the denials.
   package private(set) var rules: [PrefixRule] = []
 
-  /// A Deny must take something out of the policy or of the `present` rules, or be among these: the policy that is shown can be put back.
+  /// Parses a policy. Each Deny must restrict something that the policy or the `present` rules allow, or already be
+  /// among those rules, so that a policy that was read can always be put back.
   package init(_ text: [UInt8], for bucket: S3BucketRules, present: [PrefixRule] = []) throws(S3Error) {
     guard text.count <= Self.bytesMax else { throw .malformedPolicy("it has more than \(Self.bytesMax) bytes") }
     self.text = text
     let statements = try Self.statements(text, bucket)
     let (allowed, denials) = (statements.filter { !$0.isDenial }.flatMap(\.clauses), statements.filter(\.isDenial))
     let staying = present.filter { !(bucket.contains($0) && $0.isOfPolicy) }
-    // Elsewhere it would hold for access keys too, and its author may rely on that.
+    // In S3, a Deny also applies to access keys. Reject one that has no effect here, since its author may rely on that.
     for denied in denials.map(\.clauses) {
       let carves = denied.contains { allowed.contains(where: $0.carves) || staying.contains(where: $0.carves) }
       let stored = denied.filter(\.makesRule)
@@ -31,21 +32,21 @@ package struct S3BucketPolicy: Equatable, Sendable {
     rules = try Self.rules(allowed, isDenial: false) + Self.rules(denials.flatMap(\.clauses), isDenial: true)
   }
 
-  /// What is left for hosts that know no public versions.
+  /// The policy without its rules about old versions, for hosts that do not support them.
   package var withoutVersions: S3BucketPolicy {
     var policy = self
     policy.rules.removeAll { ($0.publicAccess ?? $0.denial)?.isOfVersions == true }
     return policy
   }
 
-  /// Whether it denies something that these grants may allow.
+  /// Returns whether the policy denies something that `grants` may allow.
   package func deniesAny(of grants: Grants) -> Bool {
     rules.contains { rule in
       (rule.denial?.permissions ?? []).flatMap(\.implied).contains { grants.permitAny($0, below: rule.prefix) }
     }
   }
 
-  /// One for each set of keys, and one for their old versions.
+  /// Returns one rule for each set of keys, and a separate rule for their old versions.
   private static func rules(_ clauses: [PolicyStatement.Clause], isDenial: Bool) throws(S3Error)
     -> [PrefixRule]
   {
@@ -91,16 +92,16 @@ package struct S3BucketPolicy: Equatable, Sendable {
 extension PolicyStatement.Clause {
   fileprivate var makesRule: Bool { action.permission != nil && (!action.isPart || action.isOfVersions) }
 
-  /// Whether its action, which is a whole permission, has the other's permission for all of the other's keys.
+  /// Returns whether this clause, which must grant a whole permission, covers the permission and all keys of `other`.
   fileprivate func includes(_ other: Self) -> Bool { implies(other.action.permission) && keys.contains(other.keys) }
 
-  /// Whether as a Deny it may take something out of an Allow.
+  /// Returns whether this Deny clause may restrict the Allow clause `allowed`.
   fileprivate func carves(_ allowed: Self) -> Bool {
     action.permission != nil && implies(allowed.action.permission) && keys.overlaps(allowed.keys)
       && (!action.isOfVersions || allowed.action.isOfVersions)
   }
 
-  /// The same for a public rule, such as that of an ACL.
+  /// Returns whether this Deny clause may restrict a public rule, such as that of an ACL.
   fileprivate func carves(_ rule: PrefixRule) -> Bool {
     guard let access = rule.publicAccess, !action.isOfVersions || access.isOfVersions else { return false }
     return rule.overlaps(keys.prefix) && access.permissions.contains(where: implies)
@@ -130,12 +131,13 @@ extension Permission {
 }
 
 extension S3BucketRules {
-  /// Replaces what the bucket opens to all clients, apart from its ACL; nil removes it.
+  /// Replaces the bucket's public rules, except that of its ACL; nil removes them.
   package func setPolicy(_ policy: S3BucketPolicy?, in settings: inout SharedSettings) {
     settings.setPolicy(of: bucket, text: policy?.text, rules: policy?.rules ?? [])
   }
 
-  /// The answer to GetBucketPolicy: the client's own text, or one that says the rules if kvctl has changed them.
+  /// Returns the response to GetBucketPolicy: the client's original text, or a policy generated from the rules if kvctl
+  /// has changed them.
   package func policyDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     if let text = settings.policyTexts[bucket] { return text }
     let statements = all(in: settings).filter(\.isOfPolicy).flatMap(statements)

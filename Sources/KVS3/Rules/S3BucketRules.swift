@@ -3,7 +3,7 @@ import KVHTTP
 
 /// The rules of one bucket: those whose prefix begins with its name and a slash, whether S3 or kvctl has set them.
 package struct S3BucketRules: Sendable {
-  /// How the IDs begin under which rules of kvctl are shown. Such an ID stands for what S3's document cannot say.
+  /// The prefix of the IDs under which kvctl's rules are shown. Such an ID encodes what S3's document cannot express.
   static let kvctlMark = "kvctl:"
 
   package let bucket: String
@@ -14,11 +14,12 @@ package struct S3BucketRules: Sendable {
 
   package func contains(_ rule: PrefixRule) -> Bool { rule.prefix.starts(with: prefix) }
 
-  /// The bucket's rules, in their order.
+  /// Returns the bucket's rules, in their stored order.
   package func all(in settings: SharedSettings) -> [PrefixRule] { settings.rules.filter(contains) }
 
-  /// Whether a rule goes before its bucket does. Versioning goes after it. A rule to keep values stays: otherwise a client could
-  /// empty the bucket, delete it, and have what was kept expire. A size stays too, or that client could lift its own.
+  /// Returns whether a rule is removed before its bucket is deleted. Versioning is removed afterwards. A keep rule
+  /// stays: otherwise a client could empty the bucket, delete it, and so let the kept versions expire. A quota also
+  /// stays, or that client could lift its own quota.
   package func goesWithBucket(_ rule: PrefixRule) -> Bool {
     contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.size == nil
   }
@@ -30,14 +31,15 @@ package struct S3BucketRules: Sendable {
     settings.rules.filter { $0.overlaps(prefix) }.compactMap(\.publicAccess)
   }
 
-  /// The prefix of a rule as S3 names it: without the bucket, and as far as XML can hold it.
+  /// Returns a rule's prefix as shown to S3 clients: without the bucket, and with U+FFFD for characters that XML
+  /// forbids.
   func shownPrefix(of rule: PrefixRule) -> String {
     let scalars = String(decoding: rule.prefix.dropFirst(prefix.count), as: UTF8.self).unicodeScalars
     return String(
       String.UnicodeScalarView(scalars.map { ControlCharacters.isAbsentFromXML($0.value) ? "\u{FFFD}" : $0 }))
   }
 
-  /// The prefix of a rule for the keys of the bucket that begin so.
+  /// Returns the rule prefix for the bucket's keys that start with `rest`.
   func prefix(_ rest: String) throws(S3Error) -> [UInt8] {
     guard prefix.count + rest.utf8.count <= Key.bytesMax else {
       throw S3Error(
@@ -46,18 +48,19 @@ package struct S3BucketRules: Sendable {
     return prefix + rest.utf8
   }
 
-  /// The ID of a rule of kvctl: what is special about it, and its prefix, which is shortened if it does not fit.
+  /// Returns the ID for a rule set by kvctl, made of `words` and the rule's prefix. An ID that is too long is shortened
+  /// with a hash.
   func kvctlID(of rule: PrefixRule, saying words: [String] = []) -> String {
     let id =
       Array((Self.kvctlMark + words.map { "\($0):" }.joined()).utf8)
       + PercentCoding.encode(Array(rule.prefix.dropFirst(prefix.count)))
     guard id.count > PrefixRule.nameBytesMax else { return String(decoding: id, as: UTF8.self) }
-    // It only tells the rules of one bucket apart.
+    // The hash only has to distinguish the rules of one bucket.
     let hash = FNV1a.hash(id)
     return "\(String(decoding: id.prefix(PrefixRule.nameBytesMax - 17), as: UTF8.self)):\(String(hash, radix: 16))"
   }
 
-  /// The ID that a client has given a rule; nil if it has given none.
+  /// Validates the ID that a client gave a rule. Returns nil if it is absent or empty.
   static func name(_ text: String?) throws(S3Error) -> String? {
     guard let text, !text.isEmpty else { return nil }
     guard text.utf8.count <= PrefixRule.nameBytesMax else {
@@ -66,7 +69,7 @@ package struct S3BucketRules: Sendable {
     return text
   }
 
-  /// Why a rule cannot be taken whose ID is that of a rule of kvctl.
+  /// Returns the error for an ID that refers to a kvctl rule that the bucket does not have.
   static func staleID(_ id: String) -> S3Error {
     S3Error(
       argument: "ID", id,
@@ -76,13 +79,13 @@ package struct S3BucketRules: Sendable {
 }
 
 extension String {
-  /// A client's text for the message of an error.
+  /// The client's text, quoted for an error message.
   var quoted: String { HTTPSyntaxError.quote(Array(utf8).span) }
 }
 
-/// Strict reading, for documents in which an element that is overlooked would delete or open more than was meant.
+/// Strict parsing, for documents in which an overlooked element would delete or expose more than was intended.
 extension XMLElement {
-  /// Fails unless the element holds nothing but these, and the first kind at most once each.
+  /// Throws unless all children are named in `single` or `repeated`, and those in `single` occur at most once.
   func check(holdsOnly single: [String], repeated: [String] = []) throws(S3Error) {
     guard word.isEmpty else { throw S3Error(.malformedXML, "\(name) must hold elements, not text") }
     if let other = children.first(where: { !single.contains($0.name) && !repeated.contains($0.name) }) {
@@ -93,13 +96,14 @@ extension XMLElement {
     }
   }
 
-  /// The same for a whole document, whose root has one of those names.
+  /// Checks a document's root: its name must be one of `names`, and it may hold only the children in `single`, once
+  /// each.
   func check(isNamed names: [String], holdsOnly single: [String]) throws(S3Error) {
     guard names.contains(name) else { throw S3Error(.malformedXML, "the document is not a \(names[0])") }
     try check(holdsOnly: single)
   }
 
-  /// What the word in an element stands for; nil if there is no such element.
+  /// Returns the meaning of the named child's text, or nil if there is no such child.
   func choice<Meaning>(_ name: String, _ meanings: [String: Meaning]) throws(S3Error) -> Meaning? {
     guard let word = try leaf(name)?.word else { return nil }
     guard let meaning = meanings[word] else {
@@ -108,7 +112,7 @@ extension XMLElement {
     return meaning
   }
 
-  /// Those of that name, which must hold text alone.
+  /// Returns the children with the given name. Throws if any of them has children of its own.
   func leaves(_ name: String) throws(S3Error) -> [XMLElement] {
     let found = all(name)
     guard found.allSatisfy(\.children.isEmpty) else { throw S3Error(.malformedXML, "\(name) must hold text alone") }

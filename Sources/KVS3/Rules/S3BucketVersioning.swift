@@ -1,10 +1,10 @@
 import KVCore
 
-/// What a client wants of a bucket's versioning or Object Lock.
+/// A requested change of a bucket's versioning or Object Lock configuration.
 package enum S3VersioningChange: Equatable, Sendable {
-  /// Nil if the document states none.
+  /// Enables or suspends versioning; nil if the document states no status.
   case status(isEnabled: Bool?)
-  /// Enables Object Lock, and replaces the default.
+  /// Enables Object Lock, and replaces the default retention.
   case locks(BucketVersioning.DefaultRetention?)
 
   private static let yearDays = 365
@@ -47,7 +47,7 @@ package enum S3VersioningChange: Equatable, Sendable {
     return BucketVersioning.DefaultRetention(mode, days: count * unitDays, isInYears: years != nil)
   }
 
-  /// What becomes of a bucket's state, which is nil if it has never had versioning.
+  /// Returns the bucket's state after the change. Nil means that the bucket has never had versioning.
   package func applied(to present: BucketVersioning?) throws(S3Error) -> BucketVersioning? {
     switch self {
     case .status(nil): return present
@@ -73,19 +73,20 @@ package enum S3VersioningChange: Equatable, Sendable {
 
 /// A bucket's versioning and Object Lock, which are one rule.
 extension S3BucketRules {
-  /// Nil if the bucket has never had versioning.
+  /// Returns the bucket's versioning rule, or nil if it has never had versioning.
   package func versioningRule(in settings: SharedSettings) -> PrefixRule? { settings.rules.first(where: isVersioning) }
 
   private func isVersioning(_ rule: PrefixRule) -> Bool { rule.versioning != nil && rule.prefix == prefix }
 
-  /// The rule's name tells it from that of an earlier bucket of the same name. `name` is used if the bucket has no rule yet.
+  /// Applies a change to the versioning rule. A new rule gets `name`, which distinguishes it from the rule of an
+  /// earlier bucket with the same name.
   package func change(_ change: S3VersioningChange, name: String, in settings: inout SharedSettings) throws(S3Error) {
     let present = versioningRule(in: settings)
     guard let state = try change.applied(to: present?.versioning) else { return }
     set(state, name: present?.name ?? name, in: &settings)
   }
 
-  /// Gives a new bucket Object Lock. A default that it has got since an earlier attempt stays.
+  /// Enables Object Lock for a new bucket. A default retention that was set since an earlier attempt is preserved.
   package func beginLocks(name: String, in settings: inout SharedSettings) {
     let retention = versioningRule(in: settings)?.versioning?.defaultRetention
     set(BucketVersioning(isEnabled: true, hasLocks: true, defaultRetention: retention), name: name, in: &settings)
@@ -96,13 +97,13 @@ extension S3BucketRules {
     activateMarkerRules(in: &settings)
   }
 
-  /// The answer to GetBucketVersioning.
+  /// Returns the response to GetBucketVersioning.
   package func versioningDocument(_ settings: SharedSettings) -> [UInt8] {
     let status = versioningRule(in: settings)?.versioning.map { $0.isEnabled ? "Enabled" : "Suspended" }
     return XMLWriter.document("VersioningConfiguration") { $0.element("Status", ifPresent: status) }
   }
 
-  /// The answer to GetObjectLockConfiguration.
+  /// Returns the response to GetObjectLockConfiguration.
   package func locksDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     guard let state = versioningRule(in: settings)?.versioning, state.hasLocks else {
       throw S3Error(.objectLockConfigurationNotFound)
@@ -117,7 +118,8 @@ extension S3BucketRules {
 }
 
 extension SharedSettings {
-  /// Nil if the bucket has never had versioning. Every request of S3 asks, so this allocates nothing.
+  /// Returns a bucket's versioning state, or nil if it has never had versioning. Called for every S3 request, so it
+  /// must not allocate.
   package func versioning(ofBucket name: String) -> BucketVersioning? {
     rules.first { $0.versioning != nil && $0.prefix.dropLast().elementsEqual(name.utf8) }?.versioning
   }

@@ -1,11 +1,11 @@
 import KVCore
 import KVHTTP
 
-/// A bucket's CORS configuration, as rules about origins for the whole bucket.
+/// A bucket's CORS configuration, translated into origin rules for the whole bucket.
 package struct S3CORS: Equatable, Sendable {
-  /// As in S3.
+  /// The maximum number of rules, as in S3.
   package static let rulesMax = 100
-  /// The most origins or headers in one list, and the longest.
+  /// The maximum number of origins or headers in one list, and the maximum length of each.
   private static let (wordsMax, wordBytesMax) = (100, 255)
 
   package private(set) var rules: [PrefixRule] = []
@@ -42,7 +42,8 @@ package struct S3CORS: Equatable, Sendable {
       maxAgeSeconds: try rule.number("MaxAgeSeconds", in: 0...Int(Int32.max)))
   }
 
-  /// Some of them go into the headers of responses as they are.
+  /// Returns the validated texts of the named elements. Validation is strict, because some are copied verbatim into
+  /// response headers.
   private static func words(_ name: String, _ rule: XMLElement, of isAllowed: (UInt8) -> Bool) throws(S3Error)
     -> [String]
   {
@@ -66,7 +67,7 @@ package struct S3CORS: Equatable, Sendable {
 /// S3's rules have no prefix. A rule of kvctl for a part of the bucket is shown with its prefix in its ID, and keeps that prefix if
 /// it comes back with that ID.
 extension S3BucketRules {
-  /// Replaces the bucket's rules about origins; nil removes them.
+  /// Replaces the bucket's origin rules; nil removes them.
   package func setCORS(_ cors: S3CORS?, in settings: inout SharedSettings) throws(S3Error) {
     let present = all(in: settings).filter { $0.origins != nil }
     var rules = cors?.rules ?? []
@@ -80,7 +81,7 @@ extension S3BucketRules {
 
   private func corsID(of rule: PrefixRule) -> String? { rule.prefix == prefix ? rule.name : kvctlID(of: rule) }
 
-  /// The answer to GetBucketCors.
+  /// Returns the response to GetBucketCors.
   package func corsDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     let rules = all(in: settings).compactMap { rule in rule.origins.map { (corsID(of: rule), $0) } }
     guard !rules.isEmpty else { throw S3Error(.noSuchCORSConfiguration) }

@@ -1,18 +1,20 @@
 import KVCore
 import KVHTTP
 
-/// A bucket's lifecycle configuration, as rules of expiry.
+/// A bucket's lifecycle configuration, translated into expiry rules.
 ///
-/// A rule without a time stands for `ExpiredObjectDeleteMarker`. If S3's rule has other actions too, it is two rules of one name.
+/// A rule without a time stands for `ExpiredObjectDeleteMarker`. An S3 rule that also has other actions becomes two
+/// rules with the same name.
 package struct S3Lifecycle: Equatable, Sendable {
-  /// As in S3.
+  /// The maximum number of rules, as in S3.
   package static let rulesMax = 1000
   static let daySeconds = Geometry.lifecycleDaySeconds
-  /// The time span of a rule that only counts versions, as MinIO has it. Every release can read that.
+  /// The time span stored for a rule that only limits the number of versions, as MinIO allows. Every release can read
+  /// this form.
   static let atOnceSeconds = 1
   private static let days = 1...Expiry.secondsMax / daySeconds
 
-  /// Each has a name.
+  /// The translated rules, each of which has a name.
   package private(set) var rules: [PrefixRule] = []
 
   package init(_ document: XMLElement, for bucket: S3BucketRules) throws(S3Error) {
@@ -127,7 +129,8 @@ package struct S3Lifecycle: Equatable, Sendable {
     return days * daySeconds
   }
 
-  /// Returns the prefix. Conditions that stand side by side must all hold, with or without `And` around them.
+  /// Stores the filter's conditions in `expiry`, and returns its prefix. All conditions must hold, with or without an
+  /// enclosing `And`.
   private static func readFilter(of rule: XMLElement, into expiry: inout Expiry) throws(S3Error) -> String {
     var filter = rule["Filter"] ?? XMLElement(name: "Filter")
     if let all = filter["And"] {
@@ -143,7 +146,7 @@ package struct S3Lifecycle: Equatable, Sendable {
     }
     let prefix = try filter.leaf("Prefix")?.text ?? ""
     guard let bare = try rule.leaf("Prefix")?.text else {
-      // OpenTofu tells an empty Filter from one with an empty Prefix.
+      // OpenTofu distinguishes an empty Filter from one with an empty Prefix.
       expiry.hasBarePrefix = filter.children.isEmpty
       return prefix
     }
@@ -162,7 +165,7 @@ package struct S3Lifecycle: Equatable, Sendable {
       guard let key = try element.leaf("Key") else { throw S3Error(.malformedXML, "a Tag lacks its Key") }
       tags.append(S3Tags.Tag(key: key.text, value: try element.leaf("Value")?.text ?? ""))
     }
-    // It has the limits of an object's tags, and keeps the client's order.
+    // Validate against the limits of an object's tags, but keep the client's order.
     _ = try S3Tags(tags)
     return tags.map { Expiry.Tag(name: $0.key, value: $0.value) }
   }

@@ -35,7 +35,7 @@ extension S3BucketRules {
   }
 }
 
-/// The ways in which a bucket is, or must not be made, public.
+/// The mechanisms through which a bucket is public, or is blocked from being made public.
 package struct S3Openness: OptionSet, Sendable {
   package static let byACL = S3Openness(rawValue: 1)
   package static let byPolicy = S3Openness(rawValue: 2)
@@ -44,7 +44,7 @@ package struct S3Openness: OptionSet, Sendable {
 
   package init(rawValue: Int) { self.rawValue = rawValue }
 
-  /// How a bucket is public. What `Anonymous=` or an open cluster allows counts as both.
+  /// Determines how a bucket is public. Access through `Anonymous=` or an open cluster counts as both mechanisms.
   package init(of bucket: S3BucketRules, _ settings: SharedSettings, configured: Grants) {
     let isOpen = PublicAccess.possible.contains { configured.permitAny($0, below: bucket.prefix) }
     self.init(
@@ -53,20 +53,20 @@ package struct S3Openness: OptionSet, Sendable {
 
   private init(_ ways: [S3Openness]) { self = ways.reduce([]) { $0.union($1) } }
 
-  /// The answer to GetBucketPolicyStatus.
+  /// The response to GetBucketPolicyStatus.
   package var document: [UInt8] { XMLWriter.document("PolicyStatus") { $0.element("IsPublic", !isEmpty) } }
 }
 
 /// A bucket's PublicAccessBlock: which of S3's calls must not make it public.
 package struct S3PublicAccessBlock: Equatable, Sendable {
-  /// One bit each, in this order.
+  /// The four settings, in the order of their bits in `bits`.
   private static let switches: [(name: String, element: XMLWriter.Name, blocks: S3Openness)] = [
     ("BlockPublicAcls", "BlockPublicAcls", .byACL), ("IgnorePublicAcls", "IgnorePublicAcls", .byACL),
     ("BlockPublicPolicy", "BlockPublicPolicy", .byPolicy),
     ("RestrictPublicBuckets", "RestrictPublicBuckets", .byPolicy),
   ]
 
-  /// What is kept with the bucket.
+  /// The settings as a bit mask, which is stored with the bucket.
   let bits: Int
 
   init(bits: Int) { self.bits = bits }
@@ -87,7 +87,8 @@ package struct S3PublicAccessBlock: Equatable, Sendable {
 
   private func isSet(_ index: Int) -> Bool { bits >> index & 1 == 1 }
 
-  /// The answer to GetPublicAccessBlock. It claims no block that kvctl or the configuration has passed by.
+  /// Returns the response to GetPublicAccessBlock. A block that kvctl or the configuration has bypassed is reported as
+  /// off.
   package func document(_ openness: S3Openness) -> [UInt8] {
     XMLWriter.document("PublicAccessBlockConfiguration") { writer in
       for (index, each) in Self.switches.enumerated() {

@@ -1,19 +1,18 @@
 import KVHTTP
 
-/// Knows where the bytes of an object lie in a body that comes in chunks of AWS's own, and whether they are signed; it moves
-/// none of them.
+/// Parses the framing of an `aws-chunked` body and verifies its chunk signatures. The caller moves the data.
 ///
-/// It works as `ChunkedDecoder` does, one layer further in: the body's own framing says where all of it ends. Show it what
-/// has arrived with `next`. When data follow, move them and tell it with `advance`. Of signed chunks it has to know the
-/// SHA-256. `finish` says whether all that was announced has come.
+/// The decoder works like `ChunkedDecoder`, one layer further in: the HTTP framing determines where the whole body
+/// ends. Pass the available bytes to `next`. When data follows, move it and call `advance`. After a signed chunk, pass
+/// its SHA-256 to `check`. Finally, `finish` verifies that everything announced has arrived.
 package struct AWSChunkDecoder: Sendable {
-  /// What to do next. The framing bytes are always the first of those shown, and done with.
+  /// The caller's next step. Framing bytes are at the start of the available bytes, and must be discarded.
   package enum Step: Equatable, Sendable {
-    /// All bytes shown were framing; show more.
+    /// All available bytes were framing; more input is needed.
     case needMore(framingBytes: Int)
-    /// After so many framing bytes, that many bytes of data follow, at least one.
+    /// After `framingBytes` of framing, `remainingBytes` of data follow (at least one).
     case data(framingBytes: Int, remainingBytes: Int)
-    /// The data of a signed chunk have all been moved: `check` their digest, then show what is left.
+    /// All data of a signed chunk has been moved. Pass its digest to `check`, then continue with the remaining input.
     case digest
   }
 
@@ -26,26 +25,26 @@ package struct AWSChunkDecoder: Sendable {
     case ended
   }
 
-  /// Sizes and signatures have about 100 bytes.
+  /// The limit for a size line, which has about 100 bytes with its signature.
   private static let sizeLineBytesMax = 256
   private static let trailerBytesMax = 4096
   private static let trailersMax = 16
   private static let signatureTrailer = "x-amz-trailer-signature"
 
-  /// How many bytes the object has.
+  /// The length of the decoded object.
   package let byteCount: Int
   /// Whether each chunk has a signature.
   package var isSigned: Bool { seed != nil }
   private let hasTrailer: Bool
-  /// Whether a signature stands behind the trailers.
+  /// Whether a signature follows the trailers.
   private let signsTrailers: Bool
-  /// The names of the trailers that will come.
+  /// The trailer names announced in `x-amz-trailer`.
   private let announced: Set<String>
-  /// Nil if the chunks are not signed.
+  /// The state for verifying chunk signatures; nil if they are not verified.
   private var seed: S3SigningSeed?
 
   private var state = State.sizeLine
-  /// The line so far, without its end.
+  /// The current line so far, without its terminator.
   private var line: [UInt8] = []
   private var chunkSignature = ""
   private var chunkBytes = 0
@@ -54,8 +53,8 @@ package struct AWSChunkDecoder: Sendable {
   private var trailerBytes = 0
   private var isTrailerSigned = false
 
-  /// A decoder for the body that follows a head, or nil if it does not come in such chunks. Without a seed signatures are not
-  /// looked at.
+  /// Creates a decoder for the request's body, or returns nil if it is not `aws-chunked`. Without a seed, signatures
+  /// are not checked.
   package init?(_ head: HTTPRequestHead, _ payload: S3Payload, _ seed: S3SigningSeed?) throws(S3Error) {
     guard case .chunks(let isSigned, let hasTrailer) = payload else { return nil }
     guard let length = head.fields["x-amz-decoded-content-length"] else {
@@ -67,7 +66,7 @@ package struct AWSChunkDecoder: Sendable {
     announced = Set(names.map { $0.lowercased().filter { $0 != " " } })
   }
 
-  /// Takes framing bytes until data follow, a digest is needed or all bytes shown are used up.
+  /// Consumes framing bytes until data follows, a digest is needed or the input is exhausted.
   package mutating func next(_ available: Span<UInt8>) throws(S3Error) -> Step {
     var index = 0
     while true {
@@ -79,7 +78,7 @@ package struct AWSChunkDecoder: Sendable {
     }
   }
 
-  /// Says that so many bytes of data have been moved; traps if that many did not follow.
+  /// Records that `dataBytes` of data have been moved. Traps if the chunk has fewer left.
   package mutating func advance(dataBytes: Int) {
     if dataBytes == 0 { return }
     precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are not chunk data")
@@ -88,14 +87,14 @@ package struct AWSChunkDecoder: Sendable {
     if chunkBytes == 0 { state = seed == nil ? .dataEnd : .digest }
   }
 
-  /// Fails unless the chunk, whose data have this SHA-256, was signed by who sent the head.
+  /// Verifies the signature of the chunk that just ended, given the SHA-256 of its data.
   package mutating func check(digest: [UInt8]) throws(S3Error) {
     precondition(state == .digest, "no chunk has just ended")
     try checkChunk(digest)
     state = .dataEnd
   }
 
-  /// What came behind the last chunk. Fails unless the body is complete.
+  /// Returns the trailers. Throws unless the body is complete.
   package func finish() throws(S3Error) -> HTTPFields {
     guard state == .ended, movedBytes == byteCount else { throw S3Error(.incompleteBody) }
     for name in announced where !trailers.contains(name) { throw malformed("the trailer \(name) did not come") }
@@ -124,7 +123,7 @@ package struct AWSChunkDecoder: Sendable {
     }
   }
 
-  /// `10000;chunk-signature=` and 64 digits, or the size alone.
+  /// Parses a size line: `10000;chunk-signature=` and 64 digits, or the size alone.
   private mutating func takeSizeLine() throws(S3Error) {
     let parts = line.split(separator: HTTPByte.semicolon, maxSplits: 1)
     guard let digits = parts.first, digits.count <= 15, digits.allSatisfy({ HTTPByte.hexadecimalValue($0) != nil }),
@@ -141,7 +140,7 @@ package struct AWSChunkDecoder: Sendable {
     if size == 0, seed != nil { try checkChunk(nil) }
   }
 
-  /// The digest is nil for the last chunk, which is empty.
+  /// Verifies the current chunk's signature. `digest` is nil for the final, empty chunk.
   private mutating func checkChunk(_ digest: [UInt8]?) throws(S3Error) {
     guard seed?.accepts(chunkSignature, chunk: digest) ?? false else {
       throw S3Error(.signatureDoesNotMatch, "the signature of a chunk does not match")
@@ -150,7 +149,7 @@ package struct AWSChunkDecoder: Sendable {
 
   private mutating func takeTrailer() throws(S3Error) {
     guard !line.isEmpty else {
-      // An empty line stands also before the signature, where AWS's own description has one.
+      // An empty line may also precede the signature, as in AWS's own documentation.
       if !signsTrailers || isTrailerSigned { state = .ended }
       return
     }

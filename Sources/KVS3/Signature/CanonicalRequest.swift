@@ -1,12 +1,12 @@
 import KVHTTP
 
-/// A request in the one form that client and server sign.
+/// The canonical form of a request, which client and server both sign in signature version 4.
 struct CanonicalRequest {
-  /// The texts that may have been signed. Path and query should be encoded in just one way; some clients sign them as they
-  /// send them, and both say what is done.
+  /// The candidate texts that the client may have signed. The specification prescribes one encoding of path and query,
+  /// but some clients sign them as sent. Both forms describe the same request.
   let texts: [[UInt8]]
 
-  /// How the names of fields begin that clients of S3 set themselves.
+  /// The name prefixes of the headers that S3 clients set themselves.
   private static let ownFields = [
     "accept", "amz-sdk-", "cache-control", "content-", "date", "expect", "expires", "host", "if-", "range",
     "transfer-encoding", "user-agent", "x-amz-",
@@ -39,13 +39,14 @@ struct CanonicalRequest {
     self.texts = texts
   }
 
-  /// Whether an error may quote the texts. Any client can name any field as signed, and would so read what a browser or a proxy
-  /// has added for it, such as cookies.
+  /// Returns whether an error may quote the texts. A client can list any header as signed, and could otherwise read
+  /// headers that a browser or proxy added, such as cookies.
   static func mayBeShown(_ authorization: S3Authorization) -> Bool {
     authorization.signedFields.allSatisfy { name in ownFields.contains { name.span.startsIgnoringCase(with: $0) } }
   }
 
-  /// A field that had to be signed and is not: with it, the holder of a signed URL could change what the URL does.
+  /// Returns the name of a header that must be signed but is not. Such a header would let the holder of a presigned URL
+  /// change its effect.
   static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
     let signed = authorization.signedFields
     guard signed.contains(where: { $0.spellsIgnoringCase("host") }) else { return "host" }
@@ -58,7 +59,7 @@ struct CanonicalRequest {
     return nil
   }
 
-  /// The name, and its values with commas between. Each run of blanks in them becomes one space.
+  /// Appends a header's name and its comma-separated values, with each run of blanks reduced to one space.
   private static func appendLine(of name: ArraySlice<UInt8>, in fields: HTTPFields, to text: inout [UInt8]) {
     text += name
     text.append(HTTPByte.colon)
@@ -107,7 +108,7 @@ struct CanonicalRequest {
     Array(parameters.joined(separator: [UInt8(ascii: "&")]))
   }
 
-  /// A part of a query, which was decoded once already, as it should have been encoded.
+  /// Returns a query component in canonical encoding, by decoding it and encoding it again.
   private static func encoded(_ text: ArraySlice<UInt8>) -> [UInt8] {
     let spaced = text.map { $0 == UInt8(ascii: "+") ? HTTPByte.space : $0 }
     return PercentCoding.encode(component: (try? PercentCoding.decode(spaced.span)) ?? spaced)

@@ -1,41 +1,40 @@
 import KVCore
 import KVHTTP
 
-/// How a request names its sender: AWS's signature version 4, in a field or in the query of a URL that other clients may
-/// use.
+/// An AWS signature version 4, from the Authorization header or from the query of a presigned URL.
 package struct S3Authorization: Equatable, Sendable {
-  /// Who it claims to be.
+  /// The access key that the request claims, unverified until `verify` succeeds.
   package let accessKey: String
-  /// Whether it is the URL that is signed.
+  /// Whether the signature is part of a presigned URL.
   package let isPresigned: Bool
-  /// What follows the head.
+  /// How the body is signed and framed.
   package let payload: S3Payload
 
-  /// How long the URL is good.
+  /// The validity period of a presigned URL.
   private let expirySeconds: Int?
   private let date: S3Date
   private let scope: S3Scope
   /// The names of the fields that are signed, as they were listed.
   let signedFields: [ArraySlice<UInt8>]
-  /// What the canonical request says of the body.
+  /// The payload hash line of the canonical request.
   let payloadText: String
   private let signature: [UInt8]
 
   static let algorithm = "AWS4-HMAC-SHA256"
   private static let olderScheme = "AWS "
-  /// The longest time that a signed URL can be good: 7 days.
+  /// The maximum validity period of a presigned URL: 7 days.
   package static let expirySecondsMax = 604_800
-  /// How far the clocks of client and server may be apart.
+  /// The maximum clock skew between client and server.
   package static let skewSecondsMax = 900
 
-  /// Whether an Authorization field is S3's.
+  /// Returns whether an Authorization header uses one of S3's schemes.
   static func isScheme(_ text: String) -> Bool {
     text.utf8.span.startsIgnoringCase(with: algorithm) || isOlderScheme(text)
   }
 
   static func isOlderScheme(_ text: String) -> Bool { text.utf8.span.startsIgnoringCase(with: olderScheme) }
 
-  /// Reads what a request says; nil for one that says nothing.
+  /// Parses the request's signature. Returns nil if it has no version 4 signature.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
     let query = try S3Query(head.target)
     let isPresigned = query.contains("X-Amz-Algorithm") || query.contains("X-Amz-Signature")
@@ -68,7 +67,7 @@ package struct S3Authorization: Equatable, Sendable {
       throw S3Error(.accessDenied, "a signed request needs a valid x-amz-date or Date")
     }
     let payload = head.fields[S3Payload.field]
-    // Without it, nothing can say what was signed of the body but that there is none.
+    // Without this header, the signed payload hash is known only if the body is empty.
     guard payload != nil || Self.hasNoBody(head) else {
       throw S3Error(.invalidRequest, "\(S3Payload.field) is missing")
     }
@@ -125,8 +124,8 @@ package struct S3Authorization: Equatable, Sendable {
     self.payload = try S3Payload(payload)
   }
 
-  /// Fails unless a client that has the secret signed this head, and not too long ago. What comes back checks the chunks of the
-  /// body.
+  /// Throws unless the head was signed with `secret` and the signature is still valid. Returns the seed for verifying
+  /// the body's chunks.
   package func verify(
     secret: String, _ head: HTTPRequestHead, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) -> S3SigningSeed {
@@ -172,19 +171,19 @@ package struct S3Authorization: Equatable, Sendable {
   }
 }
 
-/// When a request was signed.
+/// The time at which a request was signed.
 struct S3Date: Equatable {
   let date: HTTPDate
-  /// As it is signed: `20130524T000000Z`.
+  /// The time in its signed form, such as `20130524T000000Z`.
   let timestamp: String
 
-  /// Reads that form.
+  /// Parses a timestamp such as `20130524T000000Z`.
   init?(_ text: String) {
     guard let date = HTTPDate(text.utf8.span, form: "00000000T000000Z") else { return nil }
     (self.date, timestamp) = (date, text)
   }
 
-  /// From x-amz-date, or else from Date, in either form.
+  /// Parses x-amz-date, or else Date, as a compact timestamp or an HTTP date.
   init?(_ head: HTTPRequestHead) throws(S3Error) {
     guard let text = head.fields["x-amz-date"] ?? head.fields["Date"] else { return nil }
     if let date = S3Date(text) {
@@ -220,12 +219,13 @@ struct S3Date: Equatable {
   }
 }
 
-/// What a signing key is good for: a day, a region and S3.
+/// The scope of a signing key: a day, a region and the S3 service.
 struct S3Scope: Equatable {
   /// `day/region/s3/aws4_request`.
   let text: String
 
-  /// Reads `key/day/region/s3/aws4_request`, where the key may have slashes too. Nil if it is of another day.
+  /// Parses `key/day/region/s3/aws4_request`, where the key may contain slashes. Returns nil if it is malformed or its
+  /// day is not that of `date`.
   static func parse(_ credential: ArraySlice<UInt8>, on date: S3Date) -> (accessKey: String, scope: S3Scope)? {
     let words = credential.words(separatedBy: HTTPByte.slash)
     guard words.count >= 5, words[words.count - 2].spells("s3"), words[words.count - 1].spells("aws4_request")

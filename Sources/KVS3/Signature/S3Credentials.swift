@@ -10,7 +10,7 @@ package struct S3Credentials: Equatable, Sendable {
 
   package init(accessKey: String, secret: String) { (self.accessKey, self.secret) = (accessKey, secret) }
 
-  /// Signs a head without a body, and all fields that it has, by version 4. No name may be in it twice.
+  /// Signs a bodiless request and all its headers with signature version 4. No header name may occur twice.
   package func sign(_ head: inout HTTPRequestHead, at now: HTTPDate, _ hashes: S3Hashes) {
     let timestamp = now.timestamp.filter { $0 != "-" && $0 != ":" }
     head.fields.append("x-amz-date", timestamp)

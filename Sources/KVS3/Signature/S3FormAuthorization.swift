@@ -1,19 +1,19 @@
 import KVCore
 import KVHTTP
 
-/// Who has signed the policy of a form, in fields of the form: by AWS's signature version 4, or by version 2 as boto3 does unless
-/// it is told otherwise.
+/// The signature of a form's policy, taken from the form's fields. Both version 4 and version 2, which is boto3's
+/// default, are supported.
 package struct S3FormAuthorization: Sendable {
-  /// Who it claims to be.
+  /// The access key that the form claims, unverified until `verify` succeeds.
   package let accessKey: String
-  /// What is signed, as the form has it.
+  /// The signed policy, exactly as it appears in the form.
   package let policy: [UInt8]
 
-  /// Nil for version 2.
+  /// The signing scope; nil for version 2.
   private let scope: S3Scope?
   private let signature: [UInt8]
 
-  /// Reads what a form says; nil for one that says nothing.
+  /// Parses the form's signature fields. Returns nil for an anonymous form.
   package init?(_ form: S3Form) throws(S3Error) {
     guard let policy = form["policy"] else {
       guard form["x-amz-signature"] == nil, form["signature"] == nil else { throw Self.missing("policy") }
@@ -47,7 +47,8 @@ package struct S3FormAuthorization: Sendable {
     S3Error(argument: name, nil, "Bucket POST must contain a field named '\(name)', before the file")
   }
 
-  /// Fails unless a client that has the secret signed the policy, which itself says how long it is good.
+  /// Throws unless the policy was signed with `secret`. The expiration is part of the policy, and is checked
+  /// separately.
   package func verify(secret: String, _ hashes: S3Hashes) throws(S3Error) {
     let code =
       scope.map { hashes.hmac(policy, $0.signingKey(secret: secret, hashes)) }

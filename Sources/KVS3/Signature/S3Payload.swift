@@ -1,20 +1,20 @@
 import KVHTTP
 
-/// How the body of a request goes with its signature.
+/// How a request's body is signed and framed, according to `x-amz-content-sha256`.
 package enum S3Payload: Equatable, Sendable {
-  /// Nothing is known of it beforehand.
+  /// The signature does not cover the body.
   case unsigned
-  /// It must have this SHA-256.
+  /// The body must have this SHA-256.
   case signed(sha256: [UInt8])
-  /// It comes in chunks of AWS's own, for `AWSChunkDecoder`.
+  /// The body is `aws-chunked`; see `AWSChunkDecoder`.
   case chunks(isSigned: Bool, hasTrailer: Bool)
 
   static let field = "x-amz-content-sha256"
   static let unsignedText = "UNSIGNED-PAYLOAD"
-  /// The SHA-256 of nothing.
+  /// The SHA-256 of an empty body.
   static let emptyText = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
-  /// What a head says that is not signed.
+  /// Reads the payload format of a request without a version 4 signature.
   package init(unsigned head: HTTPRequestHead) throws(S3Error) {
     try self.init(head.fields[Self.field] ?? Self.unsignedText)
     if case .chunks(isSigned: true, _) = self {

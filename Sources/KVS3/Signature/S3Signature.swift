@@ -1,6 +1,6 @@
 import KVHTTP
 
-/// How a request says who sends it, in either version.
+/// A request's signature, of version 2 or version 4.
 package enum S3Signature: Sendable {
   case version2(S3SignatureVersion2)
   case version4(S3Authorization)
@@ -9,9 +9,9 @@ package enum S3Signature: Sendable {
     S3Error(.accessDenied, "Request has expired", details: [.expires: end.timestamp, .serverTime: now.timestamp])
   }
 
-  /// Reads what a request says; nil for one that says nothing.
+  /// Parses the request's signature. Returns nil for an anonymous request.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
-    // The newer version signs whatever the URL says, the parameters of the older one too.
+    // Version 4 takes precedence: it signs the whole query, including any version 2 parameters.
     if let authorization = try S3Authorization(head) {
       self = .version4(authorization)
     } else if let signature = try S3SignatureVersion2(head) {
@@ -21,7 +21,7 @@ package enum S3Signature: Sendable {
     }
   }
 
-  /// Who it claims to be.
+  /// The access key that the request claims, unverified until `verify` succeeds.
   package var accessKey: String {
     switch self {
     case .version2(let signature): signature.accessKey
@@ -29,7 +29,7 @@ package enum S3Signature: Sendable {
     }
   }
 
-  /// What follows the head.
+  /// How the body is signed and framed.
   package var payload: S3Payload {
     switch self {
     case .version2(let signature): signature.payload
@@ -37,8 +37,8 @@ package enum S3Signature: Sendable {
     }
   }
 
-  /// Fails unless a client that has the secret signed this head, and not too long ago. What comes back checks the chunks of the
-  /// body, which only version 4 signs.
+  /// Throws unless the head was signed with `secret` and the signature is still valid. Returns the seed for verifying
+  /// the body's chunks, which only version 4 signs.
   package func verify(
     secret: String, _ head: HTTPRequestHead, of request: S3Request, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) -> S3SigningSeed? {
@@ -51,7 +51,7 @@ package enum S3Signature: Sendable {
   }
 }
 
-/// The functions that signatures are made with.
+/// The hash functions for computing signatures, passed in so that this target stays pure.
 package final class S3Hashes: Sendable {
   /// Returns what `derive` returns for a secret and a scope, perhaps from a cache.
   package typealias SigningKey = @Sendable (_ secret: String, _ scope: String, _ derive: () -> [UInt8]) -> [UInt8]

@@ -1,32 +1,32 @@
 import KVCore
 import KVHTTP
 
-/// AWS's signature version 2. boto3, version 1 of the AWS CLI and s3cmd presign URLs with it, and shell scripts and old libraries put
-/// it into a header.
+/// An AWS signature version 2. boto3, version 1 of the AWS CLI and s3cmd presign URLs with it, and shell scripts and
+/// old libraries send it in a header.
 ///
-/// Of the query it covers only some parameters: who may list a bucket by it may list it by any prefix.
+/// The signature covers only some query parameters, so a URL that lists a bucket can list it with any prefix.
 package struct S3SignatureVersion2: Sendable {
   private enum Time {
-    /// The end of a URL.
+    /// The expiration time of a presigned URL.
     case until(HTTPDate)
     case signed(S3Date)
   }
 
-  /// Who it claims to be.
+  /// The access key that the request claims, unverified until `verify` succeeds.
   package let accessKey: String
-  /// What follows the head.
+  /// How the body is signed and framed.
   package let payload: S3Payload
 
-  /// The head with what the URL says in the place of fields, which is signed as if it were some.
+  /// The head, including the query parameters that stand for headers and are signed as such.
   private let head: HTTPRequestHead
   private let query: S3Query
   private let time: Time
-  /// The time as it is signed.
+  /// The time as it appears in the string to sign.
   private let timeText: String
   private let signature: [UInt8]
 
-  /// Those that botocore signs. Other clients know fewer, but send no others. The two about locks must be signed too, or a URL
-  /// for an upload could change them.
+  /// The query parameters that botocore signs. Other clients know fewer, but send no others. `legal-hold` and
+  /// `retention` must also be signed, or an upload URL could be used to change a lock.
   private static let signedParameters: Set<String> = [
     "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",
     "logging", "metrics", "notification", "object-lock", "partNumber", "policy", "replication", "requestPayment",
@@ -36,7 +36,7 @@ package struct S3SignatureVersion2: Sendable {
     "legal-hold", "retention",
   ]
 
-  /// Reads what a request says; nil for one that is not signed so.
+  /// Parses the request's signature. Returns nil if it has no version 2 signature.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
     let field = head.fields["Authorization"].flatMap { S3Authorization.isOlderScheme($0) ? $0 : nil }
     guard field != nil || head.target.isSignedByVersion2 else { return nil }
@@ -63,8 +63,8 @@ package struct S3SignatureVersion2: Sendable {
     payload = try S3Payload(unsigned: self.head)
   }
 
-  /// Fails unless a client that has the secret signed this request, and it is still good. `hostBucket` is the bucket where the host
-  /// names it.
+  /// Throws unless the request was signed with `secret` and the signature is still valid. `hostBucket` is the bucket
+  /// from the host name, if any.
   package func verify(
     secret: String, hostBucket: String?, now: HTTPDate, _ hashes: S3Hashes
   ) throws(S3Error) {
@@ -83,7 +83,7 @@ package struct S3SignatureVersion2: Sendable {
     }
   }
 
-  /// What is signed of a request for this resource.
+  /// Returns the string to sign for a canonical resource.
   private func text(_ resource: [UInt8]) -> [UInt8] {
     let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", timeText]
     let names = Set(head.fields.indices.filter(head.fields.isOfS3).map { head.fields[$0].name.lowercased() }).sorted()
@@ -91,8 +91,8 @@ package struct S3SignatureVersion2: Sendable {
     return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
   }
 
-  /// The path as it was sent, behind the bucket, with the parameters that count. A bucket is signed with a slash at its end,
-  /// and often sent without.
+  /// Returns the candidate canonical resources: the bucket, the path as sent, and the signed parameters. A bucket is
+  /// signed with a trailing slash, but often sent without one.
   private func resources(_ hostBucket: String?) -> [[UInt8]] {
     let path = Array((hostBucket.map { "/\($0)" } ?? "").utf8) + head.target.path
     let paths = path.dropFirst().contains(HTTPByte.slash) ? [path] : [path, path + [HTTPByte.slash]]

@@ -1,23 +1,23 @@
 import KVCore
 import KVHTTP
 
-/// What the chunks of a signed request are checked with: each signature covers the one before it, and the first of them that
-/// of the head.
+/// The state for verifying the chunks of a signed request. Each chunk's signature covers the previous signature,
+/// starting with that of the head.
 package struct S3SigningSeed: Sendable {
   let key: [UInt8]
-  /// Date and scope, as all texts that are signed have them.
+  /// The date and scope lines, which every string to sign contains.
   let context: String
-  /// Of the head, or of the last chunk.
+  /// The previous signature in the chain: that of the head or of the latest chunk.
   private(set) var signature: String
   let hashes: S3Hashes
 
-  /// Whether the next chunk, whose data have this SHA-256, was signed so; nil stands for no data.
+  /// Returns whether `signature` is valid for the next chunk, whose data has the SHA-256 `digest` (nil if empty).
   mutating func accepts(_ signature: String, chunk digest: [UInt8]?) -> Bool {
     let digest = digest.map { Hexadecimal.digits($0) } ?? S3Payload.emptyText
     return accepts(signature, "AWS4-HMAC-SHA256-PAYLOAD", "\(S3Payload.emptyText)\n\(digest)")
   }
 
-  /// Whether the trailer was signed so.
+  /// Returns whether `signature` is valid for the trailer.
   mutating func accepts(_ signature: String, trailer: [UInt8]) -> Bool {
     accepts(signature, "AWS4-HMAC-SHA256-TRAILER", Hexadecimal.digits(hashes.sha256(trailer)))
   }
