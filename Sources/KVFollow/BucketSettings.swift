@@ -73,7 +73,9 @@ package struct BucketSettings: Sendable {
     switch name {
     case "acl":
       let grantees = root["AccessControlList"]?.all("Grant").compactMap { $0["Grantee"]?["URI"]?.word } ?? []
-      if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) { lose("its public ACL (kvctl rule set --public)") }
+      if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) {
+        lose("its public ACL (kvctl rule set PREFIX --public)")
+      }
     default: if root.name.hasSuffix("Configuration"), !root.children.isEmpty { lose("its \(name): kvnode has none") }
     }
   }

@@ -42,7 +42,7 @@ package struct Wording: Equatable, Sendable {
       advice: makeSpace, state: "disk full"),
     .diskFailed: Wording(
       .critical, .disk, "has a disk error and accepts no uploads", "have disk errors and accept no uploads",
-      advice: "Check the disk (dmesg), then have the node open it again.", state: "disk error"),
+      advice: "Check the disk (dmesg), then make the node reopen it.", state: "disk error"),
     .diskNearlyFull: Wording(
       .warning, .space, "has less than 10 % of its disk free", "have less than 10 % of their disks free",
       advice: makeSpace, state: "disk nearly full"),
@@ -82,10 +82,19 @@ package struct Wording: Equatable, Sendable {
     .unreadableFiles: Wording(
       .warning, .disk, "cannot read some files",
       advice:
-        "Check their owner and permissions, and the disk (dmesg, fsck). Store values again that have no other copy."),
+        """
+        Check their owner and permissions, and the disk (dmesg, fsck). Upload any values that have no other copy \
+        again.
+        """
+    ),
     .indexFailed: Wording(
       .warning, .disk, "has no index, which listings and expiry need", "have no index, which listings and expiry need",
-      advice: "Check the owner of index/ in the store, and the disk's room and errors. If it stays, restart."),
+      advice:
+        """
+        Check the owner of index/ in the store, and the disk's free space and errors. If the problem persists, \
+        restart.
+        """
+    ),
     .quarantined: Wording(
       .note, .damage, "has damaged values", "have damaged values",
       advice: "Check the disk. A value without another copy must be uploaded again; the check names it."),
@@ -101,16 +110,16 @@ package struct Wording: Equatable, Sendable {
         "Store them again. The check counts them, and the manual's page on failures shows how to find their files."),
     .copiesMissing: Wording(
       .warning, .copies, "found values with too few copies",
-      advice: "They are copied automatically once all hosts answer and have space.", state: "repairing"),
+      advice: "They are copied automatically once all hosts answer and have free space.", state: "repairing"),
     .copiesInOnePlace: Wording(
       .warning, .copies, "keeps new values on one host or in one zone", "keep new values on one host or in one zone",
-      advice: "Start the other hosts, or make room on them. They then get their copies."),
+      advice: "Start the other hosts, or free up space on them. They then receive their copies."),
     .joining: Wording(
       .warning, .list, "is importing its earlier values", "are importing their earlier values",
-      advice: "This ends automatically if all hosts answer and have space."),
+      advice: "This ends automatically if all hosts answer and have free space."),
     .notAdopted: Wording(
       .warning, .list, "has values that are not in the cluster", "have values that are not in the cluster",
-      advice: "List them, and see why the cluster has not taken them."),
+      advice: "List them, and see why they were not imported."),
     .configurationRefused: Wording(
       .warning, .list, "refused a new configuration and kept the one before",
       advice: "Correct the file, and reload."),
@@ -131,7 +140,7 @@ package struct Wording: Equatable, Sendable {
       advice: "Create a new authority and new certificates, and give the clients the new authority."),
     .refusedByHosts: Wording(
       .critical, .list, "is refused by other hosts", "are refused by other hosts",
-      advice: "Make [Peers], Secret=, AllowedPeers= and [TLS] fit on all hosts, and reload."),
+      advice: "Make [Peers], Secret=, AllowedPeers= and [TLS] consistent on all hosts, and reload."),
     .waitingForHost: Wording(
       .warning, .list, "waits for another host", "wait for another host",
       advice: "Start kvnode on every host in [Peers] and open its port to the others, or correct [Peers]."),
@@ -152,8 +161,8 @@ package struct Wording: Equatable, Sendable {
       .warning, .space, "cannot find or delete what has expired",
       advice: "Bring back the hosts and disks that are down. If a key cannot be kept as a version, change its rules."),
     .rulesUnknown: Wording(
-      .critical, .down, "cannot read the keys and rules, and changes no value",
-      "cannot read the keys and rules, and change no value",
+      .critical, .down, "cannot read the access keys and rules, and changes no value",
+      "cannot read the access keys and rules, and change no value",
       advice: "Start the missing hosts and disks, or give them up. If a check finds damage, set the rules again."),
     .versionsWithoutRule: Wording(
       .warning, .space, "has old versions without a rule", "have old versions without a rule",
@@ -161,14 +170,14 @@ package struct Wording: Equatable, Sendable {
     ),
     .following: Wording(
       .note, .access, "lets only an import write below a prefix", "let only an import write below a prefix",
-      advice: "If the import has broken off, start it again with the same command."),
+      advice: "If the import was interrupted, start it again with the same command."),
     .followerBehind: Wording(
       .warning, .copies, "is behind the first site", "are behind the first site",
       advice: "If the follower's host is lost, start the follower again on another host."),
     .followerHolding: Wording(
       .warning, .space, "keeps all old versions, as the first site has deleted many keys",
       "keep all old versions, as the first site has deleted many keys",
-      advice: "If the deletions were meant, start the follower again with --accept-deletions."),
+      advice: "If the deletions were intended, start the follower again with --accept-deletions."),
     .sizeUncounted: Wording(
       .warning, .space, "cannot count all of a prefix, so writes may exceed its quota",
       advice: "Bring back the hosts and disks that are down. After a start or a new quota, wait for the count."),
@@ -186,7 +195,7 @@ package struct Wording: Equatable, Sendable {
       advice: "Check the firewalls, the addresses in [Peers] and the certificates of these hosts."),
     .statusDenied: Wording(
       .warning, .list, "does not say how it is", "do not say how they are",
-      advice: "Use a token that allows status: --token-file FILE", state: "?"),
+      advice: "Use an access key that allows status: --token-file FILE", state: "?"),
     .notServing: Wording(.critical, .start, "The cluster does not serve yet", advice: readLog),
     .wrongName: Wording(
       .warning, .list, "A host has the wrong name", advice: "Correct Name= or [Peers], so that each host has one name."),
@@ -196,7 +205,7 @@ package struct Wording: Equatable, Sendable {
       advice: "Copy the settings of [Access] and the file of Tokens= to every host, and reload."),
     .settingsDiffer: Wording(
       .warning, .list, "Settings differ between the hosts",
-      advice: "Make them the same on every host, for Tokens= the lines of its file, and reload."),
+      advice: "Make the settings and the tokens file the same on every host, and reload."),
     .versionsDiffer: Wording(
       .note, .list, "The hosts run different versions", advice: "Upgrade the others too, one at a time."),
     .publicValues: Wording(

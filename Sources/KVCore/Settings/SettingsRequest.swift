@@ -48,13 +48,15 @@ extension SharedSettings {
   package mutating func add(_ token: Token) throws(Failure) {
     if tokens.tokens.contains(token) { return }
     guard tokens.token(named: token.name) == nil else {
-      throw Failure(.conflict, "TOKENS: there is a key named \(token.name) already; revoke it, or choose another name")
+      throw Failure(
+        .conflict, "TOKENS: there is an access key named \(token.name) already; revoke it, or choose another name")
     }
     guard tokens.token(digest: token.digest) == nil else {
-      throw Failure(.conflict, "TOKENS: another key has the same secret; each key needs its own")
+      throw Failure(.conflict, "TOKENS: another access key has the same secret; each needs its own")
     }
     guard tokens.count < TokenList.countMax else {
-      throw Failure(.conflict, "TOKENS: the cluster has \(TokenList.countMax) keys, which is the limit; revoke one")
+      throw Failure(
+        .conflict, "TOKENS: the cluster has \(TokenList.countMax) access keys, which is the limit; revoke one")
     }
     tokens = TokenList(tokens.tokens + [token])
   }

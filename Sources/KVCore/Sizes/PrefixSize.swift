@@ -37,9 +37,9 @@ package struct SizeUse: Equatable, Sendable {
   package var text: String { "\(name) uses \(usedText) of its quota of \(Quantity.bytes(size.bytes))" }
 
   package func refusal(ofBytes byteCount: Int, about subject: String) -> Failure {
-    let remedy = "delete values, old versions or uploads there, or have the quota raised (kvctl rule set --quota)"
+    let remedy = "delete values, old versions or uploads there, or raise the quota (kvctl rule set PREFIX --quota SIZE)"
     return Failure(
-      .diskFull, "\(subject): no room for \(Quantity.bytes(byteCount)) more: \(text); \(remedy)",
+      .diskFull, "\(subject): no free space for \(Quantity.bytes(byteCount)) more: \(text); \(remedy)",
       outcome: WriteOutcome.none, s3Code: "QuotaExceeded")
   }
 }

@@ -102,8 +102,8 @@ function ruleRow(prefix, isBucket, rules) {
 
 function showOpenness(grants) {
   const isOpen = grants.some(({ permissions, prefix }) => prefix === "" && permissions.includes("all"));
-  byID("openness-title").textContent = isOpen ? "Clients at your address need no token for anything."
-    : grants.length > 0 ? "Without a token, clients may:" : "Nothing that you may list is public.";
+  byID("openness-title").textContent = isOpen ? "Clients at your address need no access key for anything."
+    : grants.length > 0 ? "Without an access key, clients may:" : "Nothing that you may list is public.";
   fill(byID("openness-list"), !isOpen && grants.map(({ permissions, prefix }) => element("li", {},
     `${listText(permissions)} `, prefix && element("bdi", { class: "prefix" }, keyText(prefix)))));
 }

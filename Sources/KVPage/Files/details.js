@@ -68,10 +68,10 @@ function actions(entry) {
 /** Copies the value's own address, which for a while works without a token. */
 async function copyPass(key) {
   const choices = { 600: "10 minutes", 3600: "1 hour", 14400: "4 hours", 86400: "1 day", 604800: "7 days" };
-  const made = await fillIn("Share a link", [{ name: "seconds", label: "It works without a token for", choices, value: "14400" }], "Copy link",
+  const made = await fillIn("Share a link", [{ name: "seconds", label: "It works without an access key for", choices, value: "14400" }], "Copy link",
     ({ seconds }) => askForJSON(`${requestPath(key)}?pass&seconds=${seconds}`));
   if (!made) return;
-  await copyText(`${location.origin}${requestPath(key)}?pass=${made.pass}`, `Link copied. Until ${dateText(made.until)} it opens the value without a token`);
+  await copyText(`${location.origin}${requestPath(key)}?pass=${made.pass}`, `Link copied. Until ${dateText(made.until)} it opens the value without an access key`);
 }
 
 function facts({ size, time, type, etag }, owners) {

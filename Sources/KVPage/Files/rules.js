@@ -99,7 +99,7 @@ function ruleChanges(prefix, wanted) {
       ? { line: () => `Writes are refused beyond ${bytesText(size)}, with old versions and unfinished uploads.`, send: put(`size=${size}`) }
       : { line: () => "This prefix's own quota ends.", send: remove("size") }),
     wanted.isPublic !== present.isPublic && (wanted.isPublic
-      ? { destroys: true, line: () => "Every client may read the values, without a key.", send: put("public") }
+      ? { destroys: true, line: () => "Every client may read the values, without an access key.", send: put("public") }
       : { line: () => "This prefix's own public access ends.", send: remove("public") }),
   ].filter(Boolean);
 }

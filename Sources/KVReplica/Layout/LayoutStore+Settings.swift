@@ -39,7 +39,7 @@ package struct SettingsGate: Sendable {
 extension Failure {
   package static func settingsUnknown(_ subject: String) -> Failure {
     Failure(
-      .unavailable, "\(subject): the keys and rules cannot be read yet, so nothing was done (kvctl status)",
+      .unavailable, "\(subject): the access keys and rules cannot be read yet, so nothing was done (kvctl status)",
       outcome: WriteOutcome.none)
   }
 }

@@ -39,7 +39,7 @@ package struct S3Request: Equatable, Sendable {
       head.fields["User-Agent"]?.contains("madmin-go") == true
     {
       throw S3Error(
-        .notImplemented, "MinIO's admin API is not implemented; use kvctl token for access keys, and kvctl status")
+        .notImplemented, "MinIO's admin API is not implemented; use kvctl access-key and kvctl status")
     }
     hostBucket = host
     (bucket, key) = try Self.resource(head.target, host)

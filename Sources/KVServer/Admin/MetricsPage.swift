@@ -175,7 +175,7 @@ struct MetricsPage: Sendable {
       text.single("kvnode_store_values", .gauge, "Values stored on this node.", Double(now.values))
       text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
       text.single(
-        "kvnode_store_saved_bytes", .gauge, "Bytes of the disk that packing values saves.", Double(now.savedBytes))
+        "kvnode_store_saved_bytes", .gauge, "Bytes of disk space that compression saves.", Double(now.savedBytes))
       text.single(
         "kvnode_store_old_versions", .gauge, "Old versions among the values stored on this node.",
         Double(now.oldVersions))

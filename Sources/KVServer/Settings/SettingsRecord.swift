@@ -197,7 +197,7 @@ struct SettingsRecord: Sendable {
 
   private static func version(_ bytes: [UInt8], _ subject: String) throws(ExchangeError) -> SettingsVersion {
     do throws(ByteReader.Malformed) { return try SettingsVersion(bytes) } catch {
-      throw .refused(Failure(.conflict, "the stored keys and rules have \(error); upgrade this host"))
+      throw .refused(Failure(.conflict, "the stored access keys and rules have \(error); upgrade this host"))
     }
   }
 
@@ -228,7 +228,10 @@ struct SettingsRecord: Sendable {
   private static func check(_ version: SettingsVersion, _ bytes: [UInt8], _ subject: String) throws(Failure) {
     guard version.settings.rules.count <= SharedSettings.rulesMax, bytes.count <= SettingsVersion.writtenBytesMax else {
       let limits =
-        "\(SharedSettings.rulesMax) rules, and \(Quantity.bytes(SettingsVersion.writtenBytesMax)) of keys and rules"
+        """
+        \(SharedSettings.rulesMax) rules, and \(Quantity.bytes(SettingsVersion.writtenBytesMax)) of access keys and \
+        rules
+        """
       throw Failure(.badRequest, "\(subject): a cluster has at most \(limits); remove some first")
     }
     do throws(ByteReader.Malformed) { _ = try SettingsVersion(bytes) } catch {

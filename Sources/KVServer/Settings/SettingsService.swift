@@ -100,7 +100,8 @@ struct SettingsService: Sendable {
     let (access, host) = (cluster.configuration.access, cluster.configuration.nodeName)
     guard access.usesClusterTokens else {
       let remedy = "set ClusterTokens=yes in [Access] on every host, or use a tokens file"
-      throw .refused(Failure(.conflict, "TOKENS: \(host) does not use keys that are kept in the cluster: \(remedy)"))
+      throw .refused(
+        Failure(.conflict, "TOKENS: \(host) does not use access keys that are kept in the cluster: \(remedy)"))
     }
     let list: TokenList
     do throws(ConfigurationError) { list = try TokenList(parsing: line, named: "TOKENS") } catch {
@@ -125,7 +126,7 @@ struct SettingsService: Sendable {
       throw .refused(Failure(.conflict, "TOKENS: \(name) is in the file \(file), and still works: \(remedy)"))
     }
     guard isFound else {
-      throw .refused(Failure(.notFound, "TOKENS: there is no key named \(name) (kvctl token list)"))
+      throw .refused(Failure(.notFound, "TOKENS: there is no access key named \(name) (kvctl access-key list)"))
     }
     return Self.done(absent)
   }

@@ -12,7 +12,7 @@ struct RuleCommand: ParsableCommand {
 
   /// The argument that names a rule's prefix.
   struct Prefix: ParsableArguments {
-    @Argument(help: "What the keys begin with, such as photos/ for a bucket.", completion: .keys)
+    @Argument(help: "The prefix of the keys, such as photos/ for a bucket.", completion: .keys)
     var prefix: String
 
     @Flag(

@@ -58,7 +58,7 @@ struct Undelete: ParsableCommand {
     if let status = ManyReport.status(counts) { throw counts.obstacle ?? CommandError(status, "") }
     if work.isEmpty { throw unknown }
     if counts.outcomes[.unchanged] != nil {
-      throw CommandError(.failure, "\(subject): only deletions are kept of it (kvctl versions)")
+      throw CommandError(.failure, "\(subject): only deletions are kept of it (kvctl versions KEY)")
     }
     guard counts.done > 0 else {
       throw CommandError(.preconditionFailed, "\(subject): it has a value; kvctl undo brings back an earlier one")

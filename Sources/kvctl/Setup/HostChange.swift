@@ -128,7 +128,7 @@ struct HostChange {
     }
     if !lost.isEmpty, member.files[.authority] != nil {
       lines.append(
-        "A lost host's certificate and keys stay valid until you run kvctl cert renew --ssh --new-authority.")
+        "A lost host's certificate and secrets stay valid until you run kvctl cert renew --ssh --new-authority.")
     }
     return lines + [SetupSettings.caution(copies: after, planned.peers)].compactMap(\.self)
   }

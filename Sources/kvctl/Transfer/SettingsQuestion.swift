@@ -18,7 +18,7 @@ struct SettingsQuestion: Sendable {
     do throws(CommandError) { try await change(.addToken, Array("\(token.line)\n".utf8)) } catch {
       guard error.status == .unreachable, !error.isUnsent else { throw error }
       throw CommandError(
-        .unreachable, "\(error.message); if kvctl token list shows \(token.name), revoke it and create it again")
+        .unreachable, "\(error.message); if kvctl access-key list shows \(token.name), revoke it and create it again")
     }
   }
 

@@ -174,9 +174,9 @@ final class UndoWork: Sendable {
       }
     let reason =
       switch obstacle {
-      case .missing: "\(needed) has expired, was removed or was never kept (kvctl versions)"
-      case .unkept: "no rule would keep its current value (kvctl rule set --keep)"
-      case .misdated: "a wrong clock has dated one of its versions, so choose the version yourself (kvctl versions)"
+      case .missing: "\(needed) has expired, was removed or was never kept (kvctl versions KEY)"
+      case .unkept: "no rule would keep its current value (kvctl rule set PREFIX --keep TIME)"
+      case .misdated: "a wrong clock has dated one of its versions, so choose the version yourself (kvctl versions KEY)"
       case .undecided: "too few of its hosts answer (kvctl status)"
       }
     return CommandError(

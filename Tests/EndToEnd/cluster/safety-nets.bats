@@ -85,7 +85,7 @@ go_back() {
   rm "$CLUSTER"/node?/settings
   for node in "${HOSTS[@]}"; do if ((node != keeper)); then start_node "$node"; fi; done
   assert_equal '503 503' "$(http -X DELETE "$(url "$other" "$key")") $(http "$(url "$other" '?rules')")"
-  status_says 'cannot read the keys and rules'
+  status_says 'cannot read the access keys and rules'
   start_node "$keeper"
   eventually 30 kvctl del "$key"
   assert_equal '- before' "$(history 1 "$key")"

@@ -123,7 +123,7 @@ count_at() { find "$CLUSTER/data$1/values" -type f -name 'tree*' | wc -l; }
   serves_all 4
   switch_off 4
   ends_with 0 at 1 host remove node3 node4 --copies 2 --ssh --yes
-  assert_matches "certificate and keys stay valid.*node3: stopped kvnode.*node4 cannot be reached" "$output"
+  assert_matches "certificate and secrets stay valid.*node3: stopped kvnode.*node4 cannot be reached" "$output"
   assert_equal '20 20' "$(count_at 1) $(count_at 2)"
 }
 

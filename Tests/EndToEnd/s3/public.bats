@@ -114,7 +114,7 @@ signed_by_version_2() {
   use_mc
   mc mb --with-versioning k/minio
   run ! mc admin user add k someone long-enough-secret
-  assert_matches 'kvctl token' "$output"
+  assert_matches 'kvctl access-key' "$output"
   run ! mc ilm rule add --expire-days 3 --expire-all-object-versions k/minio
   assert_matches 'use NoncurrentVersionExpiration' "$output"
   run ! mc version enable --excluded-prefixes 'tmp/*' k/minio

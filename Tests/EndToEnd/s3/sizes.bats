@@ -28,7 +28,7 @@ uses() { [[ $(used "${2-}") == "$1" ]]; }
 store() { http --upload-file "${3:-mib}" "${@:4}" "$(url "$1" "bucket/$2")" || true; }
 
 @test "a full prefix refuses writes before their first byte in every dialect, and takes them again after a deletion" {
-  local words='no room for .* more: bucket/ uses 2.0 MiB of its quota of 2.5 MiB; delete '
+  local words='no free space for .* more: bucket/ uses 2.0 MiB of its quota of 2.5 MiB; delete '
   assert_equal 201 "$(store 1 before)"
   assert_equal 'bucket/: quota 2.5 MiB' "$(kvctl rule set bucket/ --quota 2.5M)"
   put 2 bucket/after mib

@@ -37,7 +37,7 @@ signed() {
   assert_all_answer 401 viewer pictures/cat
   assert_equal 403 "$(signed 3 viewer pictures/cat)"
   ends_with 2 kvctl token revoke viewer
-  assert_matches 'there is no key named viewer' "$stderr"
+  assert_matches 'there is no access key named viewer' "$stderr"
 }
 
 @test "the examples of access.md work as they stand" {
@@ -71,7 +71,7 @@ signed() {
   ends_with 0 kvctl token new more --prefix photo --token-file keeper.token
   assert_matches 'the prefix photo also covers photos/' "$stderr"
   ends_with 1 kvctl token new more --allow read
-  assert_matches 'there is a key named more already' "$stderr"
+  assert_matches 'there is an access key named more already' "$stderr"
   assert_equal '' "$output"
   ends_with 1 kvctl token new root --allow read
   ends_with 1 kvctl token revoke root

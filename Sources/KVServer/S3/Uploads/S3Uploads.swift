@@ -104,7 +104,7 @@ struct S3Uploads: Sendable {
     let name = exchange.upload(id)
     guard name.isPossible, let upload = try await catalog.head(name.name) else { return }
     guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
-    throw ExchangeError(S3Error(.accessDenied, "another token has begun this upload: changing it needs write"))
+    throw ExchangeError(S3Error(.accessDenied, "another access key began this upload: changing it needs write"))
   }
 
   func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {

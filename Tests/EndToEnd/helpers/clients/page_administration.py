@@ -143,7 +143,7 @@ def value():
         look(page)
         page.click("#details-pass")
         fill_in(page, seconds="604800")
-        page.until_notice("it opens the value without a token")
+        page.until_notice("it opens the value without an access key")
         link = page.run("return navigator.clipboard.readText()")
         assert 6 * 86400 < int(link.split("pass=")[1].split("-")[0]) - page.run("return Date.now() / 1000") <= 7 * 86400
         assert [status_of(link) for _ in range(4)] == [200] * 4

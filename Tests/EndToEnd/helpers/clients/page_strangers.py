@@ -210,7 +210,7 @@ def token(text):
         page.command("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
         page.click("#details-pass")
         page.click("#form-yes")
-        page.until_notice("it opens the value without a token")
+        page.until_notice("it opens the value without an access key")
         assert status_of(page.run("return navigator.clipboard.readText()")) == 200
         shown_by_address(page)
         page.run("window.open(location.href, '_blank', 'noopener')")
