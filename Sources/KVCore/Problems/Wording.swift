@@ -1,14 +1,14 @@
-/// The words for one kind of problem, which kvctl and the page both show.
+/// The severity and the display texts for one kind of problem, which kvctl and the web page both show.
 package struct Wording: Equatable, Sendable {
   /// The sections of the page's guide.
   package enum Guide: String, Sendable { case start, down, space, disk, damage, copies, list, access }
 
   let severity: Problem.Severity
   package let guide: Guide
-  /// What follows the name of one host, and the names of several; a whole sentence if there is no host.
+  /// The phrases that follow one host's name and several hosts' names. For a problem without a host, a whole sentence.
   package let one: String
   package let many: String
-  /// What to do, in words. `Problem.remedy(isManaged:)` adds the commands.
+  /// Advice for the administrator. `Problem.remedy(isManaged:)` adds the commands.
   let advice: String
   /// The host's state in a table.
   package let state: String
@@ -25,7 +25,7 @@ package struct Wording: Equatable, Sendable {
     table[code] ?? Wording(.warning, .list, "needs attention", "need attention", advice: readLog)
   }
 
-  /// For `waitingForHost` if the hosts answer, and only disks of theirs are missing.
+  /// The wording of `waitingForHost` if the hosts respond, and only some of their disks are missing.
   fileprivate static let waitingForDisk = Wording(
     .warning, .disk, "waits for a disk that is out of service", "wait for a disk that is out of service",
     advice: "Bring back, replace or remove that disk.")
@@ -221,7 +221,7 @@ extension Problem {
     "\(Counted(count, "value lacks its copy", "values lack their copies")) on this host"
   }
 
-  /// The figures and the reason in words, to be shown below the wording.
+  /// A description of the figures and the reason, to be shown below the wording.
   package var detail: String {
     let (count, free, reserved) = (figures["count"] ?? 0, figures["free"] ?? 0, figures["reserved"] ?? 0)
     let (values, are) = (Counted(count, "value"), count == 1 ? "is" : "are")
@@ -258,7 +258,7 @@ extension Problem {
     }
   }
 
-  /// The detail as it stands alone: in `attention`, in logs and in the output for scripts.
+  /// A self-contained description of the problem, for `attention`, logs and the output for scripts.
   package var line: String {
     switch code {
     case .expiryFailing: "expiry has failed for five minutes: \(detail)"

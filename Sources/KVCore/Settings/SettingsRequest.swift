@@ -1,28 +1,28 @@
 import KVHTTP
 
-/// What a client asks about access keys and rules. docs/http.md specifies it.
+/// A client's request to list or change access keys and rules. docs/http.md specifies it.
 package enum SettingsRequest: Equatable, Sendable {
   case listTokens
-  /// The body is the token's line.
+  /// Adds an access key, whose line (see `Token.line`) is the request's body.
   case addToken
   case revokeToken(name: String)
   case listRules
-  /// Each effect replaces that of its kind.
+  /// Sets rules for a prefix. Each effect replaces the existing rule of its kind.
   case setRules(prefix: [UInt8], [PrefixRule.Effect])
   case removeRules(prefix: [UInt8], Set<PrefixRule.Kind>)
 
   /// Ends the pause of expiry that follows a restore.
   case resumeExpiry
-  /// The latest changes of both.
+  /// Lists the most recent changes to access keys and rules.
   case listChanges
-  /// The list of rules, after a new look at the report of that prefix's follower.
+  /// Rereads the report of the prefix's follower, and then lists the rules.
   case readReport(prefix: [UInt8])
   case report(prefix: [UInt8], FollowerReport)
 
-  /// Whether this host answers it from its own copy of the settings.
+  /// Whether a host answers the request from its own copy of the settings.
   package var isListing: Bool { [.listTokens, .listRules, .listChanges].contains(self) }
 
-  /// The request in one word.
+  /// The name of the request, as one word.
   package var name: String {
     switch self {
     case .listTokens, .addToken, .revokeToken: "TOKENS"
@@ -31,7 +31,7 @@ package enum SettingsRequest: Equatable, Sendable {
     }
   }
 
-  /// Nil for the list of rules, of which each client sees its part.
+  /// The required authorization. Nil for listing the rules, which shows each client only the rules that it may see.
   var need: Need? {
     switch self {
     case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: Need(.manage)
@@ -42,9 +42,9 @@ package enum SettingsRequest: Equatable, Sendable {
   }
 }
 
-/// The changes that such requests make.
+/// Applies the changes that a `SettingsRequest` asks for.
 extension SharedSettings {
-  /// Adding the same token again changes nothing, so that a request can be repeated.
+  /// Adds an access key. Adding an identical one again changes nothing, so that a request can be retried.
   package mutating func add(_ token: Token) throws(Failure) {
     if tokens.tokens.contains(token) { return }
     guard tokens.token(named: token.name) == nil else {
@@ -61,20 +61,21 @@ extension SharedSettings {
     tokens = TokenList(tokens.tokens + [token])
   }
 
-  /// False if there is no such token.
+  /// Removes the named access key. Returns false if there is none.
   package mutating func revoke(_ name: String) -> Bool {
     guard let token = tokens.token(named: name) else { return false }
     tokens = TokenList(tokens.tokens.filter { $0 != token })
     return true
   }
 
-  /// Replaces the rules of the same kind and prefix. Those for some tags or sizes only are about other values, and stay.
+  /// Replaces the rules of the same kind and prefix. Expiry rules that filter by tag or size apply to other values, and
+  /// are kept.
   package mutating func set(_ effect: PrefixRule.Effect, for prefix: [UInt8]) {
     var rule = PrefixRule(prefix: prefix, effect)
     let isReplaced = { [kind = rule.kind] (other: PrefixRule) in
       other.prefix == prefix && other.kind == kind && other.expiry.map { $0.moment != nil && !$0.isFiltered } ?? true
     }
-    // What a client of S3 has said besides stays true.
+    // Preserves the settings for uploads and old versions that an S3 client put in the earlier rule.
     if var expiry = rule.expiry, let earlier = rules.first(where: isReplaced) {
       expiry.uploadSeconds = earlier.expiry.flatMap { $0.isEnabled ? $0.uploadSeconds : nil }
       if let kept = earlier.expiry, kept.isEnabled {
@@ -85,13 +86,13 @@ extension SharedSettings {
     replaceRules(where: isReplaced, by: [rule])
   }
 
-  /// False if there are no such rules.
+  /// Removes the prefix's rules of the given kinds. Returns false if there are none.
   package mutating func remove(_ kinds: Set<PrefixRule.Kind>, of prefix: [UInt8]) -> Bool {
     let isRemoved = { (rule: PrefixRule) in rule.prefix == prefix && kinds.contains(rule.kind) }
     let removed = rules.filter(isRemoved)
     replaceRules(where: isRemoved, by: [])
     guard removed.contains(where: { $0.publicAccess != nil }) else { return !removed.isEmpty }
-    // A denial goes only with the last rule that it takes from, so that no removal opens a key.
+    // A denial is removed only with the last public rule that it restricts, so that no removal makes a key public.
     let opened = rules.filter { $0.publicAccess != nil }
     replaceRules(
       where: { rule in rule.denial != nil && rule.overlaps(prefix) && !opened.contains { $0.overlaps(rule.prefix) } },
