@@ -3,25 +3,26 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// A host that comes, some that go, or both: the plan, and carrying it out. This host's list changes last, so a run that broke off
-/// finds the same work again.
+/// Plans and carries out the addition of a host, the removal of hosts, or both. This host's list changes last, so an
+/// interrupted run finds the same work again.
 struct HostChange {
-  /// A large value on a slow link moves for long before a figure changes.
+  /// How long to wait without visible progress. A large value on a slow link takes a long time to move before any
+  /// counter changes.
   static let patience = Duration.seconds(30 * 60)
 
   let member: Membership
   let rollout: Rollout
-  /// As the list has them, or had them. A new host takes the place of the first.
+  /// The hosts to remove or replace, as they are or were listed. A new host takes the place of the first.
   var old: [Peer] = []
   var new: Peer?
-  /// For the new host; nil for the same as this host's.
+  /// The disk patterns for the new host, or nil to use this host's.
   var disks: [String]?
   var copies: Int?
 
-  /// The hosts that are in the list no more afterwards.
+  /// The hosts that are no longer in the list after the change.
   private var leaving: [Peer] { old.filter { $0.name != new?.name } }
 
-  /// Shows the plan, has it confirmed, and carries it out.
+  /// Prints the plan, asks for confirmation, and carries it out.
   func run(_ options: ChangeOptions) throws(CommandError) {
     let output = try StandardOutput()
     let list = changedList
@@ -37,7 +38,7 @@ struct HostChange {
     guard !options.isDryRun else { return }
     try options.confirm()
     try rollout.send(deliveries)
-    // Without ssh the other hosts have nothing yet.
+    // Without ssh, the other hosts have not received their bundles yet.
     let isOnItsWay = rollout.usesSSH || deliveries.allSatisfy { $0.peer.name == rollout.ownName }
     guard isOnItsWay, rollout.absent.isEmpty, !options.skipsWait else {
       let wait = rollout.absent.isEmpty ? "" : "The values move once \(rollout.absent.listed) is back or removed. "
@@ -72,7 +73,8 @@ struct HostChange {
     return try member.directory.configuration(with: [.list: list.bytes])
   }
 
-  /// Whether an old host's node answers. Two nodes of one name must never run.
+  /// Returns whether the node of an old host responds. Fails if it does and a host of the same name is to be added at
+  /// another address, because two nodes with one name must never run.
   private func isUp(_ old: Peer) throws(CommandError) -> Bool {
     guard case .up(let status) = try member.answer(of: old), status.node == old.name else { return false }
     guard let new, new.name == old.name, new.address != old.address else { return true }
@@ -96,7 +98,8 @@ struct HostChange {
     }
     let staying = planned.peers.filter { $0.name != new?.name }
     let others = staying.filter { $0.name != rollout.ownName } + leaving.filter { !lost.contains($0) }
-    // This host may have the list already, and not have been reloaded. The others may lack it if they were to get bundles.
+    // This host may already have the list without having reloaded it. The others may lack the list if an earlier run
+    // only wrote bundle files for them.
     let behind = report.entries.filter { $0.status.map { $0.fingerprint != report.fingerprint } ?? false }.map(\.name)
     let isDue = { (peer: Peer) in
       list != member.list || behind.contains(peer.name) || leaving.contains(peer) && !behind.isEmpty
@@ -114,7 +117,7 @@ struct HostChange {
     ]
     let sizes = report.entries.compactMap(\.status?.bytes).map { Double(max($0, 0)) }
     if !sizes.isEmpty, planned.peers != member.configuration.peers || !lost.isEmpty && leaving.isEmpty {
-      // A host has about its share of all copies.
+      // Estimate that each host holds an equal share of all copies.
       let total = sizes.reduce(0, +) / Double(sizes.count) * Double(member.configuration.peers.count)
       let share = total / Double(max(planned.peers.count, member.configuration.peers.count)) * Double(max(old.count, 1))
       let moved = max(share, total * Double(after - before) / Double(before))
@@ -133,7 +136,7 @@ struct HostChange {
     return lines + [SetupSettings.caution(copies: after, planned.peers)].compactMap(\.self)
   }
 
-  /// Stops a host that has no values any more, and takes the cluster's keys from it.
+  /// Stops a host that no longer stores values, and removes the cluster's secrets from it.
   private func dismiss(_ peer: Peer, by list: ClusterList, isUp: Bool) throws(CommandError) {
     // The list's revision keeps this bundle from being used after the host was added again.
     let delivery = member.delivery(.leave, to: peer, [.list: list.bytes])
