@@ -3,17 +3,17 @@ import KVDialect
 import KVHTTP
 import KVLinux
 
-/// Asks any host about the access keys and rules of its cluster, or has it change them.
+/// A client that reads and changes the cluster's access keys and rules through any host.
 struct SettingsQuestion: Sendable {
   private static let answerBytesMax = 16 << 20
-  /// A change waits for hosts that do not answer.
+  /// A long timeout, because a change waits for unresponsive hosts.
   private static let answerTimeoutMin = Duration.seconds(60)
 
   private let nodes: Nodes
 
   init(_ nodes: Nodes) { self.nodes = nodes }
 
-  /// Has the cluster keep a token. The same one may be added again.
+  /// Stores an access key in the cluster. Adding the same key again is allowed.
   func add(_ token: Token) async throws(CommandError) {
     do throws(CommandError) { try await change(.addToken, Array("\(token.line)\n".utf8)) } catch {
       guard error.status == .unreachable, !error.isUnsent else { throw error }
@@ -22,7 +22,7 @@ struct SettingsQuestion: Sendable {
     }
   }
 
-  /// Makes a change, and names the hosts that do not use it yet.
+  /// Makes a change, and warns about the hosts that have not confirmed it yet.
   func change(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) {
     let absent = try await ask(request, body).unreached
     guard !absent.isEmpty else { return }
@@ -41,7 +41,7 @@ struct SettingsQuestion: Sendable {
     return answer
   }
 
-  /// Names the rules of shorter prefixes, which hold for these keys too.
+  /// Prints a note for each rule of the given kinds on a shorter prefix, because those rules also apply to these keys.
   func tellOfWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
     guard !kinds.isEmpty, let answer = try? await ask(.listRules) else { return }
     for row in answer.rows where kinds.contains(where: { $0.rawValue == row["kind"] }) {
@@ -73,13 +73,13 @@ struct SettingsQuestion: Sendable {
   }
 }
 
-/// An answer about keys or rules. Its texts are safe for a terminal.
+/// A response about access keys or rules. The parsed strings are escaped, so that they are safe to print to a terminal.
 struct SettingsAnswer {
-  /// The JSON as it came.
+  /// The JSON as it was received.
   let text: String
   /// The cluster's time.
   private(set) var date: HTTPDate?
-  /// The tokens, rules or changes, each with its members.
+  /// The access keys, rules or changes, each as a dictionary of its JSON members.
   private(set) var rows: [[String: String]] = []
   private(set) var unreached: [String] = []
   private(set) var isExpiryPaused = false

@@ -4,12 +4,12 @@ import KVHTTP
 import KVLinux
 import Synchronization
 
-/// One pass of `kvctl undo` or `undelete` over the keys: it plans each, and changes it or only shows the change.
+/// One pass of `kvctl undo` or `undelete`, which plans each key and then changes it or only shows the change.
 ///
-/// Nothing is remembered between runs, and between passes only what was planned. A key that already has what the goal asks for is left alone, so a run that has broken
-/// off is continued by the same command.
+/// No state is kept between runs, and only the plan is kept between passes. A key that already matches the goal is left
+/// unchanged, so repeating the command continues an interrupted run.
 final class UndoWork: Sendable {
-  /// What all passes have in common.
+  /// The settings shared by all passes of one command.
   struct Order: Sendable {
     /// The first word of messages.
     let label: String
@@ -22,16 +22,16 @@ final class UndoWork: Sendable {
     let showsProgress: Bool
     private let begunAt = Instant.now
 
-    /// The cluster's time.
+    /// The cluster's current time, extrapolated from the time at which the rules were read.
     var now: Moment { rules.now.earlier(bySeconds: -Int(Instant.now.since(begunAt).components.seconds)) }
   }
 
   let report: ManyReport
   private let order: Order
   private let isDryRun: Bool
-  /// Whether the user is to confirm what this pass shows.
+  /// Whether this pass records its plan, so that the user can confirm it.
   private let remembersPlan: Bool
-  /// The plan that the user has confirmed, if there is one.
+  /// The fingerprints of the steps that the user has confirmed, or nil if no confirmation was required.
   private let confirmed: Set<Int>?
   private let linesLeft: Atomic<Int>
   private let planned = Mutex<Set<Int>>([])
@@ -96,14 +96,15 @@ final class UndoWork: Sendable {
     if confirmed?.contains(step.fingerprint) == false { throw raced }
     if remembersPlan { planned.withLock { _ = $0.insert(step.fingerprint) } }
     if !isDryRun, try await !send(head, onConditionOf: step, connections) {
-      // An attempt whose answer was lost may have made the change.
+      // An attempt whose response was lost may have made the change.
       guard let again = try await replanned(step.key), try await isReached(again, connections) else { throw raced }
     }
     report.add(outcome)
     if linesLeft.subtract(1, ordering: .relaxed).newValue >= 0 { Process.writeOutput("\(line)\n") }
   }
 
-  /// False if the key's current version is no longer that of the step.
+  /// Sends a conditional change. Returns false if the key's current version is no longer the one that the step was
+  /// planned for.
   private func send(_ head: HTTPRequestHead, onConditionOf step: UndoStep, _ connections: ConnectionCache)
     async throws(CommandError) -> Bool
   {
@@ -133,7 +134,8 @@ final class UndoWork: Sendable {
     return planner.step.action == .none ? nil : planner.step
   }
 
-  /// Whether the key has what the goal asks for. The same bytes may have been stored with other headers, which no listing shows.
+  /// Returns whether the key already matches the goal. The headers are compared too, because the same bytes may have
+  /// been stored with different headers, which listings do not show.
   private func isReached(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
     switch step.action {
     case .staysDeleted: return true
@@ -146,7 +148,7 @@ final class UndoWork: Sendable {
     }
   }
 
-  /// Nil if the version is gone.
+  /// Returns the header fields stored with a version, or nil if the version no longer exists.
   private func fields(of version: KeyVersion, _ connections: ConnectionCache) async throws(CommandError) -> ValueFields?
   {
     try await ask(about: version.key, connections) { (connection) async throws(CommandError) -> ValueFields? in
@@ -185,7 +187,7 @@ final class UndoWork: Sendable {
 }
 
 extension UndoStep {
-  /// Stands for the key and its current version, in eight bytes.
+  /// An eight-byte hash that identifies the key and its current version.
   fileprivate var fingerprint: Int {
     var hasher = Hasher()
     hasher.combine(key)
