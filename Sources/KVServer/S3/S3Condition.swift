@@ -3,13 +3,14 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// The conditions of a write, in the terms of the store. Clients of S3 know an object by S3's tag, and the owners of a key
-/// decide by the checksum: so what is there is looked at, and the write is made only if it is still that.
+/// Translates the conditions of an S3 write into the store's terms. S3 clients identify an object by its S3 ETag,
+/// whereas a key's owners compare checksums. The gateway therefore evaluates the condition against the current value,
+/// and writes only if that value is unchanged.
 struct S3Condition {
   private let ifMatch: String?
   private let ifNoneMatch: String?
-  /// What AWS's SDKs send unchanged with each attempt of a conditional PUT. By it the owners recognise a retry, whose condition
-  /// would fail against the value of the first attempt.
+  /// The invocation ID that AWS's SDKs repeat with each attempt of a conditional PUT. It lets the owners recognize a
+  /// retry, whose condition would otherwise fail against the value that the first attempt stored.
   let idempotencyKey: IdempotencyKey?
 
   init(_ head: HTTPRequestHead) {
@@ -20,13 +21,13 @@ struct S3Condition {
     idempotencyKey = invocation.flatMap { try? IdempotencyKey(parsing: $0) }
   }
 
-  /// That the object has an ETag, if there is one.
+  /// Creates an If-Match condition, or an empty condition if `ifMatch` is nil.
   init(ifMatch: String?) { (self.ifMatch, ifNoneMatch, idempotencyKey) = (ifMatch, nil, nil) }
 
-  /// Whether the client states none.
+  /// Whether the client states no condition.
   var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil }
 
-  /// The fields of the request that writes, or why it must not be made.
+  /// Returns the conditional headers for the store's write request. Throws if the client's condition fails.
   func fields(for key: Key, _ values: LargeValues) async throws(ExchangeError) -> HTTPFields {
     if ifMatch == nil, ifNoneMatch.map({ $0 == "*" }) ?? true {
       return ifNoneMatch == nil ? [:] : ["If-None-Match": "*"]
@@ -34,12 +35,13 @@ struct S3Condition {
     return try fields(given: CurrentValue(value: try await values.head(key), damage: nil))
   }
 
-  /// The fields of a request that writes only over the bytes of that state, if the client has conditions; or why it must not be made.
+  /// Evaluates the client's conditions against `present`, and returns headers that allow a write only over that state.
+  /// Throws if a condition fails.
   func fields(given present: CurrentValue) throws(ExchangeError) -> HTTPFields {
     if isEmpty { return [:] }
     if let damage = present.damage { throw .refused(damage) }
     guard let value = present.value else {
-      // S3 says so where it would otherwise be a condition that does not hold.
+      // S3 reports NoSuchKey here instead of a failed precondition.
       if ifMatch != nil { throw ExchangeError(S3Error(.noSuchKey)) }
       return ["If-None-Match": "*"]
     }
@@ -49,7 +51,8 @@ struct S3Condition {
     return ["If-Match": value.checksum.map { "\"\($0.entityTag)\"" } ?? "*"]
   }
 
-  /// Only the owners know whether the value is that of an earlier attempt. They get a condition that lets nothing else pass.
+  /// Throws PreconditionFailed, unless the request may be a retry. Only the owners know whether an earlier attempt
+  /// stored the value, so they get a condition that only such a retry can pass.
   private func failed(_ name: String) throws(ExchangeError) -> HTTPFields {
     if idempotencyKey != nil { return ["If-Match": "\"never\""] }
     throw ExchangeError(S3Error(.preconditionFailed, details: [.condition: name]))

@@ -3,14 +3,15 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// A request of a client of S3, and who sends it. A class, so that it is not copied into the frame of each call.
+/// An S3 request with its caller and cluster snapshot. This is a class so that it is not copied into the frame of each
+/// call.
 final class S3Exchange: Sendable {
   let arrival: S3Arrival
   let request: S3Request
   let caller: Caller
   let address: IPAddress?
   let payload: S3Payload
-  /// What the chunks of the body are checked with, where they are signed.
+  /// The seed for verifying chunk signatures; nil without a verified version 4 signature.
   let seed: S3SigningSeed?
   let cluster: Cluster
   /// Whether a signature was verified.
@@ -26,10 +27,10 @@ final class S3Exchange: Sendable {
     (self.isSigned, self.head) = (isSigned, head ?? arrival.head)
   }
 
-  /// The head, with the conditions under which the request may be carried out.
+  /// The request's head, including any condition that the caller's permissions impose.
   let head: HTTPRequestHead
 
-  /// The same request, which makes the object only if there is none.
+  /// Returns the request with `If-None-Match: *`, so that it can create the object but not overwrite it.
   func demandingAbsence() -> S3Exchange {
     var head = head
     head.fields.replace("If-None-Match", by: "*")
@@ -37,47 +38,47 @@ final class S3Exchange: Sendable {
       arrival, request, caller, at: address, payload, seed: seed, isSigned: isSigned, head: head, cluster)
   }
 
-  /// The bucket's name, where the request is about one.
+  /// The bucket's name; empty if the request names none.
   var bucket: String { request.bucket ?? "" }
 
   /// The object's key in the bucket.
   var objectKey: [UInt8] { request.key ?? [] }
 
-  /// What the object's value is stored under.
+  /// The store's key for the object.
   var key: Key { S3Name.object(objectKey, in: bucket) }
 
-  /// An upload of the object.
+  /// Returns the name of the object's multipart upload with the given ID.
   func upload(_ id: String) -> S3UploadName { S3UploadName(id, of: objectKey, in: bucket) }
 
-  /// The request in words, for errors.
+  /// The request's method and path, for error messages.
   var subject: String { "\(head.method) \(PrintableText.escape(head.target.path))" }
 
   var author: AdministrativeChange.Author { caller.author(at: address, cluster) }
 
-  /// Who sends it, as S3 names people. What a client makes without a name belongs to the cluster.
+  /// The caller as an S3 owner. Anything that an anonymous client creates belongs to the cluster.
   var owner: S3Owner {
     let name = caller.name ?? "kvnode"
     return S3Owner(id: name, displayName: name)
   }
 
-  /// Whose something is that has these properties; what no owner is named for belongs to the client that looks.
+  /// Returns the owner recorded in `properties`, or the caller if none is recorded.
   func owner(_ properties: S3Properties) -> S3Owner {
     properties.owner.map { S3Owner(id: $0, displayName: $0) } ?? owner
   }
 
-  /// The digests that are to be computed and kept of what is stored: this checksum, and the MD5 if the configuration says so or
-  /// the client knows it already.
+  /// Returns the digests to compute and store with a value: `checksum`, and the MD5 if the configuration requires it or
+  /// the client already knows it.
   func kept(_ checksum: S3Checksum.Algorithm?, hasMD5: Bool) -> [StatedDigest.Algorithm] {
     (hasMD5 || cluster.configuration.s3.entityTag == .md5 ? [.md5] : []) + [checksum].compactMap { $0?.digest }
   }
 
-  /// What the caller must be allowed with at least one key of the bucket, so that the request's document is worth receiving.
+  /// The permission that the caller needs on at least one key of the bucket before the request's document is received.
   var needForAnyKey: Need? {
     guard case .anyKey(let permission) = request.profile.requirement else { return nil }
     return Need(permission, keys: Array("\(bucket)/".utf8))
   }
 
-  /// Through S3, a follower changes only tags and locks.
+  /// Whether a follower sent the request. Through S3, a follower changes only tags and locks.
   private var isOfFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(Original.field) }
 
   /// Refuses a change of an object that follows another store.
@@ -103,7 +104,8 @@ final class S3Exchange: Sendable {
     }
   }
 
-  /// What it takes. A key that can only add values cannot lock them.
+  /// The permissions that the request requires. Setting a lock needs `write`, so a create-only access key cannot lock
+  /// values.
   var needs: [Need] {
     if isOfFollower { return needsOfAction + [Need(.manage, keys: key.bytes)] }
     return request.key != nil && head.statesLock ? needsOfAction + [Need(.write, keys: key.bytes)] : needsOfAction

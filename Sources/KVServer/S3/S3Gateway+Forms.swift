@@ -4,13 +4,12 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// Forms that upload an object, as browsers send them. Who sends one, and what it may store, is only known once its fields have
-/// come.
+/// Uploads through browser forms. The sender and its permissions are known only after the form's fields have arrived.
 extension S3Gateway {
   func postObject(_ exchange: S3Exchange, from client: inout Client) async throws(ExchangeError) -> Answer {
     var file: [UInt8] = []
     let decoder = try await receiveFields(exchange, &file, from: &client.body)
-    // The client decides how long its fields take, and this host may have learned of a revocation meanwhile.
+    // The client can send its fields arbitrarily slowly, and this host may have learned of a revocation meanwhile.
     guard values.current.value.settings.allowsAll(of: exchange.cluster.settings) else {
       throw .refused(Failure(.unavailable, "\(exchange.subject): access keys or rules have changed; try again"))
     }
@@ -41,7 +40,7 @@ extension S3Gateway {
     }
   }
 
-  /// Reads what stands before the file. What has come of the file by then is added to `file`.
+  /// Receives the fields before the file. Any file content that arrives with them is appended to `file`.
   private func receiveFields(
     _ exchange: S3Exchange, _ file: inout [UInt8], from body: inout RequestBody
   ) async throws(ExchangeError) -> S3FormDecoder {
@@ -54,7 +53,7 @@ extension S3Gateway {
     var decoder = try mappingFailures { () throws(S3Error) in try S3FormDecoder(exchange.head) }
     try await body.invite()
     while decoder.fileName == nil {
-      // Then something is missing.
+      // The body has ended before the file began, so `finish` throws.
       if body.reader.isComplete { try mappingFailures { () throws(S3Error) in try decoder.finish() } }
       let piece = try await body.receivePiece(about: ValueRequest(.put, exchange.key))
       do throws(S3Error) { try decoder.take(piece, to: &file) } catch { throw ExchangeError(error) }
@@ -62,7 +61,8 @@ extension S3Gateway {
     return decoder
   }
 
-  /// The PUT that a form comes to, of the token that has signed its policy or else of who sends it, and how many bytes it may have.
+  /// Returns the PUT that is equivalent to a form, and the permitted range of its size. The PUT's caller is the access
+  /// key that signed the policy, or else the form's sender.
   private func upload(
     _ form: S3Form, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> (S3Exchange, byteCounts: ClosedRange<Int>?) {
@@ -102,10 +102,10 @@ extension S3Gateway {
   }
 }
 
-/// The file of a form, whose fields have come, on its way into the store.
+/// Decodes the file of a form whose fields have already arrived, and enforces the policy's size limits.
 private struct S3FormBody: S3WrappedBody {
   private var decoder: S3FormDecoder
-  /// What came with the fields.
+  /// The file content that arrived together with the fields.
   private var first: [UInt8]
   private let byteCounts: ClosedRange<Int>?
   private(set) var byteCount = 0
@@ -114,7 +114,7 @@ private struct S3FormBody: S3WrappedBody {
     (self.decoder, self.first, self.byteCounts) = (decoder, first, byteCounts)
   }
 
-  /// Where the form ends, and so the file, is not known before.
+  /// Nil, because the file's length is unknown until its closing boundary.
   var valueBytes: Int? { nil }
 
   mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {

@@ -6,10 +6,10 @@ import KVReplica
 import KVS3
 import KVWire
 
-/// Checks who asks by S3 and whether they may, and hands each action to `S3Buckets`, `S3Objects` or `S3Uploads`.
+/// Authenticates and authorizes S3 requests, and dispatches them to `S3Buckets`, `S3Objects` or `S3Uploads`.
 ///
-/// An object is the value of `bucket/key`; all that is done to one is a request that any client could
-/// make, so that placement, copies, conditions and repair know nothing of S3.
+/// An object is the value of `bucket/key`. Every operation on it becomes a request that any client could make, so
+/// placement, replication, conditions and repair know nothing of S3.
 final class S3Gateway: Sendable {
   static let hashes = S3Hashes(
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) },
@@ -36,7 +36,7 @@ final class S3Gateway: Sendable {
     catalog = S3Catalog(values)
   }
 
-  /// A client that is admitted and has access is answered, and all is recorded.
+  /// Serves one S3 request: admits the client, checks its access, responds, and logs the exchange.
   nonisolated(nonsending) func serve(_ arrival: S3Arrival, _ cluster: Cluster, of client: inout Client) async {
     let exchange = exchange(arrival, cluster, client)
     var completed: S3UploadName?
@@ -52,16 +52,16 @@ final class S3Gateway: Sendable {
         throw ExchangeError(error)
       }
     }
-    // On the connection's task, so that MaxConnections= bounds it and a node that stops waits for it.
+    // Run on the connection's task, so that MaxConnections= bounds this work and a stopping node waits for it.
     if let completed { await uploads.removeParts(of: completed) }
   }
 
-  /// A client that guesses at secrets is told no faster than one that guesses at tokens.
+  /// Delays the response to an authentication failure, as for other dialects, to slow down the guessing of secrets.
   func holdBack(_ client: borrowing Client, after error: S3Error) async {
     if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.holdBack(client.ipAddress) }
   }
 
-  /// What the caller may do, under the condition that its permissions set; or why it is refused.
+  /// Authorizes the request, and returns it with any condition that the caller's permissions impose.
   nonisolated(nonsending) func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
     -> S3Exchange
   {
@@ -73,7 +73,7 @@ final class S3Gateway: Sendable {
     if !exchange.mayBePublic {
       try access.checkWithoutRules(needs, exchange, at: client)
     } else if exchange.reachesOldVersions {
-      // What a copy writes is no old version.
+      // The destination of a copy is never an old version.
       let reads = needs.filter { $0.permission != .create }
       if access.dependsOnRules(reads, exchange.caller, at: client, exchange.cluster) {
         try await checkVersionsArePublic(reads, exchange)
@@ -91,7 +91,8 @@ final class S3Gateway: Sendable {
     return exchange
   }
 
-  /// A public object's current version is public by its id too. Others are only if a rule says so, and S3 shows them.
+  /// Throws unless the addressed version is public. The current version of a public object is also public by its ID.
+  /// Other versions are public only if a rule allows it and they are visible through S3.
   private func checkVersionsArePublic(_ needs: [Need], _ exchange: S3Exchange) async throws(ExchangeError) {
     let areVersionsOpen = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
     var (name, key) = (exchange.version, exchange.key)
@@ -108,13 +109,13 @@ final class S3Gateway: Sendable {
     throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the current versions of objects are public"))
   }
 
-  /// Refuses `response-*` in a link that a stranger could have made: it would have a picture run as a page of this site.
+  /// Refuses `response-*` in a link that anyone could have made: it could make an image run as a page of this site.
   private func checkOverrides(_ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
     guard !exchange.isSigned, exchange.overridesResponse else { return }
     let (head, granted) = (exchange.head, exchange.cluster.access)
-    // A browser adds a password or a certificate to any link, but no other kind of Authorization.
+    // A browser adds Basic credentials or a certificate to any link, but no other kind of Authorization.
     if head.fields["Authorization"]?.lowercased().hasPrefix("basic") == false { return }
-    // Without keys no signature can be verified. A client that may write could store such a page anyway.
+    // Without access keys no signature can be verified. A client that may write could store such a page anyway.
     let need = Need(.write, keys: exchange.key.bytes)
     if exchange.arrival.signedHead.target.isSigned, access.permits(need, to: exchange.caller, at: client, granted) {
       return
@@ -122,7 +123,7 @@ final class S3Gateway: Sendable {
     throw ExchangeError(S3Error(.invalidRequest, "response-* parameters need a signed request; use a presigned URL"))
   }
 
-  /// A DeleteObjects that names versions needs no `delete`.
+  /// Returns whether this is a DeleteObjects by a caller with `purge`, which needs no `delete` to remove versions.
   private func mayPurgeAny(_ exchange: S3Exchange, at client: borrowing Client) -> Bool {
     guard exchange.request.action == .deleteObjects, exchange.versioning != nil else { return false }
     return access.grants(of: exchange.caller, at: client, exchange.cluster).permitAny(
@@ -182,7 +183,7 @@ final class S3Gateway: Sendable {
       })
   }
 
-  /// What needs no bytes of an object to come or go.
+  /// Dispatches the actions that transfer no object data.
   nonisolated(nonsending) private func answer(
     to exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
@@ -217,7 +218,7 @@ final class S3Gateway: Sendable {
     }
   }
 
-  /// Finds out what is asked, and who asks: by the signature where there is one, else as any client says it.
+  /// Parses the request and authenticates its caller: by the signature if there is one, otherwise as for any client.
   private func exchange(
     _ arrival: S3Arrival, _ cluster: Cluster, _ client: borrowing Client
   ) -> Result<S3Exchange, S3Error> {
@@ -229,7 +230,7 @@ final class S3Gateway: Sendable {
         return .success(
           S3Exchange(arrival, request, self.access.caller(client, cluster), at: address, payload, seed: nil, cluster))
       }
-      // Where no client has a token, there is nothing to check a signature with, and nothing that it would be needed for.
+      // A cluster without access keys cannot verify a signature, and does not need one.
       guard access.hasTokens else {
         return .success(S3Exchange(arrival, request, .nobody, at: address, signature.payload, seed: nil, cluster))
       }
@@ -243,7 +244,7 @@ final class S3Gateway: Sendable {
     }
   }
 
-  /// The token that is an access key, and the secret that it signs with.
+  /// Returns the access key with the given name, and its signing secret.
   static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
     guard let token = cluster.access.tokens.token(named: accessKey), let secret = token.signingSecret
     else {
@@ -255,7 +256,7 @@ final class S3Gateway: Sendable {
 }
 
 extension RequestLabels {
-  /// Counted and logged like the request of any other client that does the same to a value.
+  /// Labels an S3 request for metrics and logs like the equivalent request of any other client.
   fileprivate init(_ arrival: S3Arrival, _ exchange: Result<S3Exchange, S3Error>) {
     let operation = Operation(method: arrival.head.method) ?? .put
     let key = (try? arrival.head.target.keyBytes()).flatMap { try? Key($0) }
@@ -275,7 +276,7 @@ extension AccessControl {
 }
 
 extension ExchangeError {
-  /// What a client of S3 did wrong, or is told.
+  /// Creates a refusal that reports `error` to the S3 client.
   init(_ error: S3Error) { self = .refused(Failure(error)) }
 
   static func notImplemented(_ what: String, header: String? = nil) -> ExchangeError {
@@ -283,7 +284,7 @@ extension ExchangeError {
   }
 }
 
-/// Runs a check whose failure is told to the client.
+/// Runs `check`, and converts its `S3Error` to a refusal that is reported to the client.
 func mappingFailures<Result>(_ check: () throws(S3Error) -> Result) throws(ExchangeError) -> Result {
   do throws(S3Error) { return try check() } catch { throw ExchangeError(error) }
 }

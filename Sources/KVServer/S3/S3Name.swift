@@ -2,27 +2,28 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// Under which keys of the store the gateway finds what it knows. docs/internals/formats.md specifies them.
+/// The store's keys for buckets and objects, as specified in docs/internals/formats.md.
 enum S3Name {
-  /// Those of all buckets begin so; what follows is the name. Its value is empty, and was made when the bucket was.
+  /// The key prefix of bucket records, which the bucket's name follows. A record is an empty value, created with the
+  /// bucket.
   static let buckets = DeletedBuckets.presentPrefix
 
   static func bucket(_ name: String) -> [UInt8] { buckets + name.utf8 }
 
-  /// An object's value. The request's reader has seen to it that it is not too long.
+  /// Returns the store's key for an object. Its length must already have been checked, as `S3Request` does.
   static func object(_ key: [UInt8], in bucket: String) -> Key {
     guard let key = try? Key(Array("\(bucket)/".utf8) + key) else { preconditionFailure("the key was not checked") }
     return key
   }
 }
 
-/// An upload of an object in parts, and the names of all that there is of it.
+/// Identifies a multipart upload, and derives the keys of its record, its parts and its object.
 struct S3UploadName: Sendable {
-  /// Those of all uploads begin so.
+  /// The key prefix of all upload records.
   static let all = Key.multipartPrefix
-  /// Those of all parts begin so.
+  /// The key prefix of all parts.
   static let allParts = Key.placedPrefix
-  /// What stands before the identifier, which does not have it.
+  /// The byte between the object's key and the upload ID. It never occurs in an ID.
   private static let separator: UInt8 = 0
 
   let bucket: String
@@ -33,7 +34,7 @@ struct S3UploadName: Sendable {
     (self.id, self.objectKey, self.bucket) = (id, objectKey, bucket)
   }
 
-  /// Reads the name of one.
+  /// Parses the key of an upload record.
   init?(parsing name: [UInt8]) {
     let path = name.dropFirst(Self.all.count).split(separator: HTTPByte.slash, maxSplits: 1)
     guard name.starts(with: Self.all), path.count == 2, let end = path[1].lastIndex(of: Self.separator) else {
@@ -44,19 +45,20 @@ struct S3UploadName: Sendable {
     id = String(decoding: path[1][(end + 1)...], as: UTF8.self)
   }
 
-  /// Those of the uploads of a bucket begin so, in the order of the objects' keys.
+  /// Returns the key prefix of a bucket's upload records, which sort by object key.
   static func all(in bucket: String) -> [UInt8] { all + "\(bucket)/".utf8 }
 
-  /// Its record, with the fields that the object will have.
+  /// The key of the upload's record, which holds the metadata of the future object.
   var name: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator] + id.utf8 }
 
-  /// The first name that comes behind all uploads of the object.
+  /// The first key after all upload records of the object.
   var behindObject: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator + 1] }
 
-  /// The object's value.
+  /// The store's key for the object.
   var object: Key { S3Name.object(objectKey, in: bucket) }
 
-  /// The parts, in their order. They lie where the object will, so that its owners make it out of their own files.
+  /// The key prefix of the parts, which sort by number. They are placed in the object's slot, so that its owners can
+  /// assemble it from local files.
   var parts: [UInt8] {
     let slot = object.slot
     return Self.allParts + "\(Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)]))/\(id)/".utf8
@@ -67,7 +69,7 @@ struct S3UploadName: Sendable {
     return parts + String(repeating: "0", count: max(0, Self.partDigits - digits.count)).utf8 + digits.utf8
   }
 
-  /// Where its record and its parts are; nil if there can be no such upload.
+  /// The location of the upload's record and parts; nil if the ID is invalid.
   var address: UploadAddress? {
     guard isPossible, let handle = UploadHandle(Array(id.utf8.suffix(Self.handleDigits))[...]),
       let record = try? Key(name)
@@ -75,17 +77,17 @@ struct S3UploadName: Sendable {
     return UploadAddress(handle: handle, key: object, recordKey: record, partPrefix: parts, isMultipart: true)
   }
 
-  /// When it began: its identifier starts with the milliseconds since 1970.
+  /// The upload's start time. Its ID begins with the milliseconds since 1970.
   var begunAt: HTTPDate? {
     Int(id.prefix(16), radix: 16).map { HTTPDate(secondsSince1970: $0 / 1000) }
   }
 
-  /// Whether there can be an upload of that identifier, which a client says.
+  /// Whether the client-supplied ID is well formed, so that such an upload could exist.
   var isPossible: Bool {
     !id.isEmpty && id.utf8.allSatisfy { HTTPByte.hexadecimalValue($0) != nil } && name.count <= Key.bytesMax
   }
 
-  /// The number in the name of a part.
+  /// Returns the part number in the key of a part.
   static func number(ofPart name: [UInt8]) -> Int? {
     Int(decimalDigits: String(decoding: name.suffix(partDigits), as: UTF8.self))
   }

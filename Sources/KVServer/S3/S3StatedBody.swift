@@ -4,10 +4,10 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// What a request says of its body: digests that it must have, and which checksum is wanted.
+/// The digests that a request states for its body, and the checksum that it asks to have stored.
 struct S3StatedBody {
   private(set) var digests: [StatedDigest] = []
-  /// Those that a request without a body states for the object that it copies or begins.
+  /// The digests that a request without a body states for the object that it copies or starts to upload.
   private(set) var objectDigests: [StatedDigest] = []
   let checksum: S3ChecksumRequest?
 
@@ -39,7 +39,7 @@ struct S3StatedBody {
     }
   }
 
-  /// A checksum after the body is read only from chunks of AWS's own.
+  /// Rejects a trailing checksum unless the body is `aws-chunked`, the only format in which trailers are verified.
   private static func checkTrailers(_ exchange: S3Exchange) throws(S3Error) {
     if case .chunks = exchange.payload { return }
     let names = exchange.head.fields.all("x-amz-trailer") + exchange.head.fields.all("Trailer")
@@ -49,7 +49,7 @@ struct S3StatedBody {
     )
   }
 
-  /// An error of the store as the client is told it, who may have stated a digest that the bytes do not have.
+  /// Converts the store's refusal of a stated digest to the S3 error. Other errors are returned unchanged.
   static func explained(_ error: ExchangeError, of request: ValueRequest, _ payload: S3Payload) -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil,
       !request.options.digests.isEmpty
@@ -57,7 +57,7 @@ struct S3StatedBody {
     return ExchangeError(Self.error(failure, payload))
   }
 
-  /// What the client is told whose body has not a digest that it stated.
+  /// Returns the S3 error for a body that does not match a stated digest.
   static func error(_ failure: Failure, _ payload: S3Payload) -> S3Error {
     if case .signed = payload, failure.wrongDigest == .sha256 {
       return S3Error(.contentSHA256Mismatch, failure.message)

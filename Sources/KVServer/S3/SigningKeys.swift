@@ -1,13 +1,13 @@
 import Synchronization
 
-/// A cache of the keys that requests are signed with. Each is derived from a secret by four HMACs, and is good for a day.
+/// A cache of signing keys. Each takes four HMACs to derive from a secret, and is valid for a day.
 final class SigningKeys: Sendable {
   private struct Source: Hashable {
     let secret: String
     let scope: String
   }
 
-  /// Clients choose the scope, before they have proved anything.
+  /// The maximum number of entries. The cache must be bounded, because unauthenticated clients choose the scope.
   static let countMax = 2048
   private static let scopeBytesMax = 128
 

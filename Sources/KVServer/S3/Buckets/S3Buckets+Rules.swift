@@ -4,12 +4,13 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The calls that set a bucket's rules: lifecycle, CORS, policy and ACL. They change the record that `kvctl rule` changes.
+/// The actions that set a bucket's rules: lifecycle, CORS, policy and ACL. They change the same settings record as
+/// `kvctl rule`.
 extension S3Buckets {
   /// A change of the rules of one bucket.
   typealias RulesEdit = (inout SharedSettings) throws(S3Error) -> Void
 
-  /// What AWS says with every lifecycle configuration. OpenTofu waits until it sees it.
+  /// A header that AWS returns with every lifecycle configuration. OpenTofu waits until it sees this header.
   static let transitionMinimum = (
     name: "x-amz-transition-default-minimum-object-size", value: "all_storage_classes_128K"
   )
@@ -54,8 +55,9 @@ extension S3Buckets {
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Earlier releases took a policy about old versions, and kept them closed. Putting it must still work during an upgrade, and for a
-  /// client that can only repeat what is so.
+  /// Returns whether the policy's rules about old versions may take effect. Earlier releases accepted such a policy but
+  /// kept the versions private. Putting it must still succeed during an upgrade, and for a client that may only repeat
+  /// the current state.
   private func mayOpenVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
     -> Bool
   {
@@ -80,7 +82,8 @@ extension S3Buckets {
       S3Error(.accessDenied, "the bucket's PublicAccessBlock forbids public access; change that first"))
   }
 
-  /// Sets rules of a bucket that was there a moment ago. If it has been deleted meanwhile, they go too.
+  /// Sets the rules of a bucket that the caller has just found. If the bucket has been deleted meanwhile, removes the
+  /// rules again and throws NoSuchBucket.
   func setRules(
     _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, isAboutVersions: Bool = false,
     _ edit: RulesEdit
@@ -94,8 +97,9 @@ extension S3Buckets {
     throw ExchangeError(S3Error(.noSuchBucket))
   }
 
-  /// Changes the rules, for a client that may manage the bucket. A request that asks for what is so already (`isSo`, or by this
-  /// host's copy of the rules) needs neither that permission nor the record. Returns whether the record was reached.
+  /// Changes the bucket's rules, which requires `manage`. A request that changes nothing (according to `isSo` or this
+  /// host's copy of the rules) needs neither that permission nor the settings record. Returns whether the record was
+  /// reached.
   @discardableResult
   func changeRules(
     _ exchange: S3Exchange, at client: borrowing Client, isSo: Bool = false, isAboutVersions: Bool = false,
@@ -119,7 +123,8 @@ extension S3Buckets {
     let unfit = await record.hostsUnfit(for: edited)
     guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "rules of this kind", subject)) }
     do throws(ExchangeError) {
-      // Also if it is so: the record may have a change that a failed request has not brought to this host.
+      // Do this even if nothing seems to change: a failed request may have changed the record without updating this
+      // host.
       _ = try await record.change(subject, change)
       return true
     } catch {
@@ -128,7 +133,7 @@ extension S3Buckets {
     }
   }
 
-  /// Removes the rules of a bucket, if this host knows of any by now.
+  /// Removes the rules that are deleted with the bucket, if this host's current settings have any.
   func removeRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     let rules = exchange.rules
     guard values.current.value.settings.rules.contains(where: rules.goesWithBucket) else { return }
@@ -150,10 +155,10 @@ extension S3Exchange {
 
   var needToManage: Need { Need(.manage, keys: rules.prefix) }
 
-  /// What `Anonymous=` or an open cluster allows clients on other hosts, without the rules.
+  /// The permissions that `Anonymous=` or an open cluster gives to clients on other hosts, regardless of rules.
   private var configuredGrants: Grants { cluster.configuration.access.anonymousGrants(isOwnHost: false) }
 
-  /// A denial takes only from public rules.
+  /// Throws if the policy denies access that the configuration grants. A denial only restricts public rules.
   fileprivate func checkDenialsHold(_ policy: S3BucketPolicy) throws(ExchangeError) {
     guard policy.deniesAny(of: configuredGrants) else { return }
     throw ExchangeError(
@@ -163,7 +168,8 @@ extension S3Exchange {
 
   var openness: S3Openness { S3Openness(of: rules, cluster.settings, configured: configuredGrants) }
 
-  /// Whether the bucket has that ACL, or the configuration gives all clients what `public-read` gives in S3: the listing.
+  /// Returns whether the bucket has `acl`. `public-read` also counts if the configuration lets all clients list the
+  /// bucket, which is what that ACL grants in S3.
   func has(_ acl: S3BucketACL) -> Bool {
     let present = rules.acl(in: cluster.settings)
     return acl == present

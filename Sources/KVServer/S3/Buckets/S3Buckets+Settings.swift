@@ -4,8 +4,8 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// Settings and access lists. Some are the bucket's rules. For the others kvnode reports what holds for all buckets, and accepts a
-/// change only if it asks for what is so already.
+/// Bucket settings and ACLs. Some are stored as rules. For the others, kvnode reports a fixed configuration, and
+/// accepts a change only if it matches that configuration.
 extension S3Buckets {
   func answer(_ setting: S3BucketSetting, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     let bucket = try await catalog.bucket(exchange)
@@ -47,7 +47,8 @@ extension S3Buckets {
     return .written(HTTPResponseHead(status: 200), [])
   }
 
-  /// A block keeps S3's calls from opening the bucket. It does not close what is open, so it is refused then.
+  /// Sets a PublicAccessBlock, which prevents S3 requests from making the bucket public. A block cannot revoke existing
+  /// public access, so it is refused in that case.
   private func blockPublicAccess(
     _ exchange: S3Exchange, _ document: [UInt8], _ bucket: S3Properties, at client: borrowing Client
   )
@@ -64,7 +65,7 @@ extension S3Buckets {
     try await setBlock(block, of: bucket, exchange, at: client)
   }
 
-  /// Any writer may add to a block. Lifting a part of it takes `manage`.
+  /// Stores the block. Any writer may tighten a block, but relaxing it requires `manage`.
   private func setBlock(
     _ block: S3PublicAccessBlock?, of present: S3Properties, _ exchange: S3Exchange, at client: borrowing Client
   )
@@ -110,7 +111,8 @@ extension S3Buckets {
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Tokens decide who may do what. The list says what S3 has for that, that the owner may do all, and the bucket's ACL.
+  /// Returns the ACL of a bucket or object. Permissions come from access keys, so the list shows only the owner's full
+  /// control and, for a bucket, its canned ACL.
   func accessList(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     let (bucket, fields) = try await bucketAndObject(exchange)
     let owner = exchange.owner(bucket)
@@ -130,13 +132,13 @@ extension S3Buckets {
     return .written(HTTPResponseHead(status: 200, fields: fields), [])
   }
 
-  /// Refuses to create an object with an access list that would not be in force.
+  /// Refuses to create an object with an ACL that would not be enforced.
   func checkAccessList(_ exchange: S3Exchange) throws(ExchangeError) {
     guard exchange.request.profile.has(.createsObject) else { return }
     _ = try Self.acl(named: exchange.head.fields["x-amz-acl"] ?? "", exchange)
   }
 
-  /// The ACL that a request asks for, if a bucket can get it, or an object has it already.
+  /// Returns the requested ACL. Throws unless a bucket supports it or, for an object, it is already in effect.
   static func acl(named name: String?, _ exchange: S3Exchange) throws(ExchangeError) -> S3BucketACL {
     guard !exchange.head.fields.contains(prefix: "x-amz-grant-"), let acl = name.flatMap(S3BucketACL.init(canned:))
     else {
@@ -154,7 +156,8 @@ extension S3Buckets {
     return acl
   }
 
-  /// What is kept of the bucket. If the request names an object, that must exist too, and the fields name its version.
+  /// Returns the bucket's properties. If the request names an object, that object must exist, and the returned headers
+  /// name its version.
   private func bucketAndObject(_ exchange: S3Exchange) async throws(ExchangeError) -> (S3Properties, HTTPFields) {
     (try await catalog.bucket(exchange), exchange.request.key == nil ? [:] : try await catalog.object(exchange).fields)
   }

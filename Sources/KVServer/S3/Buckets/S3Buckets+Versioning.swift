@@ -4,14 +4,15 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// A bucket's rule of versioning and Object Lock, from its creation to its deletion.
+/// The life cycle of a bucket's versioning and Object Lock rule.
 ///
-/// The rule is set after the bucket's record and removed after it, so a bucket that was acknowledged with locks never exists without
-/// them. Each rule has a random name, so a slow deletion cannot remove that of a later bucket.
+/// The rule is set after the bucket's record is created, and removed after that record is deleted, so a bucket that was
+/// acknowledged with locks never exists without them. Each rule has a random name, so a slow deletion cannot remove the
+/// rule of a later bucket.
 extension S3Buckets {
   static func newRuleName() -> String { Hexadecimal.digits([UInt8].random(count: 8)) }
 
-  /// PutBucketVersioning and PutObjectLockConfiguration.
+  /// Handles PutBucketVersioning and PutObjectLockConfiguration.
   func changeVersioning(
     _ setting: S3BucketSetting, _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   )
@@ -22,7 +23,7 @@ extension S3Buckets {
       return setting == .versioning ? try S3VersioningChange(versioning: root) : try S3VersioningChange(locks: root)
     }
     if change == .status(isEnabled: nil) { return }
-    // A bucket without versioning is as good as suspended for a client that cannot change it.
+    // For a client that cannot change the setting, a bucket without versioning counts as suspended.
     let isSo = exchange.versioning == nil && change == .status(isEnabled: false)
     let name = Self.newRuleName()
     try await setRules(exchange, at: client, isSo: isSo, isAboutVersions: true) { settings throws(S3Error) in
@@ -30,8 +31,8 @@ extension S3Buckets {
     }
   }
 
-  /// Fails before a bucket is created that could not get its locks. Other dialects need no bucket, so its prefix may be in use, and
-  /// locks would change for good what becomes of those values.
+  /// Throws if a new bucket could not get Object Lock. Other dialects need no bucket, so the prefix may already be in
+  /// use. Locks would permanently affect those values, so that case requires `manage`.
   func checkMayGetLocks(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
     let absent = await settings(exchange).exchange.absentHosts(for: .versions)
     guard absent.isEmpty else {
@@ -45,8 +46,8 @@ extension S3Buckets {
     try await checkMayManage(exchange, at: client)
   }
 
-  /// Returns once all hosts know that a bucket has the locks that it was created for. Its record says so until then, which lets a
-  /// repeated CreateBucket finish the work without `manage`.
+  /// Enables Object Lock for a bucket that was created with it, and returns once all hosts know. Until then the
+  /// bucket's record has `pendingLocks`, which lets a repeated CreateBucket finish the work without `manage`.
   func finishLocks(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let record = try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority)
     else {
@@ -64,7 +65,7 @@ extension S3Buckets {
     try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }
   }
 
-  /// Whether S3 shows no object, version or marker.
+  /// Returns whether the bucket has no object, version or delete marker that is visible through S3.
   func isEmpty(_ exchange: S3Exchange) async throws(ExchangeError) -> Bool {
     guard exchange.versioning != nil else {
       var request = ListRequest(prefix: exchange.rules.prefix)
@@ -74,8 +75,8 @@ extension S3Buckets {
     return try await !catalog.versions.showsAnyToS3(below: exchange.rules.prefix)
   }
 
-  /// Removes the rule that a bucket had when the request came, now that the bucket is gone. If a write has overlapped the deletion, the
-  /// rule stays, and a new bucket of that name shows the versions.
+  /// Removes a deleted bucket's versioning rule, as of the request's snapshot. If a write overlapped the deletion, the
+  /// rule stays, and a new bucket with that name shows the versions.
   func removeVersioning(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let rule = exchange.rules.versioningRule(in: exchange.cluster.settings), try await isEmpty(exchange) else {
       return

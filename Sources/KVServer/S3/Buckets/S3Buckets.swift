@@ -5,9 +5,10 @@ import KVReplica
 import KVS3
 import Logging
 
-/// Buckets. Each is an empty value under a name of its own; who made it and its tags are kept beside it.
+/// Handles the actions on buckets. Each bucket is stored as an empty value under a reserved key, with its owner and
+/// tags as metadata.
 struct S3Buckets: Sendable {
-  /// How often a change of a bucket begins again because another client has changed it.
+  /// The maximum number of attempts to change a bucket that other clients are changing concurrently.
   private static let changeAttemptsMax = 16
 
   let catalog: S3Catalog
@@ -19,7 +20,7 @@ struct S3Buckets: Sendable {
 
   func settings(_ exchange: S3Exchange) -> SettingsRecord { record.attributed(to: exchange.author) }
 
-  /// Makes a change of a bucket that returns whether it was made, and logs it.
+  /// Runs `change`, which returns whether it changed the bucket, and logs it as an administrative change.
   @discardableResult
   func recording(
     _ what: String, from before: String, to after: String, _ exchange: S3Exchange,
@@ -35,7 +36,7 @@ struct S3Buckets: Sendable {
   func listBuckets(
     _ listing: S3BucketListing, _ exchange: S3Exchange, at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
-    // A public rule does not put its bucket into the list.
+    // Public rules are ignored here: they do not make a bucket appear in the list.
     let access = exchange.cluster.configuration.access
     guard !access.isGuarded || access.commonGrants != Grants.none || exchange.caller.name != nil else {
       throw ExchangeError(S3Error(.accessDenied))
@@ -58,7 +59,7 @@ struct S3Buckets: Sendable {
       guard let next = page.next else { break }
       request.from = next
     }
-    // A client that asks for no pages would take the first for all.
+    // A client that does not paginate would mistake the first page for the whole list.
     guard listing.max != nil || buckets.count <= shownMax else {
       throw ExchangeError(
         S3Error(.invalidRequest, "there are more than \(shownMax) buckets: list them with max-buckets"))
@@ -68,8 +69,8 @@ struct S3Buckets: Sendable {
     return .xml(listing.document(shown, owner: exchange.owner, next: next))
   }
 
-  /// A bucket that exists is the own of every client that may store something in it, and stays as it is. Many applications create
-  /// their bucket whenever they start.
+  /// Creates a bucket. If it already exists, the request succeeds without a change for any client that may write to it,
+  /// because many applications create their bucket at every start.
   func createBucket(
     _ exchange: S3Exchange, _ document: [UInt8], at client: borrowing Client
   ) async throws(ExchangeError) -> Response {
@@ -86,7 +87,7 @@ struct S3Buckets: Sendable {
     let isSo = acl == .private || exchange.has(acl)
     if !isSo { try await checkMayManage(exchange, at: client) }
     let hasLocks = try mappingFailures { () throws(S3Error) in try exchange.head.asksForLocks }
-    // The bucket comes first: if the node is killed in between, nothing is public.
+    // Create the bucket before setting its ACL: if the node is killed in between, nothing is public.
     let isNew = try await createIfAbsent(exchange, hasLocks: hasLocks, at: client)
     if hasLocks { try await finishLocks(exchange) }
     if isNew {
@@ -108,7 +109,7 @@ struct S3Buckets: Sendable {
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try access.checkWithoutRules([need], exchange, at: client)
     if hasLocks { try await checkMayGetLocks(exchange, at: client) }
-    // The deletion of an earlier bucket may have broken off.
+    // The deletion of an earlier bucket may have been interrupted.
     try await removeVersioning(exchange)
     var properties = S3Properties()
     (properties.owner, properties.pendingLocks) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
@@ -124,7 +125,8 @@ struct S3Buckets: Sendable {
     return .written(HTTPResponseHead(status: 200, fields: ["x-amz-bucket-region": region]), [])
   }
 
-  /// Answers once no host has a lease of the bucket any more, also if another request has deleted it, or may have.
+  /// Deletes a bucket. Responds only after all leases on it have expired, even on failure, since another request may
+  /// have deleted it.
   func deleteBucket(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) -> Response {
     let outcome: Result<Response, ExchangeError>
     do throws(ExchangeError) { outcome = .success(try await removeBucket(exchange, at: client)) } catch {
@@ -132,7 +134,7 @@ struct S3Buckets: Sendable {
     }
     _ = await IOExecutor.current.wait(until: .after(BucketLeases.deletionDelay))
     let response = try outcome.get()
-    // The bucket is gone whatever becomes of this, and the creation of the next one makes up for it.
+    // The bucket is gone even if this fails, and creating it again repeats the cleanup.
     try? await removeVersioning(exchange)
     return response
   }
@@ -144,11 +146,11 @@ struct S3Buckets: Sendable {
       let reason = exchange.versioning == nil ? nil : "The bucket is not empty: remove all versions and delete markers."
       throw ExchangeError(S3Error(.bucketNotEmpty, reason))
     }
-    // The bucket could be created again without its block.
+    // Require `manage`, or a client could lift the block by deleting and recreating the bucket.
     if S3Properties(bucket.fields).publicAccessBlock?.blocked.isEmpty == false {
       try await checkMayManage(exchange, at: client)
     }
-    // The rules go first: if the node is killed in between, a new bucket of that name inherits nothing.
+    // Remove the rules first: if the node is killed in between, a new bucket with this name inherits nothing.
     if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.goesWithBucket) {
       try await checkMayManage(exchange, at: client)
       try await removeRules(exchange)
@@ -159,7 +161,7 @@ struct S3Buckets: Sendable {
       try await values.delete(try Key(s3: S3Name.bucket(exchange.bucket)))
     }
     guard isDeleted else { throw ExchangeError(S3Error(.noSuchBucket)) }
-    // Another request may have set some meanwhile, and have found the bucket still there.
+    // Another request may have set rules meanwhile, while the bucket still existed.
     try await removeRules(exchange)
     return .written(HTTPResponseHead(status: 204), [])
   }
@@ -179,7 +181,8 @@ struct S3Buckets: Sendable {
     return .written(HTTPResponseHead(status: 204), [])
   }
 
-  /// Changes what is kept of a bucket, without undoing a concurrent change. It is the same bucket, though its time changes.
+  /// Edits a bucket's properties by compare-and-swap, so that no concurrent change is lost. The bucket's timestamp
+  /// changes as a result.
   func changeBucket(_ exchange: S3Exchange, _ edit: (inout S3Properties) throws(ExchangeError) -> Void)
     async throws(ExchangeError)
   {

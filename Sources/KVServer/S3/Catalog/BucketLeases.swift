@@ -1,13 +1,14 @@
 import KVCore
 import Synchronization
 
-/// The buckets that were seen a moment ago, so that not every write of an object has to ask its bucket's owners.
+/// Short leases on the existence of buckets, so that not every write of an object has to query the owners of the
+/// bucket's record.
 ///
-/// A lease runs from the start of the read that found the bucket, and the deletion of a bucket is answered only after a lease's
-/// duration. By then no host has one, whether it can be reached or not.
+/// A lease runs from the start of the read that found the bucket, and a bucket's deletion is acknowledged only after a
+/// lease's duration. By then no host has a lease, whether or not it is reachable.
 final class BucketLeases: Sendable {
   private static let duration = Duration.milliseconds(100)
-  /// A tenth longer, since the clocks of hosts differ in speed.
+  /// The wait before a deletion is acknowledged: 10 % longer than a lease, to allow for clock drift between hosts.
   static let deletionDelay = duration * 1.1
   private static let countMax = 1024
 

@@ -3,9 +3,10 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// Which objects there are.
+/// Listings of objects.
 extension S3Catalog {
-  /// What is listed from there on. S3 has no way to say that something is missing, and clients delete what they do not see.
+  /// Returns the next page of a listing, and throws if it is incomplete. S3 cannot mark a listing as incomplete, and
+  /// clients delete what they do not see.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     let page = try await request.page { request throws(ExchangeError) in
       try await values.list(request, cluster)
@@ -15,7 +16,7 @@ extension S3Catalog {
   }
 
   func listSlots(_ asked: SlotsRequest, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    // A bucket that is gone must not look empty. One check for each pass of a follower is enough.
+    // A deleted bucket must not appear empty. One check for each pass of a follower is enough.
     if asked.group == nil { _ = try await bucket(exchange) }
     let prefix = Array((exchange.rules.prefix + asked.prefix).prefix(Key.bytesMax))
     let request = SlotsRequest(prefix: prefix, group: asked.group, places: asked.places)
@@ -33,7 +34,7 @@ extension S3Catalog {
     request.delimiter = listing.delimiter ?? []
     request.limit = max(listing.max, 1)
     if let after = listing.after { request.from = request.first(after: bucket + after) }
-    // Nothing is asked for, and so nothing left out.
+    // With max-keys=0 the page is empty and not truncated.
     let page =
       listing.max == 0
       ? ListPage(entries: [], next: nil) : try await page(request, exchange.cluster)
@@ -52,8 +53,8 @@ extension S3Catalog {
 }
 
 extension ListRequest {
-  /// A page with something on it, unless nothing more comes: where much was deleted pages may be empty amid a listing, and
-  /// clients of S3 take that for its end.
+  /// Returns the next non-empty page, or the last page. After many deletions a listing may have empty pages in the
+  /// middle, which S3 clients mistake for its end.
   func page(_ ask: (ListRequest) async throws(ExchangeError) -> ListPage) async throws(ExchangeError) -> ListPage {
     var request = self
     while true {
@@ -63,10 +64,10 @@ extension ListRequest {
     }
   }
 
-  /// The first key that comes behind a key or a group of a page before.
+  /// Returns the key at which a listing resumes after `position`, a key or common prefix of the previous page.
   func first(after position: [UInt8]) -> [UInt8] {
     guard group(of: position) == position else { return position + [0] }
-    // Behind all that begin so: the next that does not.
+    // Skip all keys that start with the common prefix.
     var next = position
     while let last = next.popLast() {
       if last < UInt8.max { return next + [last + 1] }

@@ -3,13 +3,13 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// A version of an object that has a value.
+/// A version of an object that is not a delete marker.
 struct S3Version {
-  /// The object's key if it is the current version, and else a reserved one.
+  /// The object's key for the current version, and a reserved key for an old one.
   let storedKey: Key
-  /// It has a record exactly if the bucket has versioning.
+  /// The version's head, which has a version record if and only if the bucket has versioning.
   let head: ValueHead
-  /// Whether the store has a record of it, also if S3 shows none.
+  /// Whether the store has a version record, even if it is hidden from S3.
   let isRecorded: Bool
 
   init(_ head: ValueHead, at storedKey: Key, hasVersioning: Bool) {
@@ -17,7 +17,7 @@ struct S3Version {
     self.head = head.shownToS3(hasVersioning: hasVersioning)
   }
 
-  /// The header that names it, if any.
+  /// The `x-amz-version-id` header, if the bucket has versioning.
   var fields: HTTPFields {
     var fields: HTTPFields = [:]
     fields.append(version: head.versionRecord)
@@ -25,25 +25,25 @@ struct S3Version {
   }
 }
 
-/// What a write of an object means for its key's versions.
+/// The versioning and lock parameters of a write of an object.
 struct S3WriteTerms {
   var terms = VersionTerms()
   var keepsVersions = false
   /// Whether the request or its bucket has a lock for the new version.
   var isLocked = false
 
-  /// A version's record takes some of the room beside a value.
+  /// The space available for metadata, which is smaller if a version record has to be stored too.
   var fieldsBytesMax: Int { keepsVersions ? VersionRecord.fieldsBytesMax : ValueFields.attributeBytesMax }
 }
 
 extension S3Exchange {
-  /// Nil if the bucket has never had versioning.
+  /// The bucket's versioning state; nil if it has never had versioning.
   var versioning: BucketVersioning? { cluster.settings.versioning(ofBucket: bucket) }
 
-  /// The version that is named. Without versioning, `null` is just the object.
+  /// The version that the request names. Nil in a bucket without versioning, where `null` means the object itself.
   var version: VersionName? { request.version.flatMap { versioning == nil ? nil : $0 } }
 
-  /// Whether it may read what is not current any more.
+  /// Whether the request may access versions other than the current one.
   var reachesOldVersions: Bool {
     let operands = request.action.operands
     if let copy = operands.source, copy.version != nil, cluster.settings.versioning(ofBucket: copy.bucket) != nil {
@@ -60,7 +60,7 @@ extension S3Exchange {
     return write
   }
 
-  /// The terms of a new version, with that lock or else the one that the request states.
+  /// Returns the terms of a new version with `lock`, or with the lock in the request's headers if `lock` is nil.
   func newVersionTerms(_ lock: VersionLock? = nil) throws(ExchangeError) -> S3WriteTerms {
     var write = writeTerms
     write.terms.lock = if let lock { lock } else { try statedLock }
@@ -83,7 +83,8 @@ extension S3Exchange {
 }
 
 extension ValueRequest {
-  /// Fails if the value was stored without the lock that it was to get: its bucket was deleted while the bytes came.
+  /// Throws if the value was stored without its expected lock, which happens if the bucket was deleted during the
+  /// transfer.
   func checkLock(of response: Response) throws(ExchangeError) {
     guard options.expectsLock, case .stored = response, response.writtenVersion == nil else { return }
     throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile, and the object has no lock"))
@@ -94,7 +95,7 @@ extension ValueRequest {
 extension S3Catalog {
   var versions: VersionedValues { VersionedValues(values: values, isForS3: true) }
 
-  /// The version that a request is about, or why there is none.
+  /// Returns the version that the request addresses, or throws the S3 error that explains its absence.
   func object(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
     if let name = exchange.version {
       let (version, marker) = try await self.version(name, of: exchange.key)
@@ -105,7 +106,8 @@ extension S3Catalog {
     return S3Version(head, at: exchange.key, hasVersioning: exchange.versioning != nil)
   }
 
-  /// A version in a bucket with versioning, or the marker of that name, or neither.
+  /// Looks up a named version in a bucket with versioning. Returns the version, or the delete marker with that name, or
+  /// neither.
   func version(_ name: VersionName, of key: Key) async throws(ExchangeError) -> (S3Version?, marker: VersionRecord?) {
     var request = ValueRequest(.head, key)
     request.options.isInternal = true
@@ -114,7 +116,7 @@ extension S3Catalog {
     return (S3Version(head, at: found.storedKey, hasVersioning: true), nil)
   }
 
-  /// Why the object has no value: a marker may be its current version.
+  /// Returns the error for an object without a current value, which reports a current delete marker if there is one.
   func absenceOfCurrent(_ exchange: S3Exchange) async -> ExchangeError {
     let current: FoundVersion?
     do throws(ExchangeError) {
@@ -124,7 +126,8 @@ extension S3Catalog {
     return await absence(marker, exchange)
   }
 
-  /// Why the version that a request is about has no value: it is a marker, or there is none, or there is no bucket.
+  /// Returns the error for a missing value, distinguishing a missing bucket, a delete marker, and a missing key or
+  /// version.
   func absence(_ marker: VersionRecord?, _ exchange: S3Exchange) async -> ExchangeError {
     do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
     let isNamed = exchange.version != nil
@@ -149,7 +152,7 @@ extension S3Catalog {
       throw ExchangeError(S3Error(argument: "version-id-marker", text, reason))
     }
     if case .number(let number) = name { return VersionPlace(key, after: number) }
-    // If the version null has gone, so has its place. Then the key is listed again rather than left out.
+    // If the `null` version is gone, its position is unknown. List the key again rather than skip versions.
     guard let whole = try? Key(key), let found = try await versions.find(.null, of: whole) else {
       return .start(of: key)
     }

@@ -4,17 +4,18 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The buckets, objects, versions and uploads that exist, and the records that stand for them. It checks no permission.
+/// Looks up buckets, objects, versions and uploads, and stores their records. The catalog checks no permissions.
 final class S3Catalog: Sendable {
   let values: LargeValues
   private let leases = BucketLeases()
 
   init(_ values: LargeValues) { self.values = values }
 
-  /// What is kept under a name; nil if there is nothing.
+  /// Returns the head of the value stored under `name`, or nil if there is none.
   func head(_ name: [UInt8]) async throws(ExchangeError) -> ValueHead? { try await values.head(try Key(s3: name)) }
 
-  /// What is kept of a bucket that must be there, and its owner's, if the client names one.
+  /// Returns the properties of the request's bucket. Throws if it does not exist or does not have the owner that the
+  /// client expects.
   @discardableResult
   func bucket(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Properties {
     S3Properties(try await bucketHead(exchange).fields)
@@ -30,7 +31,7 @@ final class S3Catalog: Sendable {
     return bucket
   }
 
-  /// Fails as `bucket` does, but mostly without asking.
+  /// Throws like `bucket`, but skips the lookup while this host has a lease on the bucket.
   nonisolated(nonsending) func checkBucket(_ exchange: S3Exchange) async throws(ExchangeError) {
     let now = Instant.now
     if exchange.request.expectedOwner == nil, leases.covers(exchange.bucket, at: now) { return }
@@ -38,7 +39,7 @@ final class S3Catalog: Sendable {
     leases.grant(exchange.bucket, askedAt: now)
   }
 
-  /// Stores what has no bytes, and stands for something of S3's. False if a condition does not hold.
+  /// Stores an empty value as the record of a bucket or upload. Returns false if a condition fails.
   func put(
     _ name: [UInt8], _ properties: S3Properties, keeping kept: HTTPFields = [:], if conditions: HTTPFields = [:]
   ) async throws(ExchangeError) -> Bool {
@@ -54,7 +55,7 @@ final class S3Catalog: Sendable {
 }
 
 extension ValueRequest {
-  /// What stores an object, or something else of S3's.
+  /// Creates the PUT request that stores an object or another S3 record.
   init(
     storing key: Key, _ kept: HTTPFields, _ properties: S3Properties, if conditions: HTTPFields = [:],
     wanted: [StatedDigest.Algorithm] = [], _ write: S3WriteTerms = S3WriteTerms()
@@ -78,7 +79,7 @@ extension ValueRequest {
       S3Error(.metadataTooLarge, "with versions, metadata and tags have at most \(write.fieldsBytesMax) bytes"))
   }
 
-  /// What is kept beside the value: all of it has to fit together.
+  /// Returns the metadata to store with the value: `kept`, and `properties` encoded into the remaining space.
   private static func fields(
     _ kept: HTTPFields, _ properties: S3Properties, _ wanted: [StatedDigest.Algorithm], bytesMax: Int
   ) throws(S3Error) -> HTTPFields {
@@ -95,7 +96,7 @@ extension ValueRequest {
 }
 
 extension Preconditions {
-  /// Those that the fields of a request of S3 state.
+  /// Parses the conditional headers of an S3 request.
   init(s3 fields: HTTPFields, ignoresUnreadable: Bool = false) throws(ExchangeError) {
     do throws(HTTPSyntaxError) { try self.init(fields, now: .now, ignoresUnreadable: ignoresUnreadable) } catch {
       throw ExchangeError(S3Error(.invalidArgument, error.reason))
@@ -104,14 +105,14 @@ extension Preconditions {
 }
 
 extension XMLDocument {
-  /// The outermost element of a document that a client of S3 has sent.
+  /// Parses an S3 client's document and returns its root element.
   static func s3(_ bytes: [UInt8]) throws(S3Error) -> XMLElement {
     do throws(XMLError) { return try parse(bytes) } catch { throw S3Error(.malformedXML, "\(error)") }
   }
 }
 
 extension Key {
-  /// The key of a name. One that a client has made may be too long.
+  /// Creates a key from `name`. Throws KeyTooLongError if client input has made it too long.
   init(s3 name: [UInt8]) throws(ExchangeError) {
     do throws(KeyError) { self = try Key(name) } catch { throw ExchangeError(S3Error(.keyTooLong)) }
   }

@@ -7,12 +7,12 @@ import KVS3
 import KVWire
 
 extension RequestBody {
-  /// The longest document that a request may bring that names many objects, parts or rules.
+  /// The size limit for a document that lists many objects, parts or rules.
   private static let listBytesMax = 4 << 20
-  /// The longest of another kind.
+  /// The size limit for any other document.
   private static let documentBytesMax = 64 << 10
 
-  /// Reads the document that belongs to a request; empty if none came.
+  /// Receives the request's document and verifies its digests. The result is empty if the request has no body.
   mutating func receiveDocument(_ exchange: S3Exchange) async throws(ExchangeError) -> [UInt8] {
     if reader.isComplete, ["GET", "HEAD", "DELETE"].contains(exchange.head.method) { return [] }
     if case .chunks = exchange.payload, !reader.isComplete {
@@ -31,10 +31,10 @@ extension RequestBody {
   }
 }
 
-/// The bodies that come in chunks of AWS's own.
+/// Uploads with an `aws-chunked` body.
 extension S3Objects {
-  /// Takes the chunks apart and gives the node the value that is in them; nothing is stored unless all of it was signed as it
-  /// should be, and has the checksum that came behind it.
+  /// Decodes the chunks and stores their content. Nothing is stored unless all chunk signatures and the trailing
+  /// checksum are valid.
   func putChunks(
     _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -47,14 +47,14 @@ extension S3Objects {
   }
 }
 
-/// A body in chunks on its way into the store.
+/// Decodes and verifies an `aws-chunked` body while it is being stored.
 private struct S3ChunkedBody: S3WrappedBody, ~Copyable {
   private var decoder: AWSChunkDecoder
   private let checksum: S3ChecksumRequest?
-  /// Computes the checksum of all bytes, where one comes behind them.
+  /// The request that selects the digest of the whole value, if a trailer states its checksum.
   private let whole: ValueRequest
   private var wholeDigest: BodyDigests
-  /// Computes what the signature of a chunk is over.
+  /// The request that selects each chunk's SHA-256, if the chunks are signed.
   private let chunk: ValueRequest
   private var chunkDigest: BodyDigests
 

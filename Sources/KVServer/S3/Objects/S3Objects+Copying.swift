@@ -4,7 +4,7 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// Objects and parts made out of other objects: the bytes go from owner to owner, through this node.
+/// Copies of objects and parts. The bytes travel from the source's owner to the destination's owners through this node.
 extension S3Objects {
   func copyObject(
     _ copy: S3Copy, _ exchange: S3Exchange
@@ -31,7 +31,7 @@ extension S3Objects {
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
         var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions, write: write)
         change.properties.tags = tags
-        // The upload has made the earlier version, not this one.
+        // The upload created the earlier version, not this one.
         if exchange.versioning != nil { change.properties.uploadID = nil }
         return try await rewrite(version, change, exchange)
       }
@@ -43,11 +43,11 @@ extension S3Objects {
     }
   }
 
-  /// How often a copy begins again because the version that it names has moved to another key.
+  /// The maximum number of attempts to copy a named version that moves to another stored key meanwhile.
   private static let copyAttemptsMax = 16
   private static let sourceCondition = "x-amz-copy-source-If-Match"
 
-  /// Finds the source, and has `make` copy it.
+  /// Finds the source version, calls `make` to copy it, and returns the response.
   func answer(
     _ copy: S3Copy, _ exchange: S3Exchange, isPart: Bool, _ make: (S3Version) async throws(ExchangeError) -> ValueHead
   ) async throws(ExchangeError) -> Response {
@@ -69,7 +69,8 @@ extension S3Objects {
     }
   }
 
-  /// The copy with the key that is there, where a plus in it may be one or a blank. Without versioning, `null` is just the object.
+  /// Resolves the source of a copy: decides by which key exists whether a plus sign means a space, and drops the
+  /// version `null` in a bucket without versioning.
   func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
     var copy = copy
     if let name = copy.version, !exchange.reachesOldVersions {
@@ -100,7 +101,7 @@ extension S3Objects {
     throw ExchangeError(S3Error(.noSuchVersion, details: [.key: text, .versionID: name.description]))
   }
 
-  /// What is to be copied, if it is as the client expects.
+  /// Returns the version to copy, after checking the expected bucket owner and the source conditions.
   private func source(of copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
     guard let bucket = try await catalog.head(S3Name.bucket(copy.bucket)) else {
       throw ExchangeError(S3Error(.noSuchBucket, details: [.bucketName: copy.bucket]))
@@ -120,7 +121,7 @@ extension S3Objects {
     return source
   }
 
-  /// Has the bytes go from one value to another; the new one is made only if the source was not replaced meanwhile.
+  /// Copies the bytes of `source`, stored under `key`, to a new value. Throws if the source was replaced meanwhile.
   func transfer(
     _ key: Key, _ source: ValueHead, _ new: S3Transfer, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
@@ -144,7 +145,7 @@ extension S3Objects {
     }
   }
 
-  /// The head of the value that a request has stored. Another client may have replaced it since, or deleted it.
+  /// Returns the head of the value that `request` stored, even if another client has replaced or deleted it since.
   func stored(by request: ValueRequest, _ response: Response) async throws(ExchangeError) -> ValueHead {
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")
@@ -159,7 +160,7 @@ extension S3Objects {
   }
 }
 
-/// A value that is made of the bytes of another.
+/// The destination and options of a copy of one value's bytes to another.
 struct S3Transfer {
   let key: Key
   let write: S3WriteTerms
@@ -168,9 +169,9 @@ struct S3Transfer {
   var properties = S3Properties()
   var conditions: HTTPFields = [:]
   var checksum: S3Checksum.Algorithm?
-  /// What the client says the bytes have.
+  /// The digests that the client states for the copied bytes.
   var digests: [StatedDigest] = []
-  /// Nil for now.
+  /// The new value's timestamp; nil for the current time.
   var storedAtNanoseconds: Int64?
 
   init(to key: Key, _ write: S3WriteTerms) { (self.key, self.write) = (key, write) }

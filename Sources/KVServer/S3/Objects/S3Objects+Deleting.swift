@@ -6,7 +6,8 @@ import KVS3
 
 /// DELETE of one object or of many.
 extension S3Objects {
-  /// An unset variable of a script must not hide the current version.
+  /// The error for an empty version ID. An unset variable in a script must not put a delete marker over the current
+  /// version.
   private static let emptyVersion = S3Error(
     argument: "versionId", "", "versionId is empty; name a version, or leave it out")
 
@@ -21,11 +22,11 @@ extension S3Objects {
       ? .deleted(exchange.key, existed: true) : .written(HTTPResponseHead(status: 204, fields: fields), [])
   }
 
-  /// How often a conditional deletion looks again because another client has written the object.
+  /// The maximum number of attempts of a conditional deletion while other clients write the object.
   private static let deletionAttemptsMax = 16
 
-  /// Deletes an object or removes one of its versions, and returns the marker that was added or removed. A condition is about the very
-  /// version that goes: the same bytes stored again can have another ETag.
+  /// Deletes an object or removes one of its versions, and returns the marker that was added or removed. A condition
+  /// applies to exactly the version that is deleted, because the same bytes stored again can have another ETag.
   private func delete(_ key: Key, _ name: VersionName?, if condition: S3Condition, _ exchange: S3Exchange)
     async throws(ExchangeError) -> VersionName?
   {
@@ -54,8 +55,8 @@ extension S3Objects {
     }
   }
 
-  /// Clients wait for a retention's date and then remove the version. Its owners compare it with a whole second that has certainly
-  /// come, so they agree a moment later.
+  /// Returns whether the version's retention ended in the last five seconds. Clients remove a version as soon as its
+  /// retention date passes, but the owners use a whole second that has certainly passed, and so agree slightly later.
   private func hasJustBeenUnlocked(_ name: VersionName?, of key: Key) async -> Bool {
     guard let lock = try? await versions.find(name, of: key)?.record?.lock, let retention = lock.retention else {
       return false
@@ -63,7 +64,8 @@ extension S3Objects {
     return !lock.hasLegalHold && (0..<5000).contains(Instant.wallMilliseconds - retention.untilMilliseconds)
   }
 
-  /// The condition that a version is still the one that meets the client's.
+  /// Evaluates the client's condition, and returns preconditions that hold only while the evaluated version is
+  /// unchanged.
   private func fence(_ key: Key, _ name: VersionName?, _ condition: S3Condition) async throws(ExchangeError)
     -> Preconditions
   {
@@ -75,7 +77,8 @@ extension S3Objects {
     }
     let head = try await catalog.version(name, of: key).0?.head
     _ = try condition.fields(given: CurrentValue(value: head, damage: nil))
-    // A number always names the same bytes. The owners know a value in parts by its upload, not by its checksum.
+    // A version number always names the same bytes. The owners identify a value in parts by its upload, not by its
+    // checksum.
     guard name == .null, let upload = head?.upload else { return Preconditions() }
     return try Preconditions(s3: ["If-Match": "*", Preconditions.versionField: upload.text])
   }
@@ -88,7 +91,7 @@ extension S3Objects {
     request.options.versionTerms.writer = exchange.cluster.writer(exchange.caller.name)
     request.options.versionTerms.marksAbsent = exchange.versioning != nil
     let marker = try await values.answerIfPresent(request)?.response.writtenVersion
-    // The marker of a rule to keep values is hidden from S3.
+    // A delete marker that only a keep rule caused is hidden from S3.
     return marker.flatMap { $0.isShownToS3(current: $0) ? $0.s3Name : nil }
   }
 
@@ -111,7 +114,7 @@ extension S3Objects {
       return mayDelete ? object : object.failing(S3Error(.accessDenied, "\(holder) lacks \(permission) permission"))
     }
     try await catalog.checkBucket(exchange)
-    // Changes of one key would only outbid each other.
+    // Handle each key's entries sequentially: concurrent changes of one key would only preempt each other.
     let outcomes = await S3Deletions.turns(objects).requestEach { positions in
       var results: [(Int, S3DeleteResult)] = []
       for position in positions {
@@ -139,14 +142,14 @@ extension S3Objects {
 }
 
 extension S3Error {
-  /// What a client is told of a request that was made for it.
+  /// Converts the failure of an internal request to the error that the client sees.
   fileprivate init(_ error: ExchangeError) {
     if case .refused(let failure) = error { self.init(failure) } else { self.init(.internalError) }
   }
 }
 
 extension Response {
-  /// A document.
+  /// Returns a 200 response with an XML body and the additional headers `more`.
   static func xml(_ document: [UInt8], _ more: HTTPFields = [:]) -> Response {
     var fields: HTTPFields = ["Content-Type": "application/xml"]
     fields.append(contentsOf: more)

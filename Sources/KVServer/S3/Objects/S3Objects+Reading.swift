@@ -24,7 +24,8 @@ extension S3Objects {
     }
   }
 
-  /// Where a part of an object lies. Any object that was not uploaded in parts has one, the whole.
+  /// Returns the Range header that selects a part. An object that was not uploaded in parts has a single part, the
+  /// whole object.
   private func range(
     ofPart number: Int, _ exchange: S3Exchange, _ range: String?
   ) async throws(ExchangeError) -> String? {
@@ -44,13 +45,13 @@ extension S3Objects {
     return "bytes=\(start)-\(start + sizes[number - 1] - 1)"
   }
 
-  /// An error of the store, less exact than what S3 would say: where there is no object, there may be no bucket.
+  /// Refines the store's "not found" into S3's more specific errors, such as NoSuchBucket.
   private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
     return await catalog.absenceOfCurrent(exchange)
   }
 
-  /// What is known of an object beside its bytes.
+  /// Handles GetObjectAttributes.
   func objectAttributes(
     _ question: S3AttributesQuestion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
@@ -73,7 +74,7 @@ extension S3Objects {
 }
 
 extension Answer {
-  /// The same answer, which names a version exactly if the bucket has versioning.
+  /// Returns the answer with a version record if and only if the bucket has versioning.
   fileprivate func shownToS3(_ exchange: S3Exchange) -> Answer {
     let hasVersioning = exchange.versioning != nil
     return switch response {

@@ -5,20 +5,20 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// What is to be kept with an object whose bytes stay as they are.
+/// New metadata for an object whose bytes do not change.
 struct S3FieldsChange {
   var kept: HTTPFields
   var properties: S3Properties
-  /// What must hold for that, besides that the object is still the same.
+  /// Conditions on the change, in addition to the object being unchanged.
   var conditions: HTTPFields = [:]
-  /// Whether the object keeps its time too.
+  /// Whether the object keeps its modification time.
   var keepsTime = false
   var write = S3WriteTerms()
 }
 
-/// Changes of what is kept with an object, and not of its bytes: tags, and a copy of the object onto itself.
+/// Changes of an object's metadata only: tags, and a copy of the object onto itself.
 extension S3Objects {
-  /// How often a change of tags begins anew because another client has written the object.
+  /// The maximum number of attempts to change tags while other clients write the object.
   private static let tagAttemptsMax = 16
 
   /// Reads or changes the tags of an object.
@@ -61,9 +61,10 @@ extension S3Objects {
     }
   }
 
-  /// Keeps other fields with an object, if it is still the same.
+  /// Replaces an object's metadata, provided that the object has not changed.
   ///
-  /// Its owners make it of all of itself, for which they only change what is kept beside the bytes.
+  /// The request composes the object from its own whole content, which the owners carry out by changing only the
+  /// metadata.
   func rewrite(
     _ version: S3Version, _ change: S3FieldsChange, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> ValueHead {
@@ -72,7 +73,7 @@ extension S3Objects {
     conditions.demand(object)
     let storedAt = change.keepsTime ? Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000 : nil
     guard let checksum = object.checksum, object.byteCount > 0 else {
-      // There are no bytes, or no checksum says what they should be.
+      // Composition needs bytes and a checksum that identifies them, so fall back to a copy.
       var new = S3Transfer(to: key, change.write)
       (new.kept, new.properties, new.conditions) = (change.kept, change.properties, conditions)
       new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
@@ -83,7 +84,7 @@ extension S3Objects {
     var request = try ValueRequest(
       storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
     (request.options.peerOperation, request.options.storedAtNanoseconds) = (.compose, storedAt)
-    // With versions, a copy onto itself keeps the object twice.
+    // With versioning, a copy onto itself keeps the object twice, so it counts against the quota.
     let claim = values.claim(for: request)
     defer { claim?.end() }
     try await claim?.grow(to: max(object.byteCount, Charge.bytesMin))
@@ -93,7 +94,7 @@ extension S3Objects {
 }
 
 extension HTTPFields {
-  /// Has a change made only if a value is still that version: what another client has stored meanwhile stays.
+  /// Adds conditions that the key still holds `value`, so that another client's concurrent write is not overwritten.
   mutating func demand(_ value: ValueHead) {
     guard let checksum = value.checksum else { return }
     if !contains("If-Match") { append("If-Match", "\"\(checksum.entityTag)\"") }

@@ -5,25 +5,25 @@ import KVReplica
 import KVS3
 import KVWire
 
-/// A body that has the bytes of a value among others.
+/// A decoder for a request body that wraps a value's bytes in framing, such as a form or `aws-chunked`.
 protocol S3WrappedBody: ~Copyable {
-  /// How many bytes the value has, where that is known before they come.
+  /// The length of the value, if it is known in advance.
   var valueBytes: Int? { get }
 
-  /// Adds what belongs to the value in the next piece. The first piece is empty.
+  /// Decodes the next piece of the body, and appends the value's bytes to `value`. The first piece is empty.
   mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error)
 
-  /// Fails unless all of it has come, and is right.
+  /// Throws unless the body is complete and valid.
   func check() throws(S3Error)
 }
 
 extension S3Objects {
-  /// Stores the value that is in a body: nothing unless all of the body was right.
+  /// Stores the value that `wrapped` decodes from the body. Nothing is stored unless the whole body is valid.
   func store<Body: S3WrappedBody & ~Copyable>(
     _ request: ValueRequest, in wrapped: inout Body, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Response {
     var request = request
-    // The end is said by itself, so that nothing is whole before it has been checked.
+    // Chunked framing signals the end explicitly, so that the value cannot be complete before it has been checked.
     (request.body, request.valueBytes) = (.chunked, wrapped.valueBytes)
     var hasBegun = false
     return try await values.put(request) { () async throws(ExchangeError) in
@@ -39,7 +39,7 @@ extension S3Objects {
       }
       var value: [UInt8] = []
       do throws(S3Error) { try wrapped.take(piece, &value) } catch { throw ExchangeError(error) }
-      // A body can have any amount of bytes that are not the value's.
+      // Yield the thread: a body can have any number of bytes that do not belong to the value.
       if value.isEmpty, IOExecutor.turnIsOver { await IOExecutor.pause() }
       return value[...]
     }

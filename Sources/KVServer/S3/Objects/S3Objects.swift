@@ -7,7 +7,7 @@ import KVS3
 import KVWire
 import Logging
 
-/// The actions on single objects. This file has PUT.
+/// Handles the actions on objects. This file implements PUT.
 struct S3Objects: Sendable {
   let catalog: S3Catalog
   let access: AccessControl
@@ -27,7 +27,7 @@ struct S3Objects: Sendable {
     }
   }
 
-  /// Stores the body. The node does as for any client, except where the body comes in chunks of AWS's own.
+  /// Stores the body as for any other client, after decoding it if it is `aws-chunked`.
   func store(
     _ request: ValueRequest, _ checksum: S3ChecksumRequest?, _ exchange: S3Exchange, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
@@ -35,7 +35,7 @@ struct S3Objects: Sendable {
     return try await values.answer(request, &body)
   }
 
-  /// Has `store` carry out the request that stores the body under a key.
+  /// Builds the request that stores the body under `key`, calls `store` to execute it, and returns S3's response.
   func put(
     _ key: Key, _ kept: HTTPFields, _ properties: S3Properties, _ conditions: HTTPFields, _ exchange: S3Exchange,
     wanted: S3Checksum.Algorithm? = nil,
@@ -46,7 +46,7 @@ struct S3Objects: Sendable {
     let algorithm = wanted ?? stated.checksum?.algorithm
     var properties = properties
     properties.hasMD5Checksum = algorithm == .md5
-    // A part is no version.
+    // Parts, which have reserved keys, are not versioned.
     let write = key.isReserved ? S3WriteTerms() : try exchange.newVersionTerms()
     var request = try ValueRequest(
       storing: key, kept, properties, if: conditions,

@@ -4,7 +4,7 @@ import KVHTTP
 import KVReplica
 import KVS3
 
-/// How a multipart upload becomes an object.
+/// The S3-specific steps of completing an upload: recognizing the resulting object, and storing it.
 struct MultipartKind: UploadKind {
   let values: LargeValues
   let id: String
@@ -12,7 +12,7 @@ struct MultipartKind: UploadKind {
   let sources: Composition
   let properties: S3Properties
   let condition: S3Condition
-  /// The object, once it is known to have been made.
+  /// The object, once it is known to have been created.
   var object: S3Object?
 
   var restatesConditions: Bool { !condition.isEmpty }
@@ -48,7 +48,7 @@ struct MultipartKind: UploadKind {
 }
 
 extension S3Object {
-  /// Nil unless that upload has made the key's value.
+  /// Returns nil unless the upload with the ID `upload` created the key's current value.
   init?(_ present: CurrentValue, madeBy upload: String) {
     guard let value = present.value, S3Properties(value.fields).uploadID == upload else { return nil }
     self.init(value)

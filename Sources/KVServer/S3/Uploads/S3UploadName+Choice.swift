@@ -4,13 +4,14 @@ import KVHTTP
 import KVLinux
 
 extension S3UploadName {
-  /// Among 50 hosts, one identifier in 140 puts two of the record's three copies beside the object's.
+  /// The number of IDs to try. With 50 hosts, one ID in 140 puts two of the record's three copies on the object's
+  /// hosts.
   private static let candidatesMax = 2048
 
-  /// The name of a new upload. Its identifier starts with the time, which orders the uploads of an object.
+  /// Chooses the name of a new upload. Its ID starts with the time, which orders the uploads of an object.
   ///
-  /// The record is placed by the hash of its name. So the random rest is chosen such that the object's hosts also have the record, or
-  /// most of its copies: the upload then needs no other host.
+  /// The record is placed by the hash of its key. The random rest of the ID is therefore chosen so that the object's
+  /// hosts also hold all or most copies of the record, and the upload needs no other host.
   static func choose(
     begunAtMilliseconds milliseconds: Int64, of objectKey: [UInt8], in bucket: String, _ layout: Layout?
   ) async -> S3UploadName {

@@ -6,7 +6,7 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The end of a multipart upload: the owners of the object make it out of the parts, which lie beside each other on them.
+/// Completion of a multipart upload. The object's owners assemble it from the parts, which they store locally.
 extension S3Uploads {
   func completeUpload(
     _ id: String, _ exchange: S3Exchange, _ document: [UInt8], _ location: String
@@ -24,7 +24,7 @@ extension S3Uploads {
       object = made
     }
     try mappingFailures { () throws(S3Error) in try wanted.check(object, stated) }
-    // The object is stored whatever becomes of this.
+    // The object is stored even if this deletion fails.
     _ = try? await values.delete(try Key(s3: exchange.upload(id).name))
     let result = S3CompleteResult(
       location: location, bucket: exchange.bucket,
@@ -60,7 +60,8 @@ extension S3Uploads {
     return ExchangeError(S3Error(.slowDown, "other requests are completing the upload"))
   }
 
-  /// An earlier release recorded its attempt as part 0, with the checksum and the second of what the key held.
+  /// Reads a completion attempt of an earlier release, which recorded it as part 0 with the checksum and time of the
+  /// key's previous value.
   private func earlierAttempt(_ name: S3UploadName) async throws(ExchangeError) -> CompletionAttempts? {
     guard let record = try await values.head(try Key(s3: name.part(0)), consistency: .majority) else { return nil }
     let present = try await values.singleFiles.state(of: name.object)
@@ -80,7 +81,7 @@ extension S3Uploads {
     }
   }
 
-  /// The parts that the client names, if they have come as it says.
+  /// Returns the uploaded parts that the client lists, after checking their ETags and sizes.
   private static func chosen(
     _ wanted: S3Completion, of present: [(number: Int, value: ListedValue)], _ head: HTTPRequestHead
   ) throws(S3Error) -> [ListedValue] {
@@ -109,7 +110,7 @@ extension S3Uploads {
     return parts
   }
 
-  /// The object that is to be made of the parts.
+  /// Prepares the request and properties of the object that is assembled from `parts`.
   private func kind(
     of upload: PartUpload, _ id: String, _ parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> MultipartKind {
@@ -131,7 +132,7 @@ extension S3Uploads {
       condition: S3Condition(exchange.head))
   }
 
-  /// The values that another is to be made of. Empty ones add nothing.
+  /// Returns the composition of the parts, omitting empty ones.
   private static func sources(_ parts: [ListedValue]) throws(ExchangeError) -> Composition {
     var sources: [Composition.Part] = []
     for part in parts where part.byteCount > 0 {
@@ -141,7 +142,8 @@ extension S3Uploads {
     return Composition(sources)
   }
 
-  /// That of an object in parts: the MD5 of the parts' MD5s, and how many there are. A part without one has another checksum.
+  /// Returns the ETag of a multipart object: the MD5 of the parts' MD5s, and their count. A part without an MD5
+  /// contributes the store's checksum instead.
   private static func tag(of parts: [ListedValue]) -> String {
     let sums = parts.flatMap { part in
       Hexadecimal.bytes(Array((part.tag ?? part.checksum?.description ?? "").utf8)[...]) ?? []
@@ -151,7 +153,7 @@ extension S3Uploads {
 }
 
 extension Client {
-  /// Where something can be fetched, as an URL that begins like the one that was asked for.
+  /// Returns the absolute URL of `path`, with the scheme and host of the request.
   func location(_ path: [UInt8], _ exchange: S3Exchange) -> String {
     let scheme = body.stream.isEncrypted ? "https" : "http"
     return "\(scheme)://\(exchange.head.fields["Host"] ?? "")\(String(decoding: path, as: UTF8.self))"

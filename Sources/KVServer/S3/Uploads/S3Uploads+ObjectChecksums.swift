@@ -4,10 +4,11 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The checksums of a multipart upload at its completion. All that the client states are checked, also if the upload names no algorithm.
+/// The checksums of a multipart upload at its completion. Every checksum that the client states is verified, even if
+/// the upload names no algorithm.
 extension S3Uploads {
-  /// Turns the checksum in the properties of an upload into that of its object. Returns the digests that the owners are to keep
-  /// and to check while they read the parts.
+  /// Replaces the upload's checksum in `properties` with that of the object. Returns the digests that the owners must
+  /// store, and those that they must verify while reading the parts.
   func settleChecksums(
     _ properties: inout S3Properties, of parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> (kept: [StatedDigest.Algorithm], stated: [StatedDigest]) {
@@ -39,7 +40,7 @@ extension S3Uploads {
     return (kept, digests)
   }
 
-  /// The checksum that a head states for the object, and the object's kind of checksum if that is certain.
+  /// Returns the checksum that the head states for the object, and the checksum type if it is certain.
   private static func statement(
     _ head: HTTPRequestHead, about begun: S3Checksum?
   ) throws(S3Error) -> (S3ChecksumRequest?, S3Checksum.Kind?) {
@@ -53,7 +54,8 @@ extension S3Uploads {
     return (stated, begun.kind)
   }
 
-  /// Fails unless the parts have the checksums that the client's list says, by the upload's algorithm if it has one.
+  /// Throws unless the parts match the checksums in the client's list, which must use the upload's algorithm if it has
+  /// one.
   private func checkParts(
     _ parts: [ListedValue], _ wanted: S3Completion, _ ofUpload: S3Checksum.Algorithm?, _ exchange: S3Exchange
   ) async throws(ExchangeError) {

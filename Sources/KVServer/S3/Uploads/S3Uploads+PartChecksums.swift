@@ -4,12 +4,12 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// The checksums of an upload's parts, which listings do not have.
+/// Fetches the checksums of an upload's parts, which listings do not include.
 ///
-/// All parts have the same owners, so one message asks for many. It needs no vote: a copy with the XXH3 that was listed has the
-/// same bytes, and so the same checksum.
+/// All parts have the same owners, so one message covers many. No quorum is needed: a copy with the listed XXH3 has the
+/// same bytes, and therefore the same checksum.
 extension S3Uploads {
-  /// Those of the listed parts, in their order; nil for a part that was stored without one of that algorithm.
+  /// Returns the stored checksums of `parts`, in order, with nil for a part that has none of that algorithm.
   func checksums(
     of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ cluster: Cluster
   ) async throws(ExchangeError) -> [S3Checksum?] {
@@ -29,13 +29,14 @@ extension S3Uploads {
       {
         return checksum
       }
-      // That owner is down, has missed the part, or is of a release without the message.
+      // The owner is down, has missed the part, or runs a release that lacks this message.
       return try await self.catalog.head(part.key).flatMap { $0.checksum == part.checksum ? kept($0) : nil }
     }
     return try found.map { checksum throws(ExchangeError) in try checksum.get() }
   }
 
-  /// Those of all listed parts. A part is read if it has none: it came with another, or its owner does not know the algorithm.
+  /// Returns the checksums of all `parts`. A missing one is computed by reading the part, which happens if it was
+  /// uploaded with another algorithm or its owner does not know this one.
   func computedChecksums(
     of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> [S3Checksum] {
