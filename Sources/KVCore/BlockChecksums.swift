@@ -11,6 +11,9 @@ package struct BlockChecksums: Equatable, Sendable {
   package var checksums: [ValueChecksum] = []
 
   /// Chooses the block size for a value of the given length. The list of checksums starts empty.
+  ///
+  /// A block is 1 MiB (`blockBytesMin`), or 1/8192 of the value (`countMax`) if that is larger. Copying a range reads
+  /// at most two extra blocks.
   package init(byteCount: Int) {
     (self.byteCount, blockBytes) = (byteCount, max(Self.blockBytesMin, (byteCount - 1) / Self.countMax + 1))
   }

@@ -4,7 +4,9 @@ import KVHTTP
 /// Determines how often the values below an expiry rule's prefix are scanned, and when each is due.
 ///
 /// The first owner of a key deletes it. The other owners wait one more period, so they act only if that owner is down.
-/// Two periods are less than a minute or a hundredth of the rule's time span, whichever is longer.
+///
+/// `periodSeconds` allows a stretch of keys about 250 scans at most per time span of the rule, which bounds the cost.
+/// Two periods are still less than a minute or 1 % of the span, whichever is longer, as docs/rules.md promises.
 package struct ExpirySchedule: Equatable, Sendable {
   /// The delay that is added to every due time. Times are stored in whole seconds, and a host's clock may be a second
   /// behind before the other clocks overrule it.

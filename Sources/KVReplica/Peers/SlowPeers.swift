@@ -77,7 +77,9 @@ package final class SlowPeers: Sendable {
     if byteCount == 0 { noteWait(waited, for: peer) }
   }
 
-  /// Records a wait that the peer may not have caused. After a long wait, `SpeedWatch` probes the peer's host.
+  /// Records a wait that the peer may not have caused. If a host has kept a small request waiting for at least
+  /// `stallMin`, it is probed `SpeedWatch.probeCount` times a second, so that a single client is enough to reveal a
+  /// slow host.
   func noteWait(_ waited: Duration, for peer: Peer) {
     if waited >= Self.stallMin { state.withLock { $0.stalls[peer.host] = .now } }
   }

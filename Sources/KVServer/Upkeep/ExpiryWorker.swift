@@ -18,6 +18,10 @@ struct ExpiryWorker: Worker {
   /// The interval at which the stores' change feeds are read.
   private static let restPause = Duration.seconds(1)
   /// The interval at which all keys are evaluated again, to catch files that other programs have changed.
+  ///
+  /// A prefix is listed in full only at this interval, after a start, and after a change of the rules or hosts. In
+  /// between, only stretches with due or changed keys are listed, and a value's tags are read only when the value is
+  /// due or its tags change.
   private static let renewalPause = Duration.seconds(7 * 86_400)
   /// The interval at which the old versions of all keys are scanned for versions that no rule keeps any more.
   private static let allVersionsSeconds = 86_400
