@@ -4,8 +4,7 @@ import KVLinux
 import KVReplica
 import KVS3
 
-/// Uploads of objects in parts, from their beginning to their end. The record of an upload has the fields that
-/// the object will have.
+/// Handles the actions on multipart uploads. Each upload has a record that holds the metadata of the future object.
 struct S3Uploads: Sendable {
   let objects: S3Objects
 
@@ -53,7 +52,8 @@ struct S3Uploads: Sendable {
     return try await objects.put(key, HTTPFields(ofPartOf: exchange.key), S3Properties(), [:], exchange, wanted: wanted)
     {
       request, checksum throws(ExchangeError) in
-      // The object's length is known only at the end. Judged by the parts so far, one that is too large for its owners goes elsewhere.
+      // The object's length is known only at completion. Estimate it from the parts so far, so that an object that is
+      // too large for its owners is placed elsewhere.
       var request = request
       let stated = exchange.head.fields["x-amz-decoded-content-length"].flatMap { Int(decimalDigits: $0) }
       request.options.roomBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
@@ -82,23 +82,24 @@ struct S3Uploads: Sendable {
     }
   }
 
-  /// What stands for the checksum of an object that is not complete.
+  /// The placeholder for the checksum of an object that is not complete yet.
   private static let checksumToCome = "-"
 
-  /// What is kept of an upload that has begun and not ended.
+  /// Returns the record of an upload in progress. Throws if there is none.
   func upload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     let name = exchange.upload(id)
     if name.isPossible, let upload = try await catalog.head(name.name) { return upload }
     throw await noSuchUpload(exchange)
   }
 
-  /// Why an upload is not found: there may be no bucket.
+  /// Returns the error for a missing upload: NoSuchBucket if the bucket is missing too, otherwise NoSuchUpload.
   func noSuchUpload(_ exchange: S3Exchange) async -> ExchangeError {
     do throws(ExchangeError) { try await catalog.bucket(exchange) } catch { return error }
     return ExchangeError(S3Error(.noSuchUpload))
   }
 
-  /// A token that can only add must not change or end an upload that another token has begun.
+  /// Throws if another access key started the upload. Called for create-only keys, which must not change or end such an
+  /// upload.
   func checkUploadIsOwn(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let id = exchange.request.action.operands.changedUploadID else { return }
     let name = exchange.upload(id)
@@ -132,7 +133,7 @@ struct S3Uploads: Sendable {
     return .xml(listing.document(bucket: exchange.bucket, uploads, prefixes: prefixes, next: next))
   }
 
-  /// By what the next page is asked for: the last upload of this one, or the last group.
+  /// Returns the marker for the next page, given the last upload or common prefix of this page.
   private static func marker(_ entry: ListEntry, behind start: Int) -> (key: [UInt8], id: String)? {
     switch entry {
     case .value(let value): S3UploadName(parsing: value.key).map { ($0.objectKey, $0.id) }
@@ -161,7 +162,7 @@ struct S3Uploads: Sendable {
     return .xml(listing.document(bucket: exchange.bucket, details, shown, isTruncated: page.isTruncated))
   }
 
-  /// The parts that have come, behind the one with that number; at most so many.
+  /// Returns up to `max` uploaded parts whose numbers are greater than `number`.
   func parts(
     of upload: S3UploadName, after number: Int = 0, max: Int, _ cluster: Cluster
   ) async throws(ExchangeError) -> (parts: [(number: Int, value: ListedValue)], isTruncated: Bool) {
@@ -178,7 +179,8 @@ struct S3Uploads: Sendable {
 
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     _ = try await upload(id, exchange)
-    // Whatever a completion has made of the record. One that then lacks a part finds that the upload has ended.
+    // Delete unconditionally, even during a completion. If that completion then misses a part, it finds that the upload
+    // has ended.
     try await values.delete(try Key(s3: exchange.upload(id).name))
     await removeParts(of: exchange.upload(id))
     return .written(HTTPResponseHead(status: 204), [])
