@@ -5,11 +5,12 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// Everything at `/metrics`: what was counted, and what is as it is right now.
+/// Builds the response to `/metrics`: the accumulated counters and the current gauges.
 struct MetricsPage: Sendable {
   let version: String
   let startedAt: Instant
-  /// The same moment by the wall clock, since 1970. It stays as it was read, so that it differs only between processes.
+  /// The start time by the wall clock, in seconds since 1970. It is read once, so it changes only when the process
+  /// restarts.
   let startedAtSeconds = Double(Instant.wallNanoseconds) / 1e9
   let openFilesMax: Int
   let current: CurrentCluster
@@ -22,7 +23,7 @@ struct MetricsPage: Sendable {
   let lastCheck: LastCheck
   let notices: Notices
   let status: OwnStatus
-  /// How many log lines no reader took in time.
+  /// Returns the number of log lines that were dropped because their reader was too slow.
   let droppedLogLines: @Sendable () -> Int
   let certificate: ServerCertificate
 
@@ -170,7 +171,7 @@ struct MetricsPage: Sendable {
   }
 
   private func writeStores(_ now: NodeStatus, _ stores: [OwnStatus], to text: inout PrometheusText) {
-    // While they are counted, a part would look like a loss.
+    // Omitted while the values are being counted, because a partial count would look like a loss.
     if !now.isCounting {
       text.single("kvnode_store_values", .gauge, "Values stored on this node.", Double(now.values))
       text.single("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
