@@ -4,8 +4,8 @@ import KVHTTP
 import KVLinux
 import KVReplica
 
-/// The access keys and rules as the cluster keeps them: one value under a reserved key, changed by compare-and-swap. Requests never
-/// read it; they use their host's copy.
+/// The cluster's authoritative record of the access keys and rules: one value under a reserved key, changed by
+/// compare-and-swap. Requests never read the record; they use their host's copy.
 struct SettingsRecord: Sendable {
   /// The stamp of the record as it was read, and the condition that it has not changed since.
   private typealias Stored = (stamp: SettingsStamp, condition: Preconditions)
@@ -23,7 +23,7 @@ struct SettingsRecord: Sendable {
   let values: ValueService
   let exchange: SettingsExchange
   let founding: Founding
-  /// The client that changes it; nil for this host itself.
+  /// The client that changes the record, or nil if this host changes it itself.
   var author: AdministrativeChange.Author?
 
   /// Returns a copy of this record that attributes its changes to `author`.
@@ -31,29 +31,29 @@ struct SettingsRecord: Sendable {
     SettingsRecord(values: values, exchange: exchange, founding: founding, author: author)
   }
 
-  /// Makes a change, and returns once all hosts that can be reached use it. The result names the others.
+  /// Changes the settings, and returns once all reachable hosts use the change. The result names the unreachable hosts.
   ///
-  /// `edit` is called again if another change came between. Its own change may be in the settings by then.
+  /// `edit` is called again after a concurrent change. The settings may already contain its own change by then.
   func change(_ subject: String, _ edit: (inout SharedSettings) throws(Failure) -> Void) async throws(ExchangeError)
     -> [String]
   {
     try await change(subject, era: .newIfRestored, edit)
   }
 
-  /// Lets values expire again. The new era tells restored hosts that they need not pause it once more.
+  /// Resumes expiry. The new era shows restored hosts that they need not pause it again.
   func resumeExpiry(_ subject: String) async throws(ExchangeError) -> [String] {
     try await change(subject, era: exchange.copy.isExpiryPaused ? .new(above: .none) : .newIfRestored) {
       $0.isExpiryPaused = false
     }
   }
 
-  /// Records that this host was restored, or outbids settings that a restore has abandoned.
+  /// Records that this host was restored, or supersedes settings that a restore has abandoned.
   func settleRestore() async throws(ExchangeError) {
     let (copy, unproven) = (exchange.copy, exchange.unprovenStamp ?? .none)
     guard exchange.storing.includesOwn else { return await copy.forgetRestore() }
     _ = try await read(Self.ownSubject)
     guard copy.isRestored || copy.version.stamp < unproven else { return }
-    // A host that is down may have survived, with later settings than any backup.
+    // A host that is down may have survived with newer settings than any backup.
     let isHeardByAll = Set(await exchange.absentHosts(for: .settings)).isDisjoint(with: exchange.storing.others)
     let version = copy.version
     if version.stamp < unproven, isHeardByAll || version != .none && exchange.isConfirmed {
@@ -94,7 +94,7 @@ struct SettingsRecord: Sendable {
     let generation = exchange.copy.generation
     for attempt in 1...Self.attemptsMax {
       let stored = try await read(subject)
-      // The record may have been lost with a disk, and is then made again from the latest copy.
+      // The record may have been lost with a disk. It is then recreated from the latest copy.
       if stored.stamp < exchange.copy.version.stamp || stored.stamp == .none || exchange.copy.isRestored {
         await exchange.confirm()
       }
@@ -111,9 +111,9 @@ struct SettingsRecord: Sendable {
       Failure(.unavailable, "\(subject): too many other changes came between; try again", outcome: .unknown))
   }
 
-  /// The same for the rules that keep versions below a prefix, or have it follow another store. A new one succeeds only once every host
-  /// has it: a host that had never heard of it could destroy what it replaces. Until then the record calls the prefix pending, so that a
-  /// repeated request waits too.
+  /// Like `change`, but for the rules that keep versions below a prefix or make it follow another store. A new rule
+  /// succeeds only once every host has it, because a host that does not know the rule could destroy the values that it
+  /// replaces. Until then the record marks the prefix as pending, so that a retried request waits too.
   @discardableResult
   func changeWriteRules(
     of prefix: [UInt8], for features: Set<ProtocolLevel.Feature> = [.versions], _ subject: String,
@@ -137,22 +137,23 @@ struct SettingsRecord: Sendable {
       }
       changed = settings
     }
-    // The record itself may be out of reach, which would say less.
+    // Try the edit on the local copy first: the record may be unreachable, which would give a less useful error.
     var trial = exchange.copy.version.settings
     try mappingFailures { () throws(Failure) in try marking(&trial) }
     let missed = try await change(subject, marking)
-    // A host of an earlier release does not note what it has failed to spread.
+    // A host of an earlier release does not record the rules that it has failed to propagate.
     let mayBeUnnoted = values.current.value.topology.otherPeers.contains {
       values.relay.peers.watch.lacks(.pendingRules, $0)
     }
     guard changed.pendingPrefixes.contains(prefix) || mayBeUnnoted else { return missed }
     guard missed.isEmpty else { throw .refused(.needsHosts(missed, for: what, subject, outcome: .unknown)) }
-    // If this fails, a repeated request only needs all hosts once more.
+    // If this fails, the only consequence is that a retried request needs all hosts again.
     _ = try? await change(subject) { $0.endPending(prefix, of: changed) }
     return []
   }
 
-  /// The hosts that may be unable to read these settings. One that is down counts only if its release is not known.
+  /// Returns the hosts that may be unable to read these settings. A host that is down counts only if its release is
+  /// unknown.
   func hostsUnfit(for settings: SharedSettings) async -> [String] {
     var unfit: Set<String> = []
     for feature in settings.neededFeatures.subtracting(values.current.value.settings.neededFeatures) {
@@ -163,7 +164,7 @@ struct SettingsRecord: Sendable {
     return unfit.sorted()
   }
 
-  /// Adopts a change whose host died before it had told the others, and stores the record again if it was lost.
+  /// Adopts a change whose host died before it had informed the others, and stores the record again if it was lost.
   func reconcile() async throws(ExchangeError) {
     let (subject, version) = (Self.ownSubject, exchange.copy.version)
     let stored = try await read(subject)
@@ -201,7 +202,8 @@ struct SettingsRecord: Sendable {
     }
   }
 
-  /// False if the record has changed, or this host's copy may be one that a restore has abandoned.
+  /// Writes the record by compare-and-swap. Returns false if the record has changed, or if a restore may have abandoned
+  /// this host's copy.
   private func write(_ version: SettingsVersion, over stored: Stored, _ subject: String)
     async throws(ExchangeError) -> Bool
   {
@@ -224,7 +226,8 @@ struct SettingsRecord: Sendable {
     return true
   }
 
-  /// No host may be sent what it could not read.
+  /// Throws if the settings exceed the limits or cannot be parsed back, because no host may be sent settings that it
+  /// cannot read.
   private static func check(_ version: SettingsVersion, _ bytes: [UInt8], _ subject: String) throws(Failure) {
     guard version.settings.rules.count <= SharedSettings.rulesMax, bytes.count <= SettingsVersion.writtenBytesMax else {
       let limits =
@@ -241,7 +244,7 @@ struct SettingsRecord: Sendable {
 }
 
 extension ExchangeError {
-  /// A failure about a record of the nodes, without its key.
+  /// Rewords a failure about an internal record so that it names `subject` instead of the record's key.
   func told(of request: ValueRequest, _ subject: String) -> ExchangeError {
     guard case .refused(let failure) = self else { return self }
     let message = "\(subject): \(failure.reason(about: request.subject))"
@@ -250,7 +253,7 @@ extension ExchangeError {
 }
 
 extension Failure {
-  /// A change that all hosts must be able to follow.
+  /// The failure for a change that requires all hosts, some of which are down or need an upgrade.
   static func needsHosts(_ hosts: [String], for what: String, _ subject: String, outcome: WriteOutcome = .none)
     -> Failure
   {
