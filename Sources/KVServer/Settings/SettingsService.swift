@@ -6,14 +6,14 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Answers `/?tokens`, `/?rules` and `/?changes`. No answer has a secret or a hash.
+/// Serves `/?tokens`, `/?rules` and `/?changes`. No response contains a secret or a hash.
 struct SettingsService: Sendable {
   let record: SettingsRecord
   let settingsGate: SettingsGate
   /// Nil on a node without a status.
   let notices: RuleNotices?
 
-  /// `allowed` is all that the client may do.
+  /// Serves a settings request. `allowed` holds all of the client's permissions.
   func answer(
     _ request: SettingsRequest, from caller: Caller, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Response {
@@ -60,7 +60,8 @@ struct SettingsService: Sendable {
     notices.map { FollowerReports(values: record.values, notices: $0, settings: record.exchange.copy) }
   }
 
-  /// Returns the hosts that do not use the rules yet. The client that has a prefix follow is its follower.
+  /// Sets the rules of a prefix, and returns the hosts that do not use them yet. The client that sets a follow rule
+  /// becomes the prefix's follower.
   private func set(
     _ effects: [PrefixRule.Effect], for prefix: [UInt8], _ subject: String, _ caller: Caller, isConfined: Bool
   )
@@ -78,7 +79,7 @@ struct SettingsService: Sendable {
       try settings.checkSizes(after: before, isConfined: isConfined, subject)
     }
     var features = Set(rules.compactMap(\.neededFeature))
-    // A host that is down only has to be able to read a size.
+    // For a quota, a host that is down only has to be able to read the rule.
     if features.remove(.sizes) != nil {
       var trial = record.values.current.value.settings
       try mappingFailures { () throws(Failure) in try edit(&trial) }
@@ -118,7 +119,8 @@ struct SettingsService: Sendable {
 
   private func revoke(_ name: String, _ cluster: Cluster) async throws(ExchangeError) -> Response {
     var isFound = false
-    // Also if it is gone: the request may repeat one that broke off before all hosts knew.
+    // The change runs even if the access key is already gone: the request may be a retry of one that was interrupted
+    // before all hosts were informed.
     let absent = try await record.change("TOKENS") { isFound = $0.revoke(name) || isFound }
     let access = cluster.configuration.access
     if let file = access.tokensFile, access.tokens.token(named: name) != nil {
@@ -174,7 +176,7 @@ struct SettingsService: Sendable {
         return entry
       })
     if record.exchange.copy.isExpiryPaused { object.add("expiry", "paused") }
-    // An undo counts back from the cluster's time, and the answer's Date is this host's.
+    // An undo counts back from the cluster's time, whereas the response's Date field is this host's time.
     let time = HTTPDate(nanosecondsSince1970: record.values.own.store.clock.nanoseconds)
     if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > StampClock.toleranceSeconds {
       object.add("time", time.timestamp)
