@@ -33,7 +33,7 @@ package struct Completion: Sendable {
   /// The action that the driver must perform next.
   package enum Step: Equatable, Sendable {
     /// Read the key from a quorum.
-    case look
+    case readKey
     /// Store these attempts in the record, provided that it has not changed since it was last read or written.
     case save(CompletionAttempts)
     /// Store the value under these conditions, with the upload's idempotency key.
@@ -81,13 +81,13 @@ package struct Completion: Sendable {
 
   private static let savesMax = 32
 
-  package private(set) var step = Step.look
+  package private(set) var step = Step.readKey
   private let name: UInt64
   private let restates: Bool
   private let rules: CompletionRules
   private var attempts: CompletionAttempts
   /// The step to perform once the record has been saved successfully.
-  private var afterSave = Step.look
+  private var afterSave = Step.readKey
   private var isFenced = true
   private var wasRefused = false
   private var saveCount = 0
@@ -123,7 +123,7 @@ package struct Completion: Sendable {
     guard case .write = afterSave else {
       return attempts.contains(name) ? withdraw(then: afterSave) : (step = afterSave)
     }
-    if attempts.contains(name) { step = afterSave } else { (step, isFenced) = (.look, true) }
+    if attempts.contains(name) { step = afterSave } else { (step, isFenced) = (.readKey, true) }
   }
 
   package mutating func wrote(_ written: Written) {
@@ -133,7 +133,7 @@ package struct Completion: Sendable {
     case .failed, .unknown: withdraw(then: .end(.failed))
     case .refused:
       wasRefused = true
-      withdraw(then: isFenced ? .look : .end(.failed))
+      withdraw(then: isFenced ? .readKey : .end(.failed))
     }
   }
 

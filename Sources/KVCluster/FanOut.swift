@@ -19,23 +19,23 @@ package struct TransferNote: Hashable, Sendable {
   }
 
   package let key: Key
-  package let upload: VersionID
+  package let blob: BlobID
   package let host: String
   package let event: Event
 
-  package init(_ event: Event, _ key: Key, _ upload: VersionID, host: String) {
-    (self.event, self.key, self.upload, self.host) = (event, key, upload, host)
+  package init(_ event: Event, _ key: Key, _ blob: BlobID, host: String) {
+    (self.event, self.key, self.blob, self.host) = (event, key, blob, host)
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     guard let event = Event(rawValue: try reader.byte()) else { throw ByteReader.Malformed("an unknown event") }
-    self.init(event, try reader.key(), try reader.upload(), host: try reader.hostName())
+    self.init(event, try reader.key(), try reader.blobID(), host: try reader.hostName())
   }
 
   func write(to writer: inout ByteWriter) {
     writer.write(event.rawValue)
     writer.write(key.bytes)
-    writer.write(upload)
+    writer.write(blob)
     writer.write(host)
   }
 }

@@ -2,7 +2,7 @@ import KVCore
 
 /// Selects the hosts that are sent a heartbeat in each round. One exchange informs both hosts, so in a large cluster
 /// most pairs of hosts can skip most rounds.
-package struct GreetingTurns: Sendable {
+package struct HeartbeatSchedule: Sendable {
   /// A host that has reported within this period needs no heartbeat. Its report stays valid for more than twice as
   /// long.
   package static let reportAgeMax = Duration.seconds(2)
@@ -12,7 +12,7 @@ package struct GreetingTurns: Sendable {
 
   /// Each round includes `turnCount` hosts in rotation even if their reports are fresh, because a host that sends
   /// heartbeats may still be unreachable from here.
-  package init(turnCount: Int = Geometry.greetingsPerRound, position: Int) {
+  package init(turnCount: Int = Geometry.heartbeatsPerRound, position: Int) {
     (self.turnCount, self.position) = (turnCount, position)
   }
 

@@ -10,7 +10,7 @@ package struct MemberShares: Sendable {
   package static let whole: UInt64 = 1 << 32
 
   /// Each member's share by its weight alone, in units of 2^−32 of `whole`.
-  package let wished: [UInt64]
+  package let proportional: [UInt64]
   /// Each member's share once the weights are fitted; never above `whole`.
   package let attainable: [UInt64]
 
@@ -20,14 +20,14 @@ package struct MemberShares: Sendable {
     let copyCount = min(copies, members.count)
     let weights = members.map { UInt64($0.weight) }
     let weightSum = weights.reduce(0, +)
-    wished = weights.map { weight in
+    proportional = weights.map { weight in
       weightSum.dividingFullWidth(weight.multipliedFullWidth(by: UInt64(copyCount) * Self.whole)).quotient
     }
     attainable = Self.attainable(weights: weights, zones: MemberZones(members), copyCount: copyCount)
   }
 
   /// For each member, the ratio of its attainable share to the share that its weight asks for.
-  package var lopsidedness: [Double] { zip(attainable, wished).map { Double($0) / Double($1) } }
+  package var imbalance: [Double] { zip(attainable, proportional).map { Double($0) / Double($1) } }
 
   /// Each member's percentage of all copies, such as `33.3 %`.
   package var percentages: [String] {
@@ -36,9 +36,9 @@ package struct MemberShares: Sendable {
   }
 
   /// Returns a warning for each member whose share differs by more than a tenth from what its weight asks for.
-  package func lopsided(names: [String]) -> [String] {
-    names.indices.filter { !Self.accepted.contains(lopsidedness[$0]) }.map { index in
-      let factor = Self.decimal(lopsidedness[index], digits: 2)
+  package func imbalanceWarnings(names: [String]) -> [String] {
+    names.indices.filter { !Self.accepted.contains(imbalance[$0]) }.map { index in
+      let factor = Self.decimal(imbalance[index], digits: 2)
       return "\(names[index]) will hold \(percentages[index]) of all copies, \(factor) times what its weight asks for: "
         + "no node holds two copies of a value, and zones take turns"
     }

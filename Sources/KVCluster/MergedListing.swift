@@ -31,7 +31,7 @@ package struct MergedListing: Sendable {
       (self.member, self.entries, name) = (member, entries, entries.first?.name)
     }
 
-    mutating func take() -> ListEntry {
+    mutating func popEntry() -> ListEntry {
       index += 1
       name = index < entries.count ? entries[index].name : nil
       return entries[index - 1]
@@ -85,23 +85,23 @@ package struct MergedListing: Sendable {
   private mutating func takeEntries(_ name: [UInt8]) -> [(member: Member, entry: ListEntry)] {
     var taken: [(member: Member, entry: ListEntry)] = []
     taken.reserveCapacity(layout.current.copies)
-    for part in parts.indices where parts[part].name == name { taken.append((parts[part].member, parts[part].take())) }
+    for part in parts.indices where parts[part].name == name { taken.append((parts[part].member, parts[part].popEntry())) }
     return taken
   }
 
   /// Merges the members' entries for one name. Returns nil if there is nothing to list.
-  private func finding(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
-    if let entry = told.first?.entry, told.dropFirst().allSatisfy({ $0.entry == entry }), let key = try? Key(entry.name)
+  private func finding(_ reported: [(member: Member, entry: ListEntry)]) -> Finding? {
+    if let entry = reported.first?.entry, reported.dropFirst().allSatisfy({ $0.entry == entry }), let key = try? Key(entry.name)
     {
       let view = layout.view(of: slot(key))
-      if told.count(where: { view.owners.contains($0.member) }) >= view.quorumCount { return .entry(entry) }
+      if reported.count(where: { view.owners.contains($0.member) }) >= view.quorumCount { return .entry(entry) }
     }
-    return findingWithoutAgreement(told)
+    return findingWithoutAgreement(reported)
   }
 
-  private func findingWithoutAgreement(_ told: [(member: Member, entry: ListEntry)]) -> Finding? {
+  private func findingWithoutAgreement(_ reported: [(member: Member, entry: ListEntry)]) -> Finding? {
     var values: [(member: Member, value: ListedValue)] = []
-    for (member, entry) in told {
+    for (member, entry) in reported {
       guard case .value(let value) = entry else { return .entry(entry) }
       values.append((member, value))
     }
@@ -131,7 +131,7 @@ package struct MergedListing: Sendable {
 extension Layout {
   /// Returns whether values have copies, and the cluster keeps a majority of each value's copies and a quorum for the
   /// layout without `gone`. If so, none of those members needs to be given up.
-  package func outlives(_ gone: Set<Member>) -> Bool {
+  package func canContinueWithout(_ gone: Set<Member>) -> Bool {
     // Of two hosts, one may hold only a single copy of each value and still be needed to decide a layout.
     let canDecide = !current.hasDisks || isQuorum(Set(members.filter { !gone.contains($0.member) }.map(\.disk)))
     return hasCopies && hasMajorities(without: gone) && canDecide

@@ -2,7 +2,7 @@ import KVCore
 import KVHTTP
 
 /// The wire encoding of responses between nodes. docs/internals/peer-protocol.md specifies it.
-extension NodeAnswer {
+extension PeerResponse {
   /// The maximum size of an encoded response.
   package static let writtenBytesMax = 4 << 20
   /// The maximum number of keys in a page of `held` or `states`, which keeps the response below `writtenBytesMax`.
@@ -16,16 +16,16 @@ extension NodeAnswer {
       hello.write(to: &writer)
       writer.write(layout) { $1.write(to: &$0) }
       writer.write(remembered) { $1.write(to: &$0) }
-    case .greeting(let greeting, let layout, let remembered):
+    case .heartbeat(let heartbeat, let layout, let remembered):
       writer.write(UInt8(15))
-      greeting.write(to: &writer)
+      heartbeat.write(to: &writer)
       writer.write(layout) { $1.write(to: &$0) }
       writer.write(remembered) { writer, history in writer.write(history) { $1.write(to: &$0) } }
     case .layout(let answer, let disk):
       writer.write(UInt8(2))
       answer.write(to: &writer)
       writer.write(disk)
-    case .noted: writer.write(UInt8(3))
+    case .acknowledged: writer.write(UInt8(3))
     case .register(let answer, let member):
       writer.write(UInt8(4))
       answer.write(to: &writer)
@@ -35,7 +35,7 @@ extension NodeAnswer {
       writer.write(keys) { writer, held in
         writer.write(held.key.bytes)
         writer.write(held.ballot)
-        held.descriptor.write(to: &writer)
+        held.registerValue.write(to: &writer)
       }
       writer.write(isLast)
     case .otherLayout(let version):
@@ -72,7 +72,7 @@ extension NodeAnswer {
       note.write(to: &writer)
     case .disks(let answers):
       writer.write(UInt8(19))
-      DiskAnswer.write(answers, to: &writer)
+      BatchedDiskResponse.write(answers, to: &writer)
     case .sizes(let sums):
       writer.write(UInt8(20))
       writer.write(sums) { writer, sums in writer.write(sums) { $1.write(to: &$0) } }
@@ -94,19 +94,19 @@ extension NodeAnswer {
       let layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }
       self = .hello(
         hello, layout,
-        try reader.optional { reader throws(ByteReader.Malformed) in try DiskHistory(reading: &reader) })
+        try reader.optional { reader throws(ByteReader.Malformed) in try DiskProgress(reading: &reader) })
     case 2:
-      let answer = try LayoutAnswer(reading: &reader)
+      let answer = try LayoutResponse(reading: &reader)
       self = .layout(answer, try reader.disk())
-    case 3: self = .noted
+    case 3: self = .acknowledged
     case 4:
-      let answer = try RegisterAnswer(reading: &reader)
+      let answer = try RegisterResponse(reading: &reader)
       self = .register(answer, Member(try reader.integer16()))
     case 5:
       let keys = try reader.list(max: Self.heldMax) { reader throws(ByteReader.Malformed) in
         let key = try reader.key()
         let ballot = try reader.ballot()
-        return HeldKey(key: key, ballot: ballot, descriptor: try ValueVersion(reading: &reader))
+        return HeldKey(key: key, ballot: ballot, registerValue: try RegisterValue(reading: &reader))
       }
       self = .held(keys, isLast: try reader.bool())
     case 6: self = .otherLayout(try reader.integer64())
@@ -122,21 +122,21 @@ extension NodeAnswer {
         try KeyState(reading: &reader)
       }
       self = .states(states, isLast: try reader.bool())
-    case 10: self = .reads(try reader.list(max: ReadQuestion.countMax, ReadAnswer.init(reading:)))
-    case 11: self = .values(try reader.list(max: ReadQuestion.countMax, ValueAnswer.init(reading:)))
+    case 10: self = .reads(try reader.list(max: ReadRequest.countMax, ReadResponse.init(reading:)))
+    case 11: self = .values(try reader.list(max: ReadRequest.countMax, SmallValueResponse.init(reading:)))
     case 12: self = .source(TransferSource(host: try reader.memberName(), depth: try reader.byte()))
-    case 13: self = .uploads(try VersionID.list(reading: &reader))
+    case 13: self = .uploads(try BlobID.list(reading: &reader))
     case 14: self = .backlog(try reader.integer32())
-    case 15: self = try Self.greeting(reading: &reader)
+    case 15: self = try Self.heartbeat(reading: &reader)
     case 16:
       self = .sharedDigests(
         try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in try reader.integer64() })
     case 17: self = .settings(try SettingsNote(reading: &reader))
-    case 19: self = .disks(try DiskAnswer.list(reading: &reader))
+    case 19: self = .disks(try BatchedDiskResponse.list(reading: &reader))
     case 18: self = .tokenUses(try TokenUses(reading: &reader))
     case 20:
       self = .sizes(
-        try reader.list(max: SizeQuestion.prefixesMax) { reader throws(ByteReader.Malformed) in
+        try reader.list(max: PrefixSumsRequest.prefixesMax) { reader throws(ByteReader.Malformed) in
           try reader.optional(OwnerSums.init(reading:))
         })
     case let other: throw ByteReader.Malformed("the answer \(other)")
@@ -144,16 +144,16 @@ extension NodeAnswer {
     try reader.end()
   }
 
-  private static func greeting(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> NodeAnswer {
-    let (greeting, layout) = (try HostGreeting(reading: &reader), try reader.optional(Layout.init(reading:)))
+  private static func heartbeat(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> PeerResponse {
+    let (hostHeartbeat, layout) = (try HostHeartbeat(reading: &reader), try reader.optional(Layout.init(reading:)))
     let remembered = try reader.list(max: MemberName.diskNumbers.count + 1) { reader throws(ByteReader.Malformed) in
-      try reader.optional(DiskHistory.init(reading:))
+      try reader.optional(DiskProgress.init(reading:))
     }
-    return .greeting(greeting, layout, remembered)
+    return .heartbeat(hostHeartbeat, layout, remembered)
   }
 }
 
-extension ValueAnswer {
+extension SmallValueResponse {
   func write(to writer: inout ByteWriter) {
     guard case .value(let value) = self else { return writer.write(UInt8(2)) }
     writer.write(UInt8(1))
@@ -165,7 +165,7 @@ extension ValueAnswer {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     switch try reader.byte() {
     case 1: self = .value(try SmallValue(reading: &reader))
-    case 2: self = .alone
+    case 2: self = .fetchSeparately
     case let other: throw ByteReader.Malformed("the answer \(other) for a value")
     }
   }
@@ -179,7 +179,7 @@ extension SmallValue {
   }
 }
 
-extension ReadAnswer {
+extension ReadResponse {
   func write(to writer: inout ByteWriter) {
     switch self {
     case .register(let answer, let member):
@@ -196,7 +196,7 @@ extension ReadAnswer {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     switch try reader.byte() {
     case 1:
-      let answer = try RegisterAnswer(reading: &reader)
+      let answer = try RegisterResponse(reading: &reader)
       self = .register(answer, Member(try reader.integer16()))
     case 2: self = .otherLayout(try reader.integer64())
     case 3: self = .busy

@@ -3,35 +3,35 @@ import KVHTTP
 
 /// A request that only nodes send to each other, as opposed to a client's request that is relayed.
 /// docs/internals/peer-protocol.md specifies the messages.
-package enum NodeQuestion: Hashable, Sendable {
+package enum PeerRequest: Hashable, Sendable {
   /// Heartbeat: exchanges the state of both hosts and their disks.
-  case greeting(HostGreeting)
+  case heartbeat(HostHeartbeat)
   /// The heartbeat of releases that support only one disk per host.
   case hello(Hello)
   case prepareLayout(Ballot)
   /// A `prepareLayout` between two disks that were restored from backups. Any other disk refuses it.
-  case renewLayout(RenewalQuestion)
+  case renewLayout(RenewalRequest)
   case acceptLayout(Ballot, Layout)
   /// Announces a decided layout.
   case learnLayout(Layout)
-  case register(RegisterQuestion)
+  case register(KeyRequest)
   /// Requests a page of the keys that the receiver holds in a moving group.
-  case held(HeldQuestion)
+  case held(HeldKeysRequest)
   /// Asks the receiver to coordinate a write. The request must be sent only once.
-  case write(WriteOrder)
+  case write(WriteCommand)
   /// Requests a digest of each slot in the group.
-  case digests(GroupQuestion)
+  case digests(GroupRequest)
   /// Requests one digest per group of the slots that two members share in this layout version. The response is
   /// `sharedDigests`.
   case sharedDigests(version: UInt64, of: Member, with: Member)
   /// Requests a page of the states of the keys in these slots, starting after `behind`.
-  case states(GroupQuestion, SlotSet, behind: Key?)
+  case states(GroupRequest, SlotSet, behind: Key?)
   /// Asks the receiver to repair a key, because it holds a version that the other owners lack.
-  case look(Key)
+  case repair(Key)
   /// Requests the register states of a batch of keys.
-  case reads([ReadQuestion])
+  case reads([ReadRequest])
   /// Requests the values of a batch of keys.
-  case values([ReadQuestion])
+  case values([ReadRequest])
   /// Asks from which host to fill a cache, or reports the outcome of such a transfer.
   case transfer(TransferNote)
   /// Requests the checksums and metadata of the receiver's copies of these keys, without a vote. The response is
@@ -40,9 +40,9 @@ package enum NodeQuestion: Hashable, Sendable {
   /// Deletes these keys, as a client would one by one. The response is `noted`, once all are deleted.
   case delete([Key])
   /// Asks which of these uploads of the receiver are still in flight.
-  case uploads([VersionID])
+  case uploads([BlobID])
   /// Requests a vote on each key of a batch. The response is `reads`.
-  case registers([RegisterQuestion])
+  case registers([KeyRequest])
   /// Notifies the receiver that it is much slower than the other hosts. The response is `backlog`.
   case slow(SlownessNote)
   /// Compares the two hosts' revisions of the access keys and rules, and transfers the later one.
@@ -50,13 +50,13 @@ package enum NodeQuestion: Hashable, Sendable {
   /// Requests the times at which access keys were last used at the receiver.
   case tokenUses
   /// Requests votes from several disks of the receiving host.
-  case disks([DiskQuestion])
+  case disks([BatchedDiskRequest])
   /// Requests the number of bytes that the receiver's disk stores below each prefix.
-  case sizes(SizeQuestion)
+  case sizes(PrefixSumsRequest)
 }
 
 /// A request to read one key. It changes nothing, so several can be sent as a batch.
-package struct ReadQuestion: Hashable, Sendable {
+package struct ReadRequest: Hashable, Sendable {
   /// The maximum number of requests in a batch.
   package static let countMax = 64
 
@@ -68,8 +68,8 @@ package struct ReadQuestion: Hashable, Sendable {
 }
 
 /// The response for one key of a batch of reads or votes.
-package enum ReadAnswer: Hashable, Sendable {
-  case register(RegisterAnswer, Member)
+package enum ReadResponse: Hashable, Sendable {
+  case register(RegisterResponse, Member)
   /// The peer uses a different layout, which has this version.
   case otherLayout(UInt64)
   /// Another request is working on the key. The request must be sent again on its own.
@@ -77,11 +77,11 @@ package enum ReadAnswer: Hashable, Sendable {
 }
 
 /// The response for one key of a `values` or `fields` request.
-package enum ValueAnswer: Hashable, Sendable {
+package enum SmallValueResponse: Hashable, Sendable {
   case value(SmallValue)
   /// The value must be fetched on its own, because it is large, is not in memory, does not exist, or has several
   /// owners.
-  case alone
+  case fetchSeparately
 }
 
 /// A small value with its metadata, as sent in a batched response.
@@ -105,7 +105,7 @@ package struct SmallValue: Hashable, Sendable {
 }
 
 /// A request to a key's register, with the sender's version of the layout.
-package struct RegisterQuestion: Hashable, Sendable {
+package struct KeyRequest: Hashable, Sendable {
   package let version: UInt64
   /// The epoch of the key's group.
   package let epoch: UInt64
@@ -127,7 +127,7 @@ package struct RegisterQuestion: Hashable, Sendable {
   }
 
   /// Whether the request is about a value whose bytes are not inline. The owner has them staged, or must fetch them.
-  package var lacksContent: Bool { request.descriptor?.kind == .value && content == nil }
+  package var lacksContent: Bool { request.registerValue?.kind == .value && content == nil }
 
   /// Hashes only the key. Hashing the content would be slow and would not distinguish requests any better.
   package func hash(into hasher: inout Hasher) { hasher.combine(key) }
@@ -148,46 +148,46 @@ package struct SmallContent: Hashable, Sendable {
 }
 
 /// A next owner's request for a page of the keys that a current owner holds in a moving group.
-package struct HeldQuestion: Hashable, Sendable {
+package struct HeldKeysRequest: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64
   package let group: UInt8
-  package let behind: Key?
+  package let afterKey: Key?
   /// The requesting member. Only the keys that it is to own are listed.
   package let member: Member
   /// The member that the request is meant for. Another disk may have taken over its host's name or address.
   package let source: Member
 
-  package init(version: UInt64, epoch: UInt64, group: UInt8, behind: Key?, member: Member, source: Member) {
-    (self.version, self.epoch, self.group, self.behind) = (version, epoch, group, behind)
+  package init(version: UInt64, epoch: UInt64, group: UInt8, afterKey: Key?, member: Member, source: Member) {
+    (self.version, self.epoch, self.group, self.afterKey) = (version, epoch, group, afterKey)
     (self.member, self.source) = (member, source)
   }
 }
 
 /// The response to a `NodeQuestion`.
-package enum NodeAnswer: Hashable, Sendable {
+package enum PeerResponse: Hashable, Sendable {
   /// The receiver's state; the layout in force, if the sender uses an older one; and the remembered counters of the
   /// sender's disk, if they are ahead of those that it has just reported.
-  case hello(Hello, Layout?, DiskHistory?)
+  case hello(Hello, Layout?, DiskProgress?)
   /// Like `hello`, but for all disks of both hosts. The counters are in the order of the disks in the sender's
   /// heartbeat.
-  case greeting(HostGreeting, Layout?, [DiskHistory?])
-  case layout(LayoutAnswer, DiskID)
-  case noted
-  case register(RegisterAnswer, Member)
+  case heartbeat(HostHeartbeat, Layout?, [DiskProgress?])
+  case layout(LayoutResponse, DiskID)
+  case acknowledged
+  case register(RegisterResponse, Member)
   case held([HeldKey], isLast: Bool)
   case written(WriteReport)
   case digests(GroupDigest)
   case sharedDigests([UInt64])
   case states([KeyState], isLast: Bool)
   /// One response for each key, in the order of the request.
-  case reads([ReadAnswer])
+  case reads([ReadResponse])
   /// One value for each key, in the order of the request.
-  case values([ValueAnswer])
+  case values([SmallValueResponse])
   /// The host from which to fill a cache.
   case source(TransferSource)
   /// The requested uploads that are still in flight.
-  case uploads([VersionID])
+  case uploads([BlobID])
   /// The number of keys that wait for repair at the receiver.
   case backlog(UInt32)
   /// The receiver's revision of the access keys and rules. Any later record that the sender included is now durable
@@ -195,7 +195,7 @@ package enum NodeAnswer: Hashable, Sendable {
   case settings(SettingsNote)
   case tokenUses(TokenUses)
   /// One response for each disk, in the order of the request.
-  case disks([DiskAnswer])
+  case disks([BatchedDiskResponse])
   /// The sums in the order of the requested prefixes; nil for a prefix that the disk cannot count now.
   case sizes([OwnerSums?])
   /// The peer uses a different layout, which has this version.

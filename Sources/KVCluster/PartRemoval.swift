@@ -40,7 +40,7 @@ extension UploadRecord {
 /// The sequence of reads by which a host determines which parts of one upload are still needed.
 package struct PartInquiry: Sendable {
   /// The item to read from a quorum of its owners: the upload's record, or the key that it writes.
-  package enum Question: Sendable { case record, key }
+  package enum Lookup: Sendable { case record, key }
 
   /// The result of a read.
   package enum Reply: Sendable {
@@ -52,7 +52,7 @@ package struct PartInquiry: Sendable {
 
   private let upload: UploadHandle
   private let rules: PartRules
-  private var questions: [Question]
+  private var pendingReads: [Lookup]
   private var needsAll = false
   private var listed: Set<PartName> = []
   /// Whether an unneeded part may once have been in a list, and so may still have readers. If not, it can be deleted
@@ -62,15 +62,15 @@ package struct PartInquiry: Sendable {
   /// Starts an inquiry. Pass false as `mayBeListed` for S3 multipart uploads, whose parts no list ever names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
-    questions = !mayBeListed ? [.record] : rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
+    pendingReads = !mayBeListed ? [.record] : rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
   }
 
   /// The next read to perform; nil once the inquiry is complete.
-  package var question: Question? { needsAll ? nil : questions.first }
+  package var nextRead: Lookup? { needsAll ? nil : pendingReads.first }
 
   /// Records the result of the read that `question` names.
-  package mutating func take(_ reply: Reply) {
-    questions.removeFirst()
+  package mutating func record(_ reply: Reply) {
+    pendingReads.removeFirst()
     switch reply {
     case .record(let record):
       needsAll = record?.isUnfinished == true && rules.contains(.keepsUnfinishedUploads)
@@ -83,7 +83,7 @@ package struct PartInquiry: Sendable {
   }
 
   /// Returns whether a part must stay. Pass nil for a part of an S3 multipart upload, which has no name.
-  package func needs(_ part: PartName?) -> Bool { question != nil || needsAll || part.map(listed.contains) == true }
+  package func needs(_ part: PartName?) -> Bool { nextRead != nil || needsAll || part.map(listed.contains) == true }
 }
 
 /// Tracks since when each of a host's parts has been unreferenced. The times are kept in memory and use the monotonic

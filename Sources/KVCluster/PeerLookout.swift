@@ -2,7 +2,7 @@ import KVCore
 
 /// Schedules probes of the peers that have been silent for a while. Without probes, a peer that receives no requests
 /// could be down unnoticed.
-package struct PeerLookout: Sendable {
+package struct ProbeSchedule: Sendable {
   /// The lower bound on the time between the last contact with a peer and its probe. Each pause is random between
   /// `pauseMin` and `pauseMax`, so that probes are not synchronised across peers or hosts.
   package static let pauseMin = Duration.seconds(8)

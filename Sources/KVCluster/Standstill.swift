@@ -2,7 +2,7 @@ import KVCore
 
 /// A detector for work that is pending and makes no progress.
 package struct Standstill: Sendable {
-  package static let patience = Duration.seconds(300)
+  package static let threshold = Duration.seconds(300)
 
   private var last: (progress: [Int], since: Instant)?
 
@@ -14,6 +14,6 @@ package struct Standstill: Sendable {
   /// change while the work advances; pass nil if no work is pending.
   package mutating func observe(_ progress: [Int]?, at now: Instant) -> Bool {
     if progress != last?.progress { last = progress.map { ($0, now) } }
-    return last.map { now.since($0.since) >= Self.patience } ?? false
+    return last.map { now.since($0.since) >= Self.threshold } ?? false
   }
 }

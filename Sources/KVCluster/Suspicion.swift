@@ -74,7 +74,7 @@ package struct PeerSuspicion: Equatable, Sendable {
   }
 
   /// Records that a request has timed out while waiting for a connection, an acknowledgement or a response.
-  package mutating func keptWaiting(at now: Instant, reason: String) -> Change? {
+  package mutating func timedOut(at now: Instant, reason: String) -> Change? {
     switch state {
     case .trusted(let failureCount) where failureCount + 1 < Self.failureCountMax:
       state = .trusted(failureCount: failureCount + 1)
@@ -89,7 +89,7 @@ package struct PeerSuspicion: Equatable, Sendable {
 
   /// Records that the peer has sent a message of its own, so it is running. The pause is shortened, so that a probe
   /// soon checks whether the peer is reachable too: it may be needed while another peer hangs.
-  package mutating func spoke() {
+  package mutating func sentMessage() {
     guard case .suspect(let since, _, let reason) = state else { return }
     state = .suspect(since: since, pause: Self.pauseMin, reason: reason)
   }

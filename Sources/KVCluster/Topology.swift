@@ -107,7 +107,7 @@ package final class Topology: Sendable {
   }
 
   /// The nodes with known addresses that the peer list does not name.
-  package var others: [Peer] { addresses.values.filter { peer in !peers.contains { $0.name == peer.name } } }
+  package var unlistedPeers: [Peer] { addresses.values.filter { peer in !peers.contains { $0.name == peer.name } } }
 
   /// Returns the named host or disk, if its address is known.
   package func peer(named name: String) -> Peer? {

@@ -2,13 +2,13 @@ import KVCore
 
 /// A write that one owner of a key hands to another for coordination. If one owner runs all rounds for a key, they do
 /// not outbid each other.
-package struct WriteOrder: Hashable, Sendable {
+package struct WriteCommand: Hashable, Sendable {
   package static let conditionBytesMax = 16 << 10
 
   /// The epoch of the key's group.
   package let epoch: UInt64
   package let key: Key
-  package let descriptor: ValueVersion
+  package let registerValue: RegisterValue
   /// The member that has the bytes.
   package let source: Member
   /// The value's bytes, if they are small enough to be sent inline.
@@ -22,11 +22,11 @@ package struct WriteOrder: Hashable, Sendable {
   package let change: VersionChange?
 
   package init(
-    epoch: UInt64, key: Key, descriptor: ValueVersion, source: Member, content: SmallContent?, conditions: [UInt8],
+    epoch: UInt64, key: Key, registerValue: RegisterValue, source: Member, content: SmallContent?, conditions: [UInt8],
     mayBeWritten: Bool, change: VersionChange? = nil
   ) {
     self.change = change
-    (self.epoch, self.key, self.descriptor, self.source) = (epoch, key, descriptor, source)
+    (self.epoch, self.key, self.registerValue, self.source) = (epoch, key, registerValue, source)
     (self.content, self.conditions, self.mayBeWritten) = (content, conditions, mayBeWritten)
   }
 }
@@ -46,7 +46,7 @@ package enum WriteReport: Hashable, Sendable {
   /// The write's condition does not hold. `exists` says whether the key has a value.
   case refused(exists: Bool)
   /// An earlier request with the same idempotency key has stored a different value, which is current.
-  case repeatedOtherwise
+  case idempotencyConflict
   /// Nothing was written, because too few owners took part.
   case notWritten
   /// The write is in doubt: it may have taken effect, or may still do so.
@@ -56,11 +56,11 @@ package enum WriteReport: Hashable, Sendable {
 }
 
 /// The wire encoding.
-extension WriteOrder {
+extension WriteCommand {
   func write(to writer: inout ByteWriter) {
     writer.write(epoch)
     writer.write(key.bytes)
-    descriptor.write(to: &writer)
+    registerValue.write(to: &writer)
     writer.write(source.number)
     writer.write(content) { $1.write(to: &$0) }
     writer.write(conditions)
@@ -71,7 +71,7 @@ extension WriteOrder {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     epoch = try reader.integer64()
     key = try reader.key()
-    descriptor = try ValueVersion(reading: &reader)
+    registerValue = try RegisterValue(reading: &reader)
     source = Member(try reader.integer16())
     content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
     conditions = try reader.bytes(max: Self.conditionBytesMax)
@@ -86,7 +86,7 @@ extension WriteReport {
     case .done(let existed?): Self.write(1, existed, to: &writer)
     case .done(nil): writer.write(UInt8(6))
     case .doneBefore: writer.write(UInt8(7))
-    case .repeatedOtherwise: writer.write(UInt8(8))
+    case .idempotencyConflict: writer.write(UInt8(8))
     case .refused(let exists): Self.write(2, exists, to: &writer)
     case .versioned(let record, let isNew):
       Self.write(9, isNew, to: &writer)
@@ -113,7 +113,7 @@ extension WriteReport {
     case 4: self = .unknown
     case 6: self = .done(existed: nil)
     case 7: self = .doneBefore
-    case 8: self = .repeatedOtherwise
+    case 8: self = .idempotencyConflict
     case 9:
       let isNew = try reader.bool()
       self = .versioned(try VersionRecord(reading: &reader), isNew: isNew)

@@ -38,7 +38,7 @@ package struct Ballot: Hashable, Comparable, Sendable {
 }
 
 /// Identifies the bytes of one upload. Copies with equal IDs have equal bytes, wherever they are stored.
-package struct VersionID: Hashable, Sendable {
+package struct BlobID: Hashable, Sendable {
   /// The member that received the upload.
   package let member: Member
   /// A number that is unique for that member.

@@ -23,15 +23,15 @@ package struct BlobRequest: Equatable, Sendable {
     package init() {}
   }
 
-  package let id: VersionID
+  package let id: BlobID
   package let action: Action
 
-  package init(_ action: Action, _ id: VersionID) { (self.action, self.id) = (action, id) }
+  package init(_ action: Action, _ id: BlobID) { (self.action, self.id) = (action, id) }
 }
 
 extension ValueRequest {
   /// Creates a request about a blob of `key`.
-  package init(_ action: BlobRequest.Action, blob id: VersionID, of key: Key) {
+  package init(_ action: BlobRequest.Action, blob id: BlobID, of key: Key) {
     switch action {
     case .read, .follow: self.init(.get, key)
     case .verify: self.init(.head, key)

@@ -47,7 +47,7 @@ package struct ByteWriter: Sendable {
     write(value.member.number)
   }
 
-  package mutating func write(_ value: VersionID) {
+  package mutating func write(_ value: BlobID) {
     write(value.member.number)
     write(value.counter)
   }
@@ -100,7 +100,7 @@ package struct ByteReader: Sendable {
   package mutating func bytes(max: Int) throws(Malformed) -> [UInt8] {
     let count = Int(try integer32())
     guard count <= max else { throw Malformed("\(count) bytes where at most \(max) belong") }
-    return Array(all[try take(count)])
+    return Array(all[try consume(count)])
   }
 
   /// Reads a UTF-8 string of at most `max` bytes.
@@ -156,9 +156,9 @@ package struct ByteReader: Sendable {
     return Ballot(counter: counter, member: Member(try integer16()))
   }
 
-  package mutating func upload() throws(Malformed) -> VersionID {
+  package mutating func blobID() throws(Malformed) -> BlobID {
     let member = Member(try integer16())
-    return VersionID(member: member, counter: try integer64())
+    return BlobID(member: member, counter: try integer64())
   }
 
   package mutating func checksum() throws(Malformed) -> ValueChecksum {
@@ -168,11 +168,11 @@ package struct ByteReader: Sendable {
 
   private mutating func integer(byteCount: Int) throws(Malformed) -> UInt64 {
     var number: UInt64 = 0
-    for offset in try take(byteCount) { number = number << 8 | UInt64(all[offset]) }
+    for offset in try consume(byteCount) { number = number << 8 | UInt64(all[offset]) }
     return number
   }
 
-  private mutating func take(_ count: Int) throws(Malformed) -> Range<Int> {
+  private mutating func consume(_ count: Int) throws(Malformed) -> Range<Int> {
     guard rest.count >= count else { throw Malformed("it is cut off") }
     defer { rest = rest.dropFirst(count) }
     return rest.prefix(count)

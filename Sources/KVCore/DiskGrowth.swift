@@ -22,7 +22,7 @@ package struct DiskGrowth: Equatable, Sendable {
   package init() {}
 
   /// Records a sample if the previous one is old enough, and returns whether it did. Times are seconds since 1970.
-  package mutating func take(usedBytes: Int, at seconds: Int) -> Bool {
+  package mutating func addSample(usedBytes: Int, at seconds: Int) -> Bool {
     // Discards samples from the future, in case the clock was set back.
     samples.removeAll { $0.seconds > seconds }
     if let last = samples.last, seconds - last.seconds < Self.intervalSeconds { return false }

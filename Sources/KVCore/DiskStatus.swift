@@ -75,7 +75,7 @@ package struct DiskStatus: Equatable, Sendable {
   }
 
   /// Identifies the drive for the administrator: `/mnt/disk2, /dev/sdc, serial number ZL2A7`.
-  package var whereabouts: String {
+  package var locationText: String {
     [path, device, serialNumber.isEmpty ? "" : "serial number \(serialNumber)"].filter { !$0.isEmpty }.joined(
       separator: ", ")
   }
@@ -84,7 +84,7 @@ package struct DiskStatus: Equatable, Sendable {
 extension NodeStatus {
   /// The host's readable stores, each named by its `MemberName`.
   package var stores: [(name: String, freeBytes: Int, takesValues: Bool)] {
-    guard !disks.isEmpty else { return [(node, freeBytes, takesValues)] }
+    guard !disks.isEmpty else { return [(node, freeBytes, acceptsValues)] }
     return disks.filter(\.state.serves).map { (MemberName.of(node, disk: $0.number), $0.freeBytes, $0.state != .full) }
   }
 
@@ -96,7 +96,7 @@ extension NodeStatus {
       \.joining, \.refused, \.behind,
     ]
     for field in sums { self[keyPath: field] += disk[keyPath: field] }
-    for field in [\NodeStatus.roomBytes, \.fullInDays] {
+    for field in [\NodeStatus.remainingCapacityBytes, \.fullInDays] {
       self[keyPath: field] = [self[keyPath: field], disk[keyPath: field]].compactMap(\.self).min()
     }
     (progress, repair) = (

@@ -4,7 +4,7 @@ import KVHTTP
 /// is recognised by its `User-Agent`. The next release sends the same value, but understands both forms.
 package enum EarlierClient {
   /// Returns whether a request comes from the first release's kvctl.
-  package static func isAsking(_ fields: HTTPFields) -> Bool { fields["User-Agent"] == "kvctl/0.1.0" }
+  package static func isSender(_ fields: HTTPFields) -> Bool { fields["User-Agent"] == "kvctl/0.1.0" }
 
   /// Returns the response fields in the form that this client expects, in which entity tags are bare digits.
   package static func translated(_ fields: HTTPFields) -> HTTPFields {

@@ -18,7 +18,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
     case preconditionFailed = 412
     case tooLarge = 413
     case misdirected = 421
-    case repeatedOtherwise = 422
+    case idempotencyConflict = 422
     case headTooLarge = 431
     case storeFailed = 500
     case notImplemented = 501
@@ -56,7 +56,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   /// The cause of a failed peer request. Known only on the node that sent the request.
   package var peerCause: PeerCause?
   /// Whether a system call failed. Unlike damage, such a failure says nothing about the value and may be transient.
-  package var mayPass = false
+  package var isTransient = false
   /// Whether the cause has already been logged, so that each affected request need not log it again.
   package var isLogged = false
 
@@ -81,7 +81,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   }
 
   /// Whether the cluster is at fault rather than the client.
-  package var isOurs: Bool { kind.rawValue >= 500 || kind == .misdirected }
+  package var isServerError: Bool { kind.rawValue >= 500 || kind == .misdirected }
 
   /// The message without the subject of the failed request. Other nodes send both as one line, so only the caller knows
   /// where the subject ends.

@@ -20,7 +20,7 @@ package enum Geometry {
   package static var chainedBytesMin: Int { isSmall ? 64 << 10 : 1 << 20 }
 
   /// The number of hosts to which a node sends a heartbeat each second, even if they have just reported.
-  package static var greetingsPerRound: Int { isSmall ? 2 : 4 }
+  package static var heartbeatsPerRound: Int { isSmall ? 2 : 4 }
 
   /// The maximum number of old versions that expiry removes in one visit, so that a long history cannot delay all other
   /// expiry.

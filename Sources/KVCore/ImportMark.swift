@@ -29,7 +29,7 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
 
   /// Returns whether both marks have the same source, key and second. Milliseconds are ignored, because a listing may
   /// lack them after a downgrade.
-  package func isLike(_ other: ImportMark) -> Bool {
+  package func matches(_ other: ImportMark) -> Bool {
     place == other.place && fits(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))
   }
 

@@ -83,24 +83,24 @@ package struct FlatJSONObject: Equatable, Sendable {
   /// because parsers disagree about which one applies.
   package init(parsing text: [UInt8]) throws(JSONError) {
     var reader = JSONReader(text)
-    try reader.take(UInt8(ascii: "{"))
-    if reader.takeIfNext(UInt8(ascii: "}")) {
+    try reader.consume(UInt8(ascii: "{"))
+    if reader.consumeIfNext(UInt8(ascii: "}")) {
       try reader.finish()
       return
     }
     repeat {
       let start = reader.offset
-      let name = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
-      let value = try reader.takeValue()
+      let name = try reader.readString()
+      try reader.consume(UInt8(ascii: ":"))
+      let value = try reader.readValue()
       guard members.updateValue(value, forKey: name) == nil else {
         throw JSONError(offset: start, expected: "a name that has not come before")
       }
       guard members.count <= Self.membersMax else {
         throw JSONError(offset: start, expected: "at most \(Self.membersMax) members")
       }
-    } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "}"))
+    } while reader.consumeIfNext(UInt8(ascii: ","))
+    try reader.consume(UInt8(ascii: "}"))
     try reader.finish()
   }
 

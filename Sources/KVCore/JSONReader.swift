@@ -14,12 +14,12 @@ package struct JSONReader {
   }
 
   /// Skips white space and consumes `byte`. Throws if another byte is next.
-  package mutating func take(_ byte: UInt8) throws(JSONError) {
-    guard takeIfNext(byte) else { throw expected("'\(Unicode.Scalar(byte))'") }
+  package mutating func consume(_ byte: UInt8) throws(JSONError) {
+    guard consumeIfNext(byte) else { throw expected("'\(Unicode.Scalar(byte))'") }
   }
 
   /// Skips white space and consumes `byte` if it is next. Returns whether it was.
-  package mutating func takeIfNext(_ byte: UInt8) -> Bool {
+  package mutating func consumeIfNext(_ byte: UInt8) -> Bool {
     skipBlanks()
     guard next == byte else { return false }
     offset += 1
@@ -33,15 +33,15 @@ package struct JSONReader {
   }
 
   /// Skips white space and reads a string or an integer.
-  package mutating func takeValue() throws(JSONError) -> FlatJSONObject.Value {
+  package mutating func readValue() throws(JSONError) -> FlatJSONObject.Value {
     skipBlanks()
-    return next == UInt8(ascii: "\"") ? .string(try takeString()) : .integer(try takeInteger())
+    return next == UInt8(ascii: "\"") ? .string(try readString()) : .integer(try readInteger())
   }
 
   /// Reads a string, or the literal text of a number, which may have a fraction or an exponent.
-  package mutating func takeText() throws(JSONError) -> String {
+  package mutating func readText() throws(JSONError) -> String {
     skipBlanks()
-    if next == UInt8(ascii: "\"") { return try takeString() }
+    if next == UInt8(ascii: "\"") { return try readString() }
     let number = String(decoding: text[offset...].prefix { "0123456789+-.eE".utf8.contains($0) }, as: UTF8.self)
     guard Double(number) != nil else { throw expected("a string or a number") }
     offset += number.utf8.count
@@ -52,49 +52,49 @@ package struct JSONReader {
   /// `depthMax`.
   package mutating func skipValue(depthMax: Int = 8) throws(JSONError) {
     guard depthMax > 0 else { throw expected("values that lie less deep in one another") }
-    if takeIfNext(UInt8(ascii: "{")) {
-      if takeIfNext(UInt8(ascii: "}")) { return }
+    if consumeIfNext(UInt8(ascii: "{")) {
+      if consumeIfNext(UInt8(ascii: "}")) { return }
       repeat {
-        _ = try takeString()
-        try take(UInt8(ascii: ":"))
+        _ = try readString()
+        try consume(UInt8(ascii: ":"))
         try skipValue(depthMax: depthMax - 1)
-      } while takeIfNext(UInt8(ascii: ","))
-      return try take(UInt8(ascii: "}"))
+      } while consumeIfNext(UInt8(ascii: ","))
+      return try consume(UInt8(ascii: "}"))
     }
-    if takeIfNext(UInt8(ascii: "[")) {
-      if takeIfNext(UInt8(ascii: "]")) { return }
-      repeat { try skipValue(depthMax: depthMax - 1) } while takeIfNext(UInt8(ascii: ","))
-      return try take(UInt8(ascii: "]"))
+    if consumeIfNext(UInt8(ascii: "[")) {
+      if consumeIfNext(UInt8(ascii: "]")) { return }
+      repeat { try skipValue(depthMax: depthMax - 1) } while consumeIfNext(UInt8(ascii: ","))
+      return try consume(UInt8(ascii: "]"))
     }
     for word in ["true", "false", "null"] where text[offset...].starts(with: word.utf8) {
       offset += word.utf8.count
       return
     }
-    _ = try takeValue()
+    _ = try readValue()
   }
 
   /// Skips white space and reads a string.
-  package mutating func takeString() throws(JSONError) -> String {
-    try take(UInt8(ascii: "\""))
+  package mutating func readString() throws(JSONError) -> String {
+    try consume(UInt8(ascii: "\""))
     let start = offset
     var bytes: [UInt8] = []
     while let byte = next, byte != UInt8(ascii: "\"") {
       guard byte >= 0x20 else { throw expected("no control character in a string") }
       offset += 1
       if byte == UInt8(ascii: "\\") {
-        bytes += Array(String(Character(try takeEscaped())).utf8)
+        bytes += Array(String(Character(try readEscape())).utf8)
       } else {
         bytes.append(byte)
       }
     }
-    guard takeIfNext(UInt8(ascii: "\"")) else { throw expected("the end of the string") }
+    guard consumeIfNext(UInt8(ascii: "\"")) else { throw expected("the end of the string") }
     guard let string = String(validating: bytes, as: UTF8.self) else {
       throw JSONError(offset: start, expected: "a string in UTF-8")
     }
     return string
   }
 
-  private mutating func takeInteger() throws(JSONError) -> Int {
+  private mutating func readInteger() throws(JSONError) -> Int {
     let start = offset
     if next == UInt8(ascii: "-") { offset += 1 }
     let digitsStart = offset
@@ -111,7 +111,7 @@ package struct JSONReader {
   }
 
   /// Reads the escape sequence after a backslash (RFC 8259 section 7).
-  private mutating func takeEscaped() throws(JSONError) -> Unicode.Scalar {
+  private mutating func readEscape() throws(JSONError) -> Unicode.Scalar {
     guard let byte = next else { throw expected("the end of the string") }
     offset += 1
     switch byte {
@@ -121,7 +121,7 @@ package struct JSONReader {
     case UInt8(ascii: "n"): return "\n"
     case UInt8(ascii: "r"): return "\r"
     case UInt8(ascii: "t"): return "\t"
-    case UInt8(ascii: "u"): return try takeUnicode()
+    case UInt8(ascii: "u"): return try readUnicodeEscape()
     default:
       if let scalar = extraEscapes[byte] { return scalar }
       throw JSONError(offset: offset - 1, expected: "one of \"\\/bfnrtu after a backslash")
@@ -129,23 +129,23 @@ package struct JSONReader {
   }
 
   /// Reads the scalar of one `\uXXXX` escape, or of two that form a surrogate pair.
-  private mutating func takeUnicode() throws(JSONError) -> Unicode.Scalar {
+  private mutating func readUnicodeEscape() throws(JSONError) -> Unicode.Scalar {
     let start = offset
-    let first = try takeHexadecimal()
+    let first = try readHexadecimal()
     if let scalar = Unicode.Scalar(first) { return scalar }
     let lone = JSONError(offset: start, expected: "both halves of a surrogate pair")
     guard first < 0xDC00, next == UInt8(ascii: "\\") else { throw lone }
     offset += 1
     guard next == UInt8(ascii: "u") else { throw lone }
     offset += 1
-    let second = try takeHexadecimal()
+    let second = try readHexadecimal()
     guard (0xDC00...0xDFFF).contains(second) else { throw lone }
     let value = 0x10000 + (UInt32(first) - 0xD800) << 10 + (UInt32(second) - 0xDC00)
     guard let scalar = Unicode.Scalar(value) else { throw lone }
     return scalar
   }
 
-  private mutating func takeHexadecimal() throws(JSONError) -> UInt16 {
+  private mutating func readHexadecimal() throws(JSONError) -> UInt16 {
     var value: UInt16 = 0
     for _ in 0..<4 {
       guard let byte = next, let digit = HTTPByte.hexadecimalValue(byte) else {

@@ -3,7 +3,7 @@
 /// Entries that can no longer be on the page are dropped at once. The others are sorted and truncated whenever there
 /// are twice as many as the page holds. Memory is therefore proportional to the page size, and time is nearly linear in
 /// the number of entries.
-package struct ListGathering: Sendable {
+package struct ListPageBuilder: Sendable {
   private static let slackEntries = 1024
 
   private let limit: Int

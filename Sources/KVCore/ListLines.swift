@@ -43,7 +43,7 @@ extension ListPage {
 
   private static func append(word: String, to text: inout [UInt8]) {
     text.append(HTTPByte.tab)
-    if PercentCoding.isOwnPath(word.utf8.span) {
+    if PercentCoding.needsNoEncoding(word.utf8.span) {
       text += word.utf8
     } else {
       text += PercentCoding.encode(Array(word.utf8))
@@ -125,8 +125,8 @@ extension ListPage {
       let (second, rest) = (words[3].prefix(Self.timeBytes), self[3].dropFirst(Self.timeBytes))
       guard let byteCount = Int(decimalDigits: self[2]), let modifiedAt = HTTPDate(text.span.extracting(second)),
         let millisecond = rest.isEmpty ? 0 : Int(decimalDigits: rest), millisecond < 1000,
-        (1...Key.bytesMax).contains(key.count), checksum != nil || self[4].spells("-"),
-        words.count <= 7 || self[7].spells(undecided) || words.count == 9 && self[7].isEmpty
+        (1...Key.bytesMax).contains(key.count), checksum != nil || self[4].equals("-"),
+        words.count <= 7 || self[7].equals(undecided) || words.count == 9 && self[7].isEmpty
       else { throw malformed }
       var value = ListedValue(
         key: key, byteCount: byteCount, checksum: checksum, modifiedAt: modifiedAt,

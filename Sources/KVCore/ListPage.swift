@@ -53,7 +53,7 @@ extension ListedValue {
 
   /// Gives the entry a version record with `number` if it has none. An old version lacks its record if its file is
   /// unreadable or was copied without extended attributes.
-  package mutating func numberIfUnrecorded(_ number: VersionNumber) {
+  package mutating func numberIfUnrecorded(_ number: VersionID) {
     guard versionRecord == nil else { return }
     versionRecord = VersionRecord(number: number, storedAtMilliseconds: max(modifiedAt.millisecondsSince1970, 0))
   }

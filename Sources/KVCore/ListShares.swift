@@ -26,7 +26,7 @@ extension ListRequest {
 extension ListPage {
   /// Merges this page and the following one into a page of at most `limit` entries.
   package func followed(by other: ListPage, limit: Int) -> ListPage {
-    var gathering = ListGathering(limit: limit)
+    var gathering = ListPageBuilder(limit: limit)
     for entry in entries + other.entries { gathering.insert(entry) }
     if let next = other.next { gathering.end(before: next) }
     var page = gathering.page()

@@ -55,7 +55,7 @@ package struct NodeStatus: Equatable, Sendable {
   package var fullInDays: Int?
   /// How many more bytes of values the whole cluster can store before this disk is full; nil if the disk receives no
   /// values or the node does not report the figure.
-  package var roomBytes: Int?
+  package var remainingCapacityBytes: Int?
   /// How long ago the last complete `kvctl backup` of this host began; nil if there was none.
   package var backupAgeSeconds: Int?
   /// The target of that backup.
@@ -138,7 +138,7 @@ package struct NodeStatus: Equatable, Sendable {
     attention = object.string("attention").map { PrintableText.sanitize($0.utf8) }
     isOnlyNoted = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
-    roomBytes = object.integer("room")
+    remainingCapacityBytes = object.integer("room")
     backupAgeSeconds = object.integer("backup_age")
     backupTarget = object.string("backup_target").map { PrintableText.sanitize($0.utf8) }
     isManaged = object.integer("managed") == 1
@@ -162,7 +162,7 @@ package struct NodeStatus: Equatable, Sendable {
   /// interpreting their text.
   package var problems: [Problem] {
     guard reported.isEmpty else { return reported }
-    let sickness = isHealthy ? nil : Problem(takesValues ? .starting : .unhealthy, health)
+    let sickness = isHealthy ? nil : Problem(acceptsValues ? .starting : .unhealthy, health)
     let notice = attention.map { Problem(.other, $0, severity: isOnlyNoted ? .note : .warning) }
     return completing([sickness, notice].compactMap(\.self))
   }
@@ -229,7 +229,7 @@ package struct NodeStatus: Equatable, Sendable {
     if let attention { object.add("attention", attention) }
     if isOnlyNoted { object.add("noted", 1) }
     if let fullInDays { object.add("full_in_days", fullInDays) }
-    if let roomBytes { object.add("room", roomBytes) }
+    if let remainingCapacityBytes { object.add("room", remainingCapacityBytes) }
     if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
     if let backupTarget { object.add("backup_target", backupTarget) }
     if isManaged { object.add("managed", 1) }
@@ -251,7 +251,7 @@ package struct NodeStatus: Equatable, Sendable {
   package var isHealthy: Bool { health == "ok" }
 
   /// Whether clients can store values on the node. The health is `starting` until the node first checks its disk.
-  package var takesValues: Bool { isHealthy || health == "starting" }
+  package var acceptsValues: Bool { isHealthy || health == "starting" }
 
   private static func string(_ name: String, of object: FlatJSONObject) throws(NodeStatusError) -> String {
     guard let text = object.string(name) else { throw NodeStatusError(reason: "no text under '\(name)'") }

@@ -30,7 +30,7 @@ package struct Preconditions: Equatable, Sendable {
   /// The parsed conditional fields.
   private struct Conditions: Equatable, Sendable {
     var ifMatch: EntityTagList?
-    var ifVersion: VersionID?
+    var ifVersion: BlobID?
     var ifNoneMatch: EntityTagList?
     var ifUnmodifiedSince: HTTPDate?
     var ifModifiedSince: HTTPDate?
@@ -39,7 +39,7 @@ package struct Preconditions: Equatable, Sendable {
     var fields = HTTPFields()
     var ignoresUnreadable = false
 
-    mutating func take<Condition>(
+    mutating func readField<Condition>(
       _ name: String, _ sent: HTTPFields, _ parse: ([String]) throws(HTTPSyntaxError) -> Condition
     ) throws(HTTPSyntaxError) -> Condition? {
       let values = sent.all(name)
@@ -64,21 +64,21 @@ package struct Preconditions: Equatable, Sendable {
   package init(_ fields: HTTPFields, now: HTTPDate, ignoresUnreadable: Bool = false) throws(HTTPSyntaxError) {
     var read = Conditions()
     read.ignoresUnreadable = ignoresUnreadable
-    read.ifMatch = try read.take("If-Match", fields, EntityTagList.parse)
+    read.ifMatch = try read.readField("If-Match", fields, EntityTagList.parse)
     if read.ifMatch != nil {
-      read.ifVersion = try read.take(Self.versionField, fields) { values throws(HTTPSyntaxError) in
-        guard values.count == 1, let version = VersionID(values[0]) else { throw .bad("expected two numbers") }
+      read.ifVersion = try read.readField(Self.versionField, fields) { values throws(HTTPSyntaxError) in
+        guard values.count == 1, let version = BlobID(values[0]) else { throw .bad("expected two numbers") }
         return version
       }
     }
-    read.ifUnmodifiedSince = try read.take("If-Unmodified-Since", fields) { values throws(HTTPSyntaxError) in
+    read.ifUnmodifiedSince = try read.readField("If-Unmodified-Since", fields) { values throws(HTTPSyntaxError) in
       try Self.date(values, now)
     }
-    read.ifNoneMatch = try read.take("If-None-Match", fields, EntityTagList.parse)
-    read.ifModifiedSince = try read.take("If-Modified-Since", fields) { values throws(HTTPSyntaxError) in
+    read.ifNoneMatch = try read.readField("If-None-Match", fields, EntityTagList.parse)
+    read.ifModifiedSince = try read.readField("If-Modified-Since", fields) { values throws(HTTPSyntaxError) in
       try Self.date(values, now)
     }
-    read.ifRange = try read.take("If-Range", fields) { values throws(HTTPSyntaxError) in
+    read.ifRange = try read.readField("If-Range", fields) { values throws(HTTPSyntaxError) in
       do throws(HTTPSyntaxError) { return try Self.validator(values, now) } catch {
         guard ignoresUnreadable else { throw error }
         return .unreadable
@@ -89,16 +89,16 @@ package struct Preconditions: Equatable, Sendable {
 
   /// Creates the condition that the key holds the value with `checksum`, or no value if `checksum` is nil. With
   /// `version`, the same bytes stored by another write do not match.
-  package init(holding checksum: ValueChecksum?, version: VersionID? = nil) {
+  package init(holding checksum: ValueChecksum?, version: BlobID? = nil) {
     guard let tag = checksum?.entityTag else {
       self.init()
-      demandAbsence()
+      requireAbsence()
       return
     }
     self.init(matching: tag, version)
   }
 
-  private init(matching tag: String, _ version: VersionID?) {
+  private init(matching tag: String, _ version: BlobID?) {
     var fields: HTTPFields = ["If-Match": "\"\(tag)\""]
     if let version { fields.append(Self.versionField, version.text) }
     stated = .conditions(Conditions(ifMatch: EntityTagList(strong: tag), ifVersion: version, fields: fields))
@@ -111,7 +111,7 @@ package struct Preconditions: Equatable, Sendable {
   package var isEmpty: Bool { stated == nil }
 
   /// Adds the condition that there is no value.
-  package mutating func demandAbsence() {
+  package mutating func requireAbsence() {
     var conditions = if case .conditions(let stated) = stated { stated } else { Conditions() }
     conditions.ifNoneMatch = .any
     conditions.fields.replace("If-None-Match", by: "*")
@@ -211,9 +211,9 @@ package struct ValueState: Equatable, Sendable {
   /// An additional entity tag that matches the value on reads. The owners' vote on a write does not know this tag.
   package var otherTag: String?
   /// Which write has stored the value, if that is known.
-  package var version: VersionID?
+  package var version: BlobID?
 
-  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: VersionID? = nil) {
+  package init(checksum: ValueChecksum?, modifiedAt: HTTPDate, version: BlobID? = nil) {
     self.checksum = checksum
     self.version = version
     self.modifiedAt = modifiedAt

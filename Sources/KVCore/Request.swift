@@ -54,11 +54,11 @@ package indirect enum Request: Equatable, Sendable {
 
   /// The failure to return if the request is reserved for nodes, regardless of the client's permissions; nil if clients
   /// may send it.
-  package var reservation: Failure? {
+  package var nodeOnlyRefusal: Failure? {
     if let wrapped, wrapped.isOfFollower {
-      return Failure(.badRequest, "\(subject): \(Original.field) is for a plain PUT or DELETE; nothing was done")
+      return Failure(.badRequest, "\(subject): \(SourceMetadata.field) is for a plain PUT or DELETE; nothing was done")
     }
-    if let wrapped { return Request.value(wrapped).reservation }
+    if let wrapped { return Request.value(wrapped).nodeOnlyRefusal }
     if case .value(let request) = self, request.options.isComposed {
       return Failure(.badRequest, "\(subject): only nodes make values of others")
     }
@@ -108,10 +108,10 @@ package indirect enum Request: Equatable, Sendable {
   }
 
   /// Restricts a write to keys that have no value yet.
-  package mutating func demandAbsence() {
+  package mutating func requireAbsence() {
     switch self {
     case .value(var request):
-      request.preconditions.demandAbsence()
+      request.preconditions.requireAbsence()
       self = .value(request)
     case .upload(var request):
       request.onlyCreates = true

@@ -51,7 +51,7 @@ package struct ValueHead: Equatable, Sendable {
   /// The header fields that are stored with the value.
   package let fields: ValueFields
   /// The ID of the upload that stored the value. It is sent only to other nodes.
-  package var upload: VersionID?
+  package var blob: BlobID?
   /// Nil unless the key is versioned.
   package var versionRecord: VersionRecord? {
     get { boxedRecord?.value }
@@ -74,7 +74,7 @@ package struct ValueHead: Equatable, Sendable {
   package var offsets: Range<Int> { range ?? 0..<byteCount }
 
   /// The state against which preconditions are evaluated.
-  package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt, version: upload) }
+  package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt, version: blob) }
 
   /// Caches the header fields common to all responses, for a value that is expected to be read often.
   package mutating func prepare(now: HTTPDate) { if modifiedAt <= now { prepared = description(now: now) } }
@@ -93,7 +93,7 @@ package struct ValueHead: Equatable, Sendable {
   /// another node's clock is ahead (RFC 9110 section 8.8.2.1). Nodes receive the stored time, because the value could
   /// otherwise appear to have expired if this node's clock is behind.
   package func appendVersion(now: HTTPDate, to fields: inout HTTPFields) {
-    let modifiedAt = upload == nil ? min(modifiedAt, now) : modifiedAt
+    let modifiedAt = blob == nil ? min(modifiedAt, now) : modifiedAt
     fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { modifiedAt.write(to: &$0) }
     if consistency == .any {
       fields.append(ReadConsistency.fieldName, consistency.rawValue)

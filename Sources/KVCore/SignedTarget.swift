@@ -15,7 +15,7 @@ extension HTTPTarget {
   private func hasParameter(_ name: String) -> Bool {
     encodedParameters.contains { parameter in
       var value = parameter
-      return value.take(upTo: UInt8(ascii: "="))?.spells(name) ?? false
+      return value.popPrefix(upTo: UInt8(ascii: "="))?.equals(name) ?? false
     }
   }
 }

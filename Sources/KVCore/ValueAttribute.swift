@@ -26,13 +26,13 @@ package struct ValueAttribute: Equatable, Sendable {
   /// The value's XXH3-128 checksum in canonical (big-endian) order: 16 bytes.
   package var checksum: ValueChecksum
   /// The ID of the upload that supplied the bytes.
-  package var upload: VersionID
+  package var blob: BlobID
   /// The ballot at which this disk accepted the value.
   package var ballot: Ballot
   /// Whether the file is a tombstone: an empty file that records the deletion of the key.
   package var isDeletion: Bool
   /// Identifies the write so that a retry is recognised; nil if the client sent no idempotency key.
-  package var request: RequestToken?
+  package var requestToken: RequestToken?
   package var versionRecord: VersionRecord?
 
   private static let recordVersion: UInt8 = 3
@@ -43,17 +43,17 @@ package struct ValueAttribute: Equatable, Sendable {
   private static let requestFlag: UInt8 = 1 << 1
 
   package init(
-    valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, upload: VersionID, ballot: Ballot,
-    isDeletion: Bool = false, request: RequestToken? = nil, versionRecord: VersionRecord? = nil
+    valueBytes: Int, committedAtNanoseconds: Int64, checksum: ValueChecksum, blob: BlobID, ballot: Ballot,
+    isDeletion: Bool = false, requestToken: RequestToken? = nil, versionRecord: VersionRecord? = nil
   ) {
     self.versionRecord = versionRecord
     self.valueBytes = valueBytes
     self.committedAtNanoseconds = committedAtNanoseconds
     self.checksum = checksum
-    self.upload = upload
+    self.blob = blob
     self.ballot = ballot
     self.isDeletion = isDeletion
-    self.request = request
+    self.requestToken = requestToken
   }
 
   /// The attribute's bytes.
@@ -64,10 +64,10 @@ package struct ValueAttribute: Equatable, Sendable {
     writer.write(Int64(valueBytes))
     writer.write(committedAtNanoseconds)
     writer.write(checksum)
-    writer.write(upload)
+    writer.write(blob)
     writer.write(ballot)
-    writer.write((isDeletion ? Self.deletionFlag : 0) | (request == nil ? 0 : Self.requestFlag))
-    if let request { writer.write(request.number) }
+    writer.write((isDeletion ? Self.deletionFlag : 0) | (requestToken == nil ? 0 : Self.requestFlag))
+    if let requestToken { writer.write(requestToken.number) }
     versionRecord?.write(to: &writer)
     return writer.bytes
   }
@@ -89,18 +89,18 @@ package struct ValueAttribute: Equatable, Sendable {
       high: UInt64(bitPattern: BigEndian.integer(bytes[18..<26])),
       low: UInt64(bitPattern: BigEndian.integer(bytes[26..<34])))
     if version != Self.firstVersion {
-      upload = VersionID(member: Self.member(bytes[34..<36]), counter: Self.counter(bytes[36..<44]))
+      blob = BlobID(member: Self.member(bytes[34..<36]), counter: Self.counter(bytes[36..<44]))
       ballot = Ballot(counter: Self.counter(bytes[44..<52]), member: Self.member(bytes[52..<54]))
       guard bytes[54] & ~(Self.deletionFlag | Self.requestFlag) == 0 else { throw .unknownFlags(bytes[54]) }
       isDeletion = bytes[54] & Self.deletionFlag != 0
       guard !isDeletion || valueBytes == 0 else { throw .deletionOfBytes(valueBytes) }
-      request = fixedCount > Self.byteCount ? RequestToken(number: Self.counter(bytes[55..<63])) : nil
+      requestToken = fixedCount > Self.byteCount ? RequestToken(number: Self.counter(bytes[55..<63])) : nil
     } else {
       // The first format has no upload ID or ballot, so both are derived from the commit time. The result is the same
       // on each disk, and higher than that of any earlier value.
-      (upload, ballot) = Self.versions(committedAtNanoseconds: committedAtNanoseconds)
+      (blob, ballot) = Self.implicitBlobAndBallot(committedAtNanoseconds: committedAtNanoseconds)
       isDeletion = false
-      request = nil
+      requestToken = nil
     }
   }
 
@@ -111,10 +111,10 @@ package struct ValueAttribute: Equatable, Sendable {
   }
 
   /// Returns the upload ID and ballot for a value that has none recorded. Both use member 0 and the commit time.
-  package static func versions(committedAtNanoseconds: Int64) -> (VersionID, Ballot) {
+  package static func implicitBlobAndBallot(committedAtNanoseconds: Int64) -> (BlobID, Ballot) {
     let nanoseconds = UInt64(max(committedAtNanoseconds, 0))
     return (
-      VersionID(member: Member(0), counter: nanoseconds),
+      BlobID(member: Member(0), counter: nanoseconds),
       Ballot(counter: max(nanoseconds / 1000, 1), member: Member(0))
     )
   }

@@ -41,7 +41,7 @@ package struct ValueFields: Equatable, Sendable {
   /// Selects the fields of a request that are stored. Throws if they would not fit together with digests of the given
   /// algorithms.
   package init(_ fields: HTTPFields, digests: [StatedDigest.Algorithm] = []) throws(HTTPSyntaxError) {
-    take(fields, Self.isKept)
+    copyFields(fields, Self.isKept)
     try with(digests).checkSize()
   }
 
@@ -58,11 +58,11 @@ package struct ValueFields: Equatable, Sendable {
   /// Selects the fields of a value that is already stored, including its digests, from a response head or the
   /// attribute.
   package init(ofStored fields: HTTPFields) throws(HTTPSyntaxError) {
-    take(fields) { Self.isKept($0) || Self.isEqual(Self.digestName, $0) }
+    copyFields(fields) { Self.isKept($0) || Self.isEqual(Self.digestName, $0) }
     if !isEmpty { try checkSize() }
   }
 
-  private mutating func take(_ fields: HTTPFields, _ isKept: (Span<UInt8>) -> Bool) {
+  private mutating func copyFields(_ fields: HTTPFields, _ isKept: (Span<UInt8>) -> Bool) {
     if let text = fields["Content-Type"], !text.isEmpty, text != Self.standardContentType { contentType = text }
     // This runs for every field of every peer response, so it compares bytes without creating strings.
     others = fields.selected { name, value in isKept(name) && !Self.isStandard(name, value) }

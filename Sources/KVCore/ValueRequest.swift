@@ -65,7 +65,7 @@ package struct RequestOptions: Equatable, Sendable {
   package var storedAtNanoseconds: Int64?
   /// The free space that the owners must have, if that exceeds the value's length or the length is unknown. The space
   /// is not reserved.
-  package var roomBytes: Int?
+  package var requiredFreeBytes: Int?
   /// Whether the node reads for its own purposes. Such a read bypasses the cache, and its response identifies the
   /// value's version.
   package var isInternal = false
@@ -151,7 +151,7 @@ package struct LayoutMark: Equatable, Sendable {
 }
 
 /// Checks a value's size as it comes, against what the client stated and what the node allows.
-package struct ValueSize {
+package struct ValueSizeCheck {
   private let key: Key
   private let stated: Int?
   private let bytesMax: Int

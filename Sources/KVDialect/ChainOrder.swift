@@ -3,11 +3,11 @@ import KVHTTP
 
 /// A command line at the start of a chained body, with which the sender of a blob directs an owner to the source of the
 /// bytes.
-package enum ChainOrder: Equatable, Sendable {
+package enum ChainCommand: Equatable, Sendable {
   /// Fetch the bytes from the first of these members that has them. The last member is the sender.
   case follow([String])
   /// The rest of this body has the bytes from the given offset on. Fetch any missing earlier bytes from the sender.
-  case take(from: Int)
+  case receive(from: Int)
   /// The blob has the given length, and this body contains none of its bytes.
   case end(at: Int)
 
@@ -19,7 +19,7 @@ package enum ChainOrder: Equatable, Sendable {
     let arguments = Array(words.dropFirst())
     switch (words.first, arguments.count == 1 ? Int(decimalDigits: arguments[0]) : nil) {
     case ("follow"?, _) where !arguments.isEmpty && arguments.allSatisfy(MemberName.isValid): self = .follow(arguments)
-    case ("take"?, let offset?): self = .take(from: offset)
+    case ("take"?, let offset?): self = .receive(from: offset)
     case ("end"?, let byteCount?): self = .end(at: byteCount)
     default: return nil
     }
@@ -28,7 +28,7 @@ package enum ChainOrder: Equatable, Sendable {
   package var line: [UInt8] {
     switch self {
     case .follow(let names): Array("follow \(names.joined(separator: " "))".utf8)
-    case .take(let offset): Array("take \(offset)".utf8)
+    case .receive(let offset): Array("take \(offset)".utf8)
     case .end(let byteCount): Array("end \(byteCount)".utf8)
     }
   }

@@ -9,7 +9,7 @@ package final class CrossOrigin: Sendable {
   private static let maxAgeSeconds = 600
   private static let sandbox = (name: "Content-Security-Policy", value: "sandbox")
   /// The header fields that isolate all other responses from the node's web page.
-  private static let apart: HTTPFields = [sandbox.name: sandbox.value, "X-Content-Type-Options": "nosniff"]
+  private static let isolationFields: HTTPFields = [sandbox.name: sandbox.value, "X-Content-Type-Options": "nosniff"]
   /// The response headers that scripts may read. `*` covers a value's own fields, which may have any name. Browsers
   /// honour it only for requests without cookies, and older browsers need the explicit names.
   private static let exposed =
@@ -43,7 +43,7 @@ package final class CrossOrigin: Sendable {
     var fields = fieldsByRules(head, isS3: isS3) ?? fieldsForScripts(head, isS3: isS3)
     guard servesPage, !isS3 || domain.flatMap(head.bucketInHost) == nil else { return fields }
     if NodeRequest.isForPage(head) { fields.append("Vary", "Accept") }
-    if NodeRequest(page: head) == nil { fields.append(contentsOf: Self.apart) }
+    if NodeRequest(page: head) == nil { fields.append(contentsOf: Self.isolationFields) }
     return fields
   }
 
@@ -160,7 +160,7 @@ package final class CrossOrigin: Sendable {
   /// Returns a failure if `host` is not one of this node's names, even if the settings do not enable that check.
   package func refusalOfHost(_ host: String) -> Failure? {
     let name = Self.name(of: host)
-    if Self.isNobodys(host) { return nil }
+    if Self.isAddressOrLocalhost(host) { return nil }
     let isOfDomain = domain.map { name == $0 || name.hasSuffix(".\($0)") } ?? false
     guard !settings.allowedHosts.contains(name), !isOfNode(name), !isOfDomain else { return nil }
     let quoted = HTTPSyntaxError.quote(Array(host.utf8).span)
@@ -185,7 +185,7 @@ package final class CrossOrigin: Sendable {
   }
 
   /// Returns whether the host is an IP address or localhost, which no other site can use as its name.
-  package static func isNobodys(_ host: String) -> Bool {
+  package static func isAddressOrLocalhost(_ host: String) -> Bool {
     let name = name(of: host)
     return IPAddress(name[...]) != nil || name == "localhost"
   }

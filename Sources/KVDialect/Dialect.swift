@@ -38,7 +38,7 @@ extension ListRequest {
       throw Failure(.badRequest, "LIST: no key is longer than \(Key.bytesMax) bytes")
     }
     relayed = try PeerProtocol.mark(head.fields)
-    if format == .json, EarlierClient.isAsking(head.fields) { format = .keysAlone }
+    if format == .json, EarlierClient.isSender(head.fields) { format = .keysAlone }
   }
 
   private mutating func read(_ parameter: HTTPQuery.Parameter) throws(Failure) {
@@ -65,9 +65,9 @@ extension ListRequest {
       }
       self.format = format
     case "partial":
-      isPartial = try Self.truth(parameter.name, text)
+      isPartial = try Self.parseBoolean(parameter.name, text)
     case "stranded":
-      isStranded = try Self.truth(parameter.name, text)
+      isStranded = try Self.parseBoolean(parameter.name, text)
     case "scope":
       guard ["cluster", "node"].contains(text) else {
         throw Failure(.badRequest, "scope= is neither cluster nor node")
@@ -79,7 +79,7 @@ extension ListRequest {
     }
   }
 
-  private static func truth(_ name: String, _ text: String) throws(Failure) -> Bool {
+  private static func parseBoolean(_ name: String, _ text: String) throws(Failure) -> Bool {
     guard ["yes", "no"].contains(text) else { throw Failure(.badRequest, "\(name)= is neither yes nor no") }
     return text == "yes"
   }
@@ -213,7 +213,7 @@ package enum StatusRequest {
     head(PeerProtocol.fields(to: peer, mark: mark), "history")
   }
 
-  private static func head(_ fields: HTTPFields, _ question: String = "status") -> HTTPRequestHead {
-    HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array(question.utf8)), fields: fields)
+  private static func head(_ fields: HTTPFields, _ request: String = "status") -> HTTPRequestHead {
+    HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array(request.utf8)), fields: fields)
   }
 }

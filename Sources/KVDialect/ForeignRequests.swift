@@ -6,7 +6,7 @@ extension HTTPTarget {
   var hasKnownParameter: Bool {
     encodedParameters.contains { parameter in
       let name = String(decoding: parameter.prefix { $0 != UInt8(ascii: "=") }, as: UTF8.self)
-      return Self.questions.contains(name) || name == ReadPass.parameter || name.contains("%")
+      return Self.reservedParameters.contains(name) || name == ReadPass.parameter || name.contains("%")
         || VersionRequest.isAsked(by: parameter)
     }
   }
@@ -53,12 +53,12 @@ extension HTTPFields {
     if all("Upload-Offset").contains(where: { $0 != "0" }) {
       return "a value cannot be continued at an Upload-Offset; nothing was done"
     }
-    return foreignPiece ?? uncheckedTrailer
+    return unsupportedProtocolReason ?? uncheckedTrailer
   }
 
   /// The reason to reject a request of an unsupported upload protocol, whose body would otherwise be stored although it
   /// is partial or unverified; nil if there is none.
-  var foreignPiece: String? {
+  var unsupportedProtocolReason: String? {
     guard contains(prefix: "upload-") else { return nil }
     var reason: String?
     // URLSession of iOS 17 adds ?0 to ordinary uploads.

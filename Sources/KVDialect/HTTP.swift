@@ -11,7 +11,7 @@ package enum HTTPDialect {
 
   /// Returns whether the client accepts interim responses other than 100. HTTP/1.0 has none (RFC 9110 section 15.2). A
   /// proxy that would mistake them for the final response, as nginx does, sends `Kvnode-Interim: no`.
-  package static func takesInterimAnswers(_ head: HTTPRequestHead) -> Bool {
+  package static func acceptsInterimResponses(_ head: HTTPRequestHead) -> Bool {
     head.version == .http11 && head.fields["Kvnode-Interim"] != "no"
   }
 
@@ -23,7 +23,7 @@ package enum HTTPDialect {
   package static func request(
     _ head: HTTPRequestHead, now: HTTPDate, servesPage: Bool = false
   ) throws(Failure) -> Request {
-    try checkNothingElseIsMeant(head.fields)
+    try rejectForeignFields(head.fields)
     if let upload = try ResumableRequest(head, now: now) { return .upload(upload) }
     if servesPage, let page = NodeRequest(page: head) {
       return try checkingBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
@@ -72,7 +72,7 @@ package enum HTTPDialect {
     request.consistency = try PeerProtocol.consistency(head.fields, of: request)
     do throws(HTTPSyntaxError) {
       request.preconditions = try Preconditions(head.fields, now: now, ignoresUnreadable: operation.isRead)
-      if operation == .put { try readWhatIsStored(head.fields, &request) }
+      if operation == .put { try readStorageOptions(head.fields, &request) }
       if !operation.isRead { try readVersionTerms(head.fields, &request) }
     } catch {
       throw Failure(.badRequest, "\(request.subject): \(error.reason)")
@@ -105,7 +105,7 @@ package enum HTTPDialect {
     if let original = terms.original { request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000 }
   }
 
-  static func readWhatIsStored(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
+  static func readStorageOptions(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
     // A partial body must not be stored as the whole value (RFC 9110 section 14.5).
     guard !fields.contains("Content-Range") else {
       throw .bad("a part of a value (Content-Range) cannot be stored, only a whole one")
@@ -116,13 +116,13 @@ package enum HTTPDialect {
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
     options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
-    options.roomBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)
+    options.requiredFreeBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)
     request.options = options
   }
 
   /// Rejects header fields that clients of other stores send and that would be misinterpreted here: the request would
   /// affect the whole value, or the body's framing would be stored as data.
-  private static func checkNothingElseIsMeant(_ fields: HTTPFields) throws(Failure) {
+  private static func rejectForeignFields(_ fields: HTTPFields) throws(Failure) {
     if let reason = fields.uncheckedTrailer { throw Failure(.notImplemented, reason) }
     if fields.contains(prefix: "x-amz-") {
       for name in ["x-amz-copy-source", "x-amz-decoded-content-length"] where fields.contains(name) {
@@ -141,7 +141,7 @@ package enum HTTPDialect {
   /// programs, such as `utm_source=`. A PUT or DELETE with any is refused: it may ask for something that kvnode does not do.
   private static func check(_ query: HTTPQuery, _ request: ValueRequest) throws(Failure) {
     let isRead = request.operation.isRead
-    let other = query.parameters.first { !isRead || $0.value.isEmpty && HTTPTarget.questions.contains($0.name) }
+    let other = query.parameters.first { !isRead || $0.value.isEmpty && HTTPTarget.reservedParameters.contains($0.name) }
     guard let other else { return }
     let name = HTTPSyntaxError.quote(Array(other.name.utf8).span)
     throw Failure(

@@ -87,7 +87,7 @@ extension HTTPDialect {
     var fields = HTTPFields()
     fields.append("Content-Length", "\(value.offsets.count)")
     fields.append(contentsOf: value.description(now: now))
-    if let upload = value.upload { fields.append(PeerProtocol.uploadField, upload.text) }
+    if let upload = value.blob { fields.append(PeerProtocol.uploadField, upload.text) }
     guard let range = value.range else { return HTTPResponseHead(status: 200, fields: fields) }
     fields.append("Content-Range", ContentRange.format(range, of: value.byteCount))
     return HTTPResponseHead(status: 206, fields: fields)
@@ -95,7 +95,7 @@ extension HTTPDialect {
 
   private static func head(of failure: Failure) -> HTTPResponseHead {
     var fields: HTTPFields = ["Cache-Control": "no-store"]
-    if failure.kind == .unavailable || failure.mayPass { fields.append("Retry-After", "1") }
+    if failure.kind == .unavailable || failure.isTransient { fields.append("Retry-After", "1") }
     if let code = failure.codeHeaderValue { fields.append(PeerProtocol.errorCodeField, code) }
     if let outcome = failure.outcome { fields.append(PeerProtocol.outcomeField, outcome.rawValue) }
     if let algorithm = failure.wrongDigest { fields.append(PeerProtocol.wrongDigestField, algorithm.rawValue) }

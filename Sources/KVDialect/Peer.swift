@@ -101,12 +101,12 @@ package enum PeerProtocol {
       fields.append("Transfer-Encoding", "chunked")
       if let valueBytes = request.valueBytes { fields.append(valueBytesField, "\(valueBytes)") }
     }
-    appendWhatIsStored(request.options, to: &fields)
-    if let roomBytes = request.options.roomBytes { fields.append(roomField, "\(roomBytes)") }
+    appendStorageOptions(request.options, to: &fields)
+    if let roomBytes = request.options.requiredFreeBytes { fields.append(roomField, "\(roomBytes)") }
     fields.append("Expect", "100-continue")
   }
 
-  static func appendWhatIsStored(_ options: RequestOptions, to fields: inout HTTPFields) {
+  static func appendStorageOptions(_ options: RequestOptions, to fields: inout HTTPFields) {
     if let contentType = options.fields.contentType { fields.append("Content-Type", contentType) }
     options.fields.appendOthers(to: &fields)
     StatedDigest.append(options.digests, to: &fields)

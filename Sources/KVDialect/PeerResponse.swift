@@ -55,7 +55,7 @@ extension PeerProtocol {
       throw .bad("a value without Last-Modified")
     }
     let kept = try ValueFields(ofStored: fields)
-    let upload = fields[uploadField].flatMap(VersionID.init)
+    let upload = fields[uploadField].flatMap(BlobID.init)
     let consistency =
       fields[ReadConsistency.fieldName] == ReadConsistency.any.rawValue ? ReadConsistency.any : .majority
     let contentLength = try fields.contentLength()
@@ -63,7 +63,7 @@ extension PeerProtocol {
       guard let byteCount = head.status == 304 ? 0 : contentLength else { throw .bad("a value without Content-Length") }
       var value = ValueHead(
         byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
-      (value.upload, value.consistency, value.versionRecord) = (upload, consistency, VersionRecord(fields))
+      (value.blob, value.consistency, value.versionRecord) = (upload, consistency, VersionRecord(fields))
       return value
     }
     guard let (range, byteCount) = fields["Content-Range"].flatMap(ContentRange.parse), range.count == contentLength
@@ -72,7 +72,7 @@ extension PeerProtocol {
     }
     var value = ValueHead(
       byteCount: byteCount, checksum: checksum(fields), modifiedAt: modifiedAt, fields: kept)
-    (value.range, value.upload, value.consistency) = (range, upload, consistency)
+    (value.range, value.blob, value.consistency) = (range, upload, consistency)
     value.versionRecord = VersionRecord(fields)
     return value
   }
@@ -108,6 +108,6 @@ extension Failure {
     self.init(
       kind, message, code: code, outcome: fields[PeerProtocol.outcomeField].flatMap(WriteOutcome.init),
       wrongDigest: fields[PeerProtocol.wrongDigestField].flatMap(StatedDigest.Algorithm.init))
-    mayPass = kind == .storeFailed && fields["Retry-After"] != nil
+    isTransient = kind == .storeFailed && fields["Retry-After"] != nil
   }
 }

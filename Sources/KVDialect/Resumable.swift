@@ -28,7 +28,7 @@ extension ResumableRequest {
 
   /// Rejects uploads in other protocols, because one piece would otherwise be stored as the whole value.
   private static func checkProtocol(_ head: HTTPRequestHead) throws(Failure) {
-    if let reason = head.fields.foreignPiece { throw Failure(.badRequest, reason) }
+    if let reason = head.fields.unsupportedProtocolReason { throw Failure(.badRequest, reason) }
     if head.method == "PUT", !head.fields.contains(Field.complete), head.fields.describePiece {
       throw Failure(.badRequest, "a piece of a value needs a resumable upload (\(Field.complete)); nothing was done")
     }
@@ -55,7 +55,7 @@ extension ResumableRequest {
 
   private static func action(_ head: HTTPRequestHead, _ handle: UploadHandle, _ key: Key) throws(Failure) -> Action {
     switch head.method {
-    case "HEAD", "GET": return .tellOffset(handle)
+    case "HEAD", "GET": return .getOffset(handle)
     case "DELETE": return .cancel(handle)
     case "PATCH":
       guard let offset = try number(Field.offset, head.fields, key) else {
@@ -80,11 +80,11 @@ extension ResumableRequest {
   }
 
   private mutating func readContent(_ head: HTTPRequestHead) throws(Failure) {
-    guard let isLast = try truth(Field.complete, head.fields) ?? (isEarlyVersion ? false : nil) else {
+    guard let isLast = try parseBoolean(Field.complete, head.fields) ?? (isEarlyVersion ? false : nil) else {
       throw refusal("\(Field.complete) is missing")
     }
     (self.isLast, contentBytes) = (isLast, Self.contentBytes(head))
-    isWholePart = try truth(Field.wholePart, head.fields) ?? false
+    isWholePart = try parseBoolean(Field.wholePart, head.fields) ?? false
     valueBytes = try Self.number(Field.length, head.fields, key)
     var offset = 0
     var unchecked = isLast ? [] : ["Content-Digest", "Content-MD5"]
@@ -115,7 +115,7 @@ extension ResumableRequest {
   }
 
   /// Parses a structured-field Boolean (RFC 9651), ignoring its parameters. Returns nil if the field is absent.
-  private func truth(_ name: String, _ fields: HTTPFields) throws(Failure) -> Bool? {
+  private func parseBoolean(_ name: String, _ fields: HTTPFields) throws(Failure) -> Bool? {
     switch fields.all(name).map({ String($0.prefix { $0 != ";" }) }) {
     case []: return nil
     case ["?0"]: return false
@@ -141,7 +141,7 @@ extension ValueRequest {
   /// The request's metadata, digests and preconditions, as header lines.
   package var terms: [UInt8] {
     var fields: HTTPFields = [:]
-    PeerProtocol.appendWhatIsStored(options, to: &fields)
+    PeerProtocol.appendStorageOptions(options, to: &fields)
     preconditions.append(to: &fields)
     return fields.lines
   }
@@ -152,7 +152,7 @@ extension ValueRequest {
     do throws(HTTPSyntaxError) {
       let fields = try HTTPFields.parse(section: terms)
       preconditions = try Preconditions(fields, now: now)
-      try HTTPDialect.readWhatIsStored(fields, &self)
+      try HTTPDialect.readStorageOptions(fields, &self)
     } catch {
       throw Failure(error)
     }

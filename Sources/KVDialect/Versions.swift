@@ -7,7 +7,7 @@ extension VersionRequest {
   /// links often have `version=3` for other programs.
   static func isAsked(by parameter: ArraySlice<UInt8>) -> Bool {
     let name = "version=".utf8
-    return parameter.spells("versions") || parameter.spells("versions=yes")
+    return parameter.equals("versions") || parameter.equals("versions=yes")
       || parameter.starts(with: name) && VersionName(parameter.dropFirst(name.count)) != nil
   }
 
@@ -15,7 +15,7 @@ extension VersionRequest {
   init?(_ head: HTTPRequestHead, _ query: HTTPQuery, now: HTTPDate) throws(Failure) {
     let parameters = query.parameters
     if head.method == "GET",
-      parameters.contains(where: { $0.name == "versions" && ($0.value.isEmpty || $0.value[...].spells("yes")) })
+      parameters.contains(where: { $0.name == "versions" && ($0.value.isEmpty || $0.value[...].equals("yes")) })
     {
       self = .list(try VersionListRequest(head, query))
       return
@@ -76,7 +76,7 @@ extension VersionListRequest {
       case "versions": break
       case "list": isOfOneKey = false
       case "start":
-        guard let place = VersionPlace(token: parameter.value) else { throw Self.bad("start= is not a page's next") }
+        guard let place = VersionCursor(token: parameter.value) else { throw Self.bad("start= is not a page's next") }
         from = place
       case "limit":
         guard let count = Int(decimalDigits: parameter.value), (1...Self.entriesMax).contains(count) else {

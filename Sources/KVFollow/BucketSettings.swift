@@ -13,7 +13,7 @@ package struct BucketSettings: Sendable {
     /// Whether versions would be lost without this setting.
     package var isAboutVersions: Bool { self == .versioning || self == .locks }
 
-    package var words: String {
+    package var displayName: String {
       switch self {
       case .versioning, .lifecycle, .policy: rawValue
       case .locks: "Object Lock"
@@ -38,19 +38,19 @@ package struct BucketSettings: Sendable {
   /// The settings that cannot be copied to kvnode, each with the reason.
   package private(set) var losses: [String] = []
   /// Whether the bucket's policy lets clients without an access key change values.
-  package private(set) var letsAllWrite = false
+  package private(set) var allowsPublicWrites = false
   private let bucket: S3BucketRules
 
   package init(of bucket: String) { self.bucket = S3BucketRules(of: bucket) }
 
   /// Adds a setting from the body of the response to its GET. Kinds must be added in their declared order. `root` is
   /// nil if the body is not XML.
-  package mutating func add(_ kind: Kind, _ text: [UInt8], _ root: XMLElement?) throws(UnreadableAnswer) {
+  package mutating func add(_ kind: Kind, _ text: [UInt8], _ root: XMLElement?) throws(UnreadableResponse) {
     do throws(S3Error) {
       guard let root else {
         guard kind == .policy else { throw S3Error(.malformedXML, "it is not XML") }
         let rules = try S3BucketPolicy(text, for: bucket).rules
-        letsAllWrite = rules.contains { $0.publicAccess?.permissions.isSubset(of: [.read, .list]) == false }
+        allowsPublicWrites = rules.contains { $0.publicAccess?.permissions.isSubset(of: [.read, .list]) == false }
         return set(kind, text, rules)
       }
       switch kind {
@@ -63,8 +63,8 @@ package struct BucketSettings: Sendable {
       case .policy: break
       }
     } catch {
-      guard !kind.isAboutVersions else { throw UnreadableAnswer(Self.shown(error.message)) }
-      lose("its \(kind.words): \(error.message)")
+      guard !kind.isAboutVersions else { throw UnreadableResponse(Self.shown(error.message)) }
+      lose("its \(kind.displayName): \(error.message)")
     }
   }
 
@@ -72,7 +72,7 @@ package struct BucketSettings: Sendable {
   package mutating func noteOther(_ name: String, _ root: XMLElement) {
     switch name {
     case "acl":
-      let grantees = root["AccessControlList"]?.all("Grant").compactMap { $0["Grantee"]?["URI"]?.word } ?? []
+      let grantees = root["AccessControlList"]?.all("Grant").compactMap { $0["Grantee"]?["URI"]?.trimmedText } ?? []
       if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) {
         lose("its public ACL (kvctl rule set PREFIX --public)")
       }
@@ -98,7 +98,7 @@ package struct BucketSettings: Sendable {
 
   private mutating func addVersioning(_ root: XMLElement) throws(S3Error) {
     var plain = root
-    plain.children = root.all("Status").filter { !$0.word.isEmpty }
+    plain.children = root.all("Status").filter { !$0.trimmedText.isEmpty }
     if root["ExcludedPrefixes"] != nil { lose("the prefixes that its versioning excludes: here they get versions too") }
     versioning = try S3VersioningChange(versioning: plain).applied(to: nil)
     guard let versioning else { return }
@@ -106,7 +106,7 @@ package struct BucketSettings: Sendable {
   }
 
   private mutating func addLocks(_ root: XMLElement) throws(S3Error) {
-    guard root["ObjectLockEnabled"]?.word == "Enabled" else { return }
+    guard root["ObjectLockEnabled"]?.trimmedText == "Enabled" else { return }
     versioning = try S3VersioningChange(locks: root).applied(to: versioning)
     let standard = versioning?.defaultRetention.map { ", by default \($0.mode) for \(Counted($0.days, "day"))" }
     set(.locks, XMLWriter.document(root), effects: ["enabled\(standard ?? "")"])

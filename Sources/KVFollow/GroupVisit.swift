@@ -4,8 +4,8 @@ import KVS3
 
 /// Access to a source and a target that are both kvnode clusters, which can report digests and listings by slot.
 package protocol SlotSites: Sites {
-  func sourceSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
-  func targetSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsAnswer
+  func sourceSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsResponse
+  func targetSlots(_ request: SlotsRequest) async throws(Failure) -> SlotsResponse
 }
 
 /// Finds and updates the keys of one group that differ between two clusters. Only the slots whose digests are not
@@ -13,12 +13,12 @@ package protocol SlotSites: Sites {
 package struct GroupVisit<Stores: SlotSites> {
   /// Brings a key up to date, and returns whether that has succeeded. If the histories are nil, the function must list
   /// the key itself.
-  package typealias Work = (_ key: [UInt8], Histories?) async throws(Stores.Failure) -> Bool
+  package typealias Work = (_ key: [UInt8], KeyVersions?) async throws(Stores.Failure) -> Bool
 
   /// The result of comparing one key in the two listings of its slot.
   private struct Finding {
     let key: [UInt8]
-    let histories: Histories?
+    let histories: KeyVersions?
     let changes: Bool
     let amends: Bool
     let dueMilliseconds: Int64?
@@ -77,7 +77,7 @@ package struct GroupVisit<Stores: SlotSites> {
     }
   }
 
-  private func note(_ place: Int, _ found: [Finding], _ source: SlotsAnswer, _ target: SlotsAnswer) {
+  private func note(_ place: Int, _ found: [Finding], _ source: SlotsResponse, _ target: SlotsResponse) {
     guard let pair = DigestPair(source: source.slotDigests[place], target: target.slotDigests[place]) else { return }
     notes.note(
       Slot(group: group, place: place), pair,
@@ -97,7 +97,7 @@ package struct GroupVisit<Stores: SlotSites> {
         let due = sites.nowMilliseconds + KeyUpkeep.laterMilliseconds
         return Finding(key: key, histories: nil, changes: false, amends: false, dueMilliseconds: due)
       }
-      let histories = Histories(key: key, source: shown(wanted), target: present.map(TargetVersion.init))
+      let histories = KeyVersions(key: key, source: shown(wanted), target: present.map(TargetVersion.init))
       let upkeep = sites.upkeep(histories)
       return Finding(
         key: key, histories: histories, changes: !sites.plan(histories).isDone || upkeep?.removals.isEmpty == false,

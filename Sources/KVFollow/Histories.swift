@@ -10,7 +10,7 @@ package struct Fingerprint: Hashable, Sendable {
   package let entityTag: String?
 
   package init(storedAtMilliseconds: Int64, byteCount: Int = 0, entityTag: String? = nil) {
-    self.storedAtMilliseconds = Original(storedAtMilliseconds: storedAtMilliseconds).storedAtMilliseconds
+    self.storedAtMilliseconds = SourceMetadata(storedAtMilliseconds: storedAtMilliseconds).storedAtMilliseconds
     (self.byteCount, self.entityTag) = (entityTag == nil ? 0 : byteCount, entityTag)
   }
 
@@ -48,8 +48,8 @@ package struct SourceVersion: KeyedVersion, Equatable {
     self.init(key: key, id: nil, Fingerprint(storedAtMilliseconds: time), isCurrent: true)
   }
 
-  package var original: Original {
-    Original(storedAtMilliseconds: fingerprint.storedAtMilliseconds, isNull: id == VersionName.null.description)
+  package var original: SourceMetadata {
+    SourceMetadata(storedAtMilliseconds: fingerprint.storedAtMilliseconds, isNull: id == VersionName.null.description)
   }
 }
 
@@ -77,7 +77,7 @@ package struct TargetVersion: KeyedVersion, Equatable {
 }
 
 /// The versions of one key in both stores, newest first.
-package struct Histories: Sendable {
+package struct KeyVersions: Sendable {
   /// The maximum number of versions of a key, since they are held in memory. One more is read, to detect that a key has
   /// too many.
   package static let versionsMax = 100_000
@@ -105,7 +105,7 @@ package struct Histories: Sendable {
 }
 
 /// Reads a paginated listing one key at a time. An instance must be used by only one task.
-package final class HistoryReader<Version: KeyedVersion, Failure: Error> {
+package final class VersionListReader<Version: KeyedVersion, Failure: Error> {
   /// Fetches the next page; returns nil after the last.
   private let nextPage: () async throws(Failure) -> [Version]?
   private var page: ArraySlice<Version>? = []
@@ -119,23 +119,23 @@ package final class HistoryReader<Version: KeyedVersion, Failure: Error> {
   }
 
   /// Consumes and returns the versions of `key`; returns none unless it is the next key.
-  package func take(_ key: [UInt8]) async throws(Failure) -> [Version] {
+  package func readVersions(_ key: [UInt8]) async throws(Failure) -> [Version] {
     var versions: [Version] = []
     while try await nextKey() == key, let version = page?.popFirst() {
-      if versions.count <= Histories.versionsMax { versions.append(version) }
+      if versions.count <= KeyVersions.versionsMax { versions.append(version) }
     }
     return versions
   }
 }
 
-extension Histories {
+extension KeyVersions {
   /// Returns the versions of the next key in either listing; nil after the last key. A key that a store lists out of
   /// order is returned twice, each time with the versions of one store.
   package static func next<Failure>(
-    of source: HistoryReader<SourceVersion, Failure>, and target: HistoryReader<TargetVersion, Failure>
-  ) async throws(Failure) -> Histories? {
+    of source: VersionListReader<SourceVersion, Failure>, and target: VersionListReader<TargetVersion, Failure>
+  ) async throws(Failure) -> KeyVersions? {
     let keys = [try await target.nextKey(), try await source.nextKey()].compactMap(\.self)
     guard let key = keys.min(by: { $0.lexicographicallyPrecedes($1) }) else { return nil }
-    return Histories(key: key, source: try await source.take(key), target: try await target.take(key))
+    return KeyVersions(key: key, source: try await source.readVersions(key), target: try await target.readVersions(key))
   }
 }

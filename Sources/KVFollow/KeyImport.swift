@@ -48,14 +48,14 @@ extension Sites {
     ImportMark(source: sourceName, key: key, storedAtMilliseconds: fingerprint.storedAtMilliseconds)
   }
 
-  package func plan(_ histories: Histories) -> KeyPlan {
+  package func plan(_ histories: KeyVersions) -> KeyPlan {
     KeyPlan(
       histories, expiredBeforeMilliseconds: expiredBeforeMilliseconds(histories.key),
       isSecondSite: policy(for: histories.key) != nil)
   }
 
   /// Returns the removals and amendments that a second site needs for the key; nil for an import.
-  package func upkeep(_ histories: Histories) -> KeyUpkeep? {
+  package func upkeep(_ histories: KeyVersions) -> KeyUpkeep? {
     policy(for: histories.key).map { KeyUpkeep(histories, $0) { missingSince($0, of: histories.key) } }
   }
 
@@ -66,7 +66,7 @@ extension Sites {
     var terms = VersionTerms()
     (terms.original, terms.lock) = (version.original, lock)
     terms.writer = policy(for: version.key) == nil ? writer : version.isMisdated ? .followerOfMisdated : .follower
-    var fields: HTTPFields = [Original.field: terms.originalText ?? ""]
+    var fields: HTTPFields = [SourceMetadata.field: terms.originalText ?? ""]
     switch present {
     case .nothing: fields.append("If-None-Match", "*")
     case .version(let number): fields.append(VersionTerms.expectedField, number.description)
@@ -80,15 +80,15 @@ extension HTTPFields {
   /// The headers that identify a follower in a request that stores no version.
   package static var ofFollower: HTTPFields {
     var terms = VersionTerms()
-    terms.original = Original(storedAtMilliseconds: 0)
-    return [Original.field: terms.originalText ?? ""]
+    terms.original = SourceMetadata(storedAtMilliseconds: 0)
+    return [SourceMetadata.field: terms.originalText ?? ""]
   }
 }
 
 /// The state that a key must have for a follower's write to be applied. It makes a repeated or delayed write harmless.
 package enum Expectation: Equatable, Sendable {
   case nothing
-  case version(VersionNumber)
+  case version(VersionID)
   /// A value without a version id, identified by its checksum.
   case value(ValueChecksum)
 
@@ -104,7 +104,7 @@ package enum Expectation: Equatable, Sendable {
 
   /// Creates the expectation from the response to a write. `checksum` is nil after a deletion.
   package init(after answer: HTTPFields, _ checksum: ValueChecksum?) {
-    let number = answer[VersionRecord.numberField].flatMap { VersionNumber($0.utf8) }
+    let number = answer[VersionRecord.numberField].flatMap { VersionID($0.utf8) }
     self = number.map(Self.version) ?? checksum.map(Self.value) ?? .nothing
   }
 }
@@ -121,13 +121,13 @@ package struct KeyImport<Stores: Sites> {
 
   /// Lists the key's versions in both stores. The source is listed last, so that nothing is replaced by an older
   /// version.
-  package func histories() async throws(Stores.Failure) -> Histories {
+  package func histories() async throws(Stores.Failure) -> KeyVersions {
     let target = try await sites.targetHistory(of: key)
-    return Histories(key: key, source: try await sites.sourceHistory(of: key), target: target)
+    return KeyVersions(key: key, source: try await sites.sourceHistory(of: key), target: target)
   }
 
   /// Returns the outcome that `run` would have, without changing anything.
-  package func decide(_ histories: Histories) async throws(Stores.Failure) -> KeyOutcome {
+  package func decide(_ histories: KeyVersions) async throws(Stores.Failure) -> KeyOutcome {
     let plan = sites.plan(histories)
     guard plan.writes else { return .reached(plan) }
     // A second site may replace a client's value, because it keeps that value as an old version.
@@ -139,7 +139,7 @@ package struct KeyImport<Stores: Sites> {
   }
 
   /// Makes the key match the source. Passing the `listed` histories saves the first two requests.
-  package func run(listed: Histories? = nil) async throws(Stores.Failure) -> KeyOutcome {
+  package func run(listed: KeyVersions? = nil) async throws(Stores.Failure) -> KeyOutcome {
     var listed = listed
     for _ in 0..<Self.racesMax {
       let histories = if let listed = listed.take() { listed } else { try await histories() }
@@ -160,7 +160,7 @@ package struct KeyImport<Stores: Sites> {
 
   /// Removes `versions` from the target. Returns false, and removes nothing, if the source has the key although its
   /// listing does not show it.
-  private func remove(_ versions: [TargetVersion], _ histories: Histories) async throws(Stores.Failure) -> Bool {
+  private func remove(_ versions: [TargetVersion], _ histories: KeyVersions) async throws(Stores.Failure) -> Bool {
     if !versions.isEmpty, histories.source.isEmpty, try await !sites.sourceLacks(key) { return false }
     for version in versions { try await sites.remove(version) }
     return true
@@ -192,7 +192,7 @@ package struct KeyImport<Stores: Sites> {
     if let writer = version.writer, !writer.isFollower { return writer == sites.writer }
     if version.fingerprint.isMarker { return true }
     let mark = try await sites.importMark(of: key)
-    return mark?.isLike(sites.importMark(of: key, version.fingerprint)) == true
+    return mark?.matches(sites.importMark(of: key, version.fingerprint)) == true
   }
 }
 

@@ -24,7 +24,7 @@ package struct KeyPlan: Equatable, Sendable {
   /// Creates the plan. Missing versions that were replaced before `expiredBeforeMilliseconds` are not a gap, because
   /// between two runs the same lifecycle rule may act sooner in the target than in the source. A second site ignores
   /// gaps, and treats a damaged version as missing.
-  package init(_ histories: Histories, expiredBeforeMilliseconds: Int64? = nil, isSecondSite: Bool = false) {
+  package init(_ histories: KeyVersions, expiredBeforeMilliseconds: Int64? = nil, isSecondSite: Bool = false) {
     obstacle = Self.obstacle(in: histories, toleratesDamage: isSecondSite)
     guard obstacle == nil else { return }
     // Two versions can have the same fingerprint in a store that keeps whole seconds. The older one was copied first.
@@ -52,19 +52,19 @@ package struct KeyPlan: Equatable, Sendable {
   /// Whether the target has everything that the source has.
   package var isDone: Bool { !writes && obstacle == nil }
 
-  private static func obstacle(in histories: Histories, toleratesDamage: Bool) -> Obstacle? {
-    if max(histories.source.count, histories.target.count) > Histories.versionsMax { return .tooManyVersions }
-    if histories.isSourceAskew { return .unlisted }
+  private static func obstacle(in histories: KeyVersions, toleratesDamage: Bool) -> Obstacle? {
+    if max(histories.source.count, histories.target.count) > KeyVersions.versionsMax { return .tooManyVersions }
+    if histories.isSourceInconsistent { return .unlisted }
     return histories.target.contains { $0.isUndecided || $0.isDamaged && !toleratesDamage } ? .unreadable : nil
   }
 }
 
-extension Histories {
+extension KeyVersions {
   /// The target's current version, which may be a delete marker.
   package var current: TargetVersion? { target.first(where: \.isCurrent) }
 
   /// Whether the source's listing is inconsistent: its first version is not current, or a later one is.
-  var isSourceAskew: Bool { source.first?.isCurrent == false || source.dropFirst().contains(where: \.isCurrent) }
+  var isSourceInconsistent: Bool { source.first?.isCurrent == false || source.dropFirst().contains(where: \.isCurrent) }
 
   /// The source's values that the target has, each paired with its newest copy that is not already paired with a newer
   /// value.

@@ -44,8 +44,8 @@ package struct KeyUpkeep: Sendable {
 
   /// Plans the upkeep. `missingSince` receives all versions that the source lacks, and returns since when each is known
   /// to be missing. It returns nil if the source has no versioning, and so has lost each version when it was replaced.
-  package init(_ histories: Histories, _ policy: SitePolicy, missingSince: ([VersionName]) -> [Int64]?) {
-    guard !histories.isSourceAskew, histories.source.count <= Histories.versionsMax else { return }
+  package init(_ histories: KeyVersions, _ policy: SitePolicy, missingSince: ([VersionName]) -> [Int64]?) {
+    guard !histories.isSourceInconsistent, histories.source.count <= KeyVersions.versionsMax else { return }
     amendments = histories.pairs.filter { source, target in
       guard let hash = source.detailsHash, let lock = source.lock else {
         return policy.seesDetails && (source.isCurrent || histories.source.count <= SlotKey.versionsMax)
@@ -76,7 +76,7 @@ package struct KeyUpkeep: Sendable {
 
   /// Returns the earliest time at which the version may be removed; nil if it must stay. A current version is removed
   /// only if it is a delete marker and the key has nothing else.
-  private static func endMilliseconds(of version: TargetVersion, _ histories: Histories, _ policy: SitePolicy) -> Int64?
+  private static func endMilliseconds(of version: TargetVersion, _ histories: KeyVersions, _ policy: SitePolicy) -> Int64?
   {
     guard !version.lock.hasLegalHold, !version.isUndecided else { return nil }
     let isLoneMarker = version.fingerprint.isMarker && histories.target.count == 1 && histories.source.isEmpty

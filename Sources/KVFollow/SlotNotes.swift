@@ -73,7 +73,7 @@ package final class SlotNotes: Sendable {
   package var valueCount: Int { state.withLock { $0.notes.reduce(0) { $0 + Int($1.valueCount) } } }
 
   /// Returns the groups that need a visit, given both clusters' digests of all groups.
-  package func groups(source: SlotsAnswer, target: SlotsAnswer, atMilliseconds now: Int64) -> [Int] {
+  package func groups(source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
     let known = state.withLock { $0.groups }
     return (0..<Slot.groupCount).filter { group in
       let pair = DigestPair(source: source.groupDigests[group], target: target.groupDigests[group])
@@ -83,7 +83,7 @@ package final class SlotNotes: Sendable {
 
   /// Returns the places of the slots that need a visit, given both clusters' digests of the group's slots. If there are
   /// none, records the group's digests.
-  func places(of group: Int, source: SlotsAnswer, target: SlotsAnswer, atMilliseconds now: Int64) -> [Int] {
+  func places(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
     state.withLock { state in
       var dueSeconds = UInt32.max
       let places = Slot.all(inGroup: group).filter { slot in

@@ -3,7 +3,7 @@ import KVHTTP
 import KVS3
 
 /// The reason why a response from the source cannot be used.
-package struct UnreadableAnswer: Error, Equatable, CustomStringConvertible {
+package struct UnreadableResponse: Error, Equatable, CustomStringConvertible {
   package let description: String
 
   init(_ description: String) { self.description = description }
@@ -39,12 +39,12 @@ package struct SourcePage: Equatable, Sendable {
   /// The request for the next page; nil if this is the last.
   package private(set) var next: SourceListRequest?
 
-  package init(_ document: XMLElement, answering request: SourceListRequest) throws(UnreadableAnswer) {
+  package init(_ document: XMLElement, answering request: SourceListRequest) throws(UnreadableResponse) {
     // A store that does not support ?versions may respond with a listing of its objects.
     guard document.name == (request.isOfVersions ? "ListVersionsResult" : "ListBucketResult"),
-      let isTruncated = document["IsTruncated"].flatMap({ Bool($0.word) })
-    else { throw UnreadableAnswer("it is not the listing that was asked for") }
-    let isEncoded = document["EncodingType"]?.word == "url"
+      let isTruncated = document["IsTruncated"].flatMap({ Bool($0.trimmedText) })
+    else { throw UnreadableResponse("it is not the listing that was asked for") }
+    let isEncoded = document["EncodingType"]?.trimmedText == "url"
     for entry in document.children where ["Contents", "Version", "DeleteMarker"].contains(entry.name) {
       versions.append(try Self.version(entry, isEncoded: isEncoded, request))
     }
@@ -54,13 +54,13 @@ package struct SourcePage: Equatable, Sendable {
     let position =
       request.isOfVersions
       ? [
-        "key-marker": try document["NextKeyMarker"].map { name throws(UnreadableAnswer) in
+        "key-marker": try document["NextKeyMarker"].map { name throws(UnreadableResponse) in
           try Self.bytes(name, isEncoded: isEncoded)
-        }, "version-id-marker": document["NextVersionIdMarker"].map { Array($0.word.utf8) },
-      ] : ["continuation-token": document["NextContinuationToken"].map { Array($0.word.utf8) }]
+        }, "version-id-marker": document["NextVersionIdMarker"].map { Array($0.trimmedText.utf8) },
+      ] : ["continuation-token": document["NextContinuationToken"].map { Array($0.trimmedText.utf8) }]
     following.position = position.compactMapValues { $0?.isEmpty == false ? $0 : nil }
     guard following.position[request.isOfVersions ? "key-marker" : "continuation-token"] != nil, following != request
-    else { throw UnreadableAnswer("the listing is cut short, and does not say where it goes on") }
+    else { throw UnreadableResponse("the listing is cut short, and does not say where it goes on") }
     next = following
   }
 
@@ -84,19 +84,19 @@ package struct SourcePage: Equatable, Sendable {
   }
 
   private static func version(_ entry: XMLElement, isEncoded: Bool, _ request: SourceListRequest)
-    throws(UnreadableAnswer) -> SourceVersion
+    throws(UnreadableResponse) -> SourceVersion
   {
-    let (isMarker, id) = (entry.name == "DeleteMarker", request.isOfVersions ? entry["VersionId"]?.word : nil)
+    let (isMarker, id) = (entry.name == "DeleteMarker", request.isOfVersions ? entry["VersionId"]?.trimmedText : nil)
     guard let name = entry["Key"],
-      let time = entry["LastModified"].flatMap({ HTTPDate.milliseconds(iso8601: $0.word) }),
-      let byteCount = isMarker ? 0 : entry["Size"].flatMap({ Int(decimalDigits: $0.word) }),
+      let time = entry["LastModified"].flatMap({ HTTPDate.milliseconds(iso8601: $0.trimmedText) }),
+      let byteCount = isMarker ? 0 : entry["Size"].flatMap({ Int(decimalDigits: $0.trimmedText) }),
       byteCount <= HTTPHeadLimits.bodyBytesMax,
-      let isCurrent = request.isOfVersions ? entry["IsLatest"].flatMap({ Bool($0.word) }) : true,
+      let isCurrent = request.isOfVersions ? entry["IsLatest"].flatMap({ Bool($0.trimmedText) }) : true,
       !request.isOfVersions || id?.isEmpty == false
-    else { throw UnreadableAnswer("an entry lacks its key, time, size or version") }
-    let (key, tag) = (try bytes(name, isEncoded: isEncoded), isMarker ? nil : entityTag(in: entry["ETag"]?.word))
+    else { throw UnreadableResponse("an entry lacks its key, time, size or version") }
+    let (key, tag) = (try bytes(name, isEncoded: isEncoded), isMarker ? nil : entityTag(in: entry["ETag"]?.trimmedText))
     guard !key.isEmpty, key.starts(with: request.prefix), isMarker || tag != nil else {
-      throw UnreadableAnswer("'\(PrintableText.escape(key))' has no ETag, or was not asked for")
+      throw UnreadableResponse("'\(PrintableText.escape(key))' has no ETag, or was not asked for")
     }
     return SourceVersion(
       key: Array("\(request.bucket)/".utf8) + key, id: id,
@@ -110,10 +110,10 @@ package struct SourcePage: Equatable, Sendable {
   }
 
   /// Decodes a key. In S3's URL encoding, a plus sign stands for a space.
-  private static func bytes(_ name: XMLElement, isEncoded: Bool) throws(UnreadableAnswer) -> [UInt8] {
+  private static func bytes(_ name: XMLElement, isEncoded: Bool) throws(UnreadableResponse) -> [UInt8] {
     guard isEncoded else { return Array(name.text.utf8) }
     let spaced = name.text.utf8.map { $0 == UInt8(ascii: "+") ? HTTPByte.space : $0 }
-    guard let bytes = try? PercentCoding.decode(spaced.span) else { throw UnreadableAnswer("a key is wrongly encoded") }
+    guard let bytes = try? PercentCoding.decode(spaced.span) else { throw UnreadableResponse("a key is wrongly encoded") }
     return bytes
   }
 }

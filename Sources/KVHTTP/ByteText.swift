@@ -2,26 +2,26 @@
 extension ArraySlice<UInt8> {
   /// Removes and returns the bytes before the first separator, and removes the separator too. If there is no separator,
   /// returns nil and changes nothing.
-  package mutating func take(upTo separator: UInt8) -> ArraySlice<UInt8>? {
+  package mutating func popPrefix(upTo separator: UInt8) -> ArraySlice<UInt8>? {
     guard let count = span.firstIndex(of: separator) else { return nil }
     defer { self = self[(startIndex + count + 1)...] }
     return self[..<(startIndex + count)]
   }
 
   /// Splits the bytes at each separator, keeping empty parts.
-  package func words(separatedBy separator: UInt8) -> [ArraySlice<UInt8>] {
+  package func components(separatedBy separator: UInt8) -> [ArraySlice<UInt8>] {
     var (rest, words) = (self, [ArraySlice<UInt8>]())
     words.reserveCapacity(8)
-    while let word = rest.take(upTo: separator) { words.append(word) }
+    while let word = rest.popPrefix(upTo: separator) { words.append(word) }
     words.append(rest)
     return words
   }
 
   /// Returns whether the bytes equal the UTF-8 of `text`.
-  package func spells(_ text: String) -> Bool { span.compared(to: text.utf8.span) == 0 }
+  package func equals(_ text: String) -> Bool { span.compared(to: text.utf8.span) == 0 }
 
   /// Returns whether the bytes equal the UTF-8 of `text`, ignoring ASCII case.
-  package func spellsIgnoringCase(_ text: String) -> Bool { HTTPByte.isEqualIgnoringCase(span, text.utf8.span) }
+  package func equalsIgnoringCase(_ text: String) -> Bool { HTTPByte.isEqualIgnoringCase(span, text.utf8.span) }
 
   /// The bytes read as UTF-8.
   package var text: String { String(decoding: self, as: UTF8.self) }

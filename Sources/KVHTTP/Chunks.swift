@@ -53,7 +53,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
       if state == .data { return .data(framingBytes: index, remainingBytes: chunkBytes) }
       if state == .ended { return .end(framingBytes: index) }
       guard index < available.count else { return .needMore(framingBytes: index) }
-      try take(available[index])
+      try consume(available[index])
       index += 1
     }
   }
@@ -66,14 +66,14 @@ package struct ChunkedDecoder: Equatable, Sendable {
     if chunkBytes == 0 { state = .dataCarriageReturn }
   }
 
-  private mutating func take(_ byte: UInt8) throws(HTTPSyntaxError) {
+  private mutating func consume(_ byte: UInt8) throws(HTTPSyntaxError) {
     switch state {
     case .size, .extensionStart, .extensionText, .sizeLineFeed:
       lineBytes += 1
       guard lineBytes <= HTTPHeadLimits.chunkLineBytesMax else {
         throw .bad("a chunk-size line is longer than \(HTTPHeadLimits.chunkLineBytesMax) bytes")
       }
-      if state == .size { try takeSize(byte) } else { try takeExtension(byte) }
+      if state == .size { try consumeSize(byte) } else { try consumeExtension(byte) }
     case .dataCarriageReturn:
       guard byte == HTTPByte.carriageReturn else { throw .bad("no CRLF where the data of a chunk end") }
       state = .dataLineFeed
@@ -85,13 +85,13 @@ package struct ChunkedDecoder: Equatable, Sendable {
       guard trailerBytes.count <= HTTPHeadLimits.headBytesMax else {
         throw .tooLarge("the trailers are longer than \(HTTPHeadLimits.headBytesMax) bytes")
       }
-      try takeTrailer(byte)
+      try consumeTrailer(byte)
     case .data, .ended:
       preconditionFailure("a byte of data is not framing")
     }
   }
 
-  private mutating func takeSize(_ byte: UInt8) throws(HTTPSyntaxError) {
+  private mutating func consumeSize(_ byte: UInt8) throws(HTTPSyntaxError) {
     if let digit = HTTPByte.hexadecimalValue(byte) {
       sizeDigits += 1
       guard sizeDigits <= Self.sizeDigitsMax, chunkBytes <= (HTTPHeadLimits.bodyBytesMax - Int(digit)) >> 4 else {
@@ -105,13 +105,13 @@ package struct ChunkedDecoder: Equatable, Sendable {
       state = .sizeLineFeed
     } else {
       state = .extensionStart
-      try takeExtension(byte)
+      try consumeExtension(byte)
     }
   }
 
   /// Parses a byte between the chunk size and the end of its line. Whitespace after the size must be followed by a
   /// semicolon.
-  private mutating func takeExtension(_ byte: UInt8) throws(HTTPSyntaxError) {
+  private mutating func consumeExtension(_ byte: UInt8) throws(HTTPSyntaxError) {
     if state == .sizeLineFeed {
       guard byte == HTTPByte.lineFeed else { throw .bad("a CR without LF in a chunk-size line") }
       endSizeLine()
@@ -134,7 +134,7 @@ package struct ChunkedDecoder: Equatable, Sendable {
     lineBytes = 0
   }
 
-  private mutating func takeTrailer(_ byte: UInt8) throws(HTTPSyntaxError) {
+  private mutating func consumeTrailer(_ byte: UInt8) throws(HTTPSyntaxError) {
     switch state {
     case .trailerStart where byte == HTTPByte.carriageReturn:
       state = .lastLineFeed

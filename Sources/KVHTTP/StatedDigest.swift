@@ -136,14 +136,14 @@ package struct StatedDigest: Equatable, Sendable {
   private static func members(
     _ text: String, _ field: String
   ) throws(HTTPSyntaxError) -> [(algorithm: Algorithm?, value: ArraySlice<UInt8>, text: ArraySlice<UInt8>)] {
-    try Array(text.utf8)[...].words(separatedBy: HTTPByte.comma).map { member throws(HTTPSyntaxError) in
+    try Array(text.utf8)[...].components(separatedBy: HTTPByte.comma).map { member throws(HTTPSyntaxError) in
       var rest = member.drop(while: HTTPByte.isBlank)
-      guard let name = rest.take(upTo: UInt8(ascii: "=")) else {
+      guard let name = rest.popPrefix(upTo: UInt8(ascii: "=")) else {
         throw .bad("\(field): \(HTTPSyntaxError.quote(member.span)) is not a digest")
       }
-      var value = rest.take(upTo: HTTPByte.semicolon) ?? rest
+      var value = rest.popPrefix(upTo: HTTPByte.semicolon) ?? rest
       while value.last.map(HTTPByte.isBlank) == true { value = value.dropLast() }
-      return (Algorithm.allCases.first { name.spellsIgnoringCase($0.rawValue) }, value, member)
+      return (Algorithm.allCases.first { name.equalsIgnoringCase($0.rawValue) }, value, member)
     }
   }
 

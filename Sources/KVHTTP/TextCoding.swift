@@ -32,7 +32,7 @@ package enum PercentCoding {
   /// The dots of a `.` or `..` segment are written as `%2E`, because many clients resolve such segments (RFC 3986
   /// section 5.2.4) before they send a path.
   package static func encode(_ key: [UInt8]) -> [UInt8] {
-    if isOwnPath(key.span) { return key }
+    if needsNoEncoding(key.span) { return key }
     var path: [UInt8] = []
     path.reserveCapacity(key.count + key.count / 4)
     var segmentStart = 0
@@ -46,7 +46,7 @@ package enum PercentCoding {
   }
 
   /// Returns true if a quick check shows that the key needs no encoding, as is the case for most keys.
-  package static func isOwnPath(_ key: Span<UInt8>) -> Bool {
+  package static func needsNoEncoding(_ key: Span<UInt8>) -> Bool {
     var previous = HTTPByte.slash
     for index in key.indices {
       let byte = key[index]

@@ -30,7 +30,7 @@ package struct Replica: Sendable {
   package let peerRequests: PeerRequestHandler
   package let coordinator: Coordinator
   package let writes: Writes
-  package let orders: LayoutOrders
+  package let commands: LayoutCommands
   package let repair: RepairLoop
   /// This replica as one of its host's disks.
   package let member: HostMembers.Entry
@@ -49,7 +49,7 @@ package struct Replica: Sendable {
     settings = try host?.settings ?? SettingsExchange(SettingsCopy(store, current, logger), peers, store.clock)
     let layouts = try LayoutStore(
       store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
-    (self.layouts, reports, self.executors) = (layouts, layouts.heard, executors)
+    (self.layouts, reports, self.executors) = (layouts, layouts.reports, executors)
     settingsGate = SettingsGate(copy: settings.copy) { layouts.known != nil }
     coordinator = Self.makeCoordinator(layouts, current, store, peers, network: executors.network)
     writes = Writes(
@@ -63,7 +63,7 @@ package struct Replica: Sendable {
     let proposer = LayoutProposer(
       layouts: layouts, current: current, reports: reports, store: store, peers: peers, peerRequests: peerRequests,
       network: executors.network)
-    orders = LayoutOrders(layouts: layouts, current: current, reports: reports, proposer: proposer)
+    commands = LayoutCommands(layouts: layouts, current: current, reports: reports, proposer: proposer)
     let pace = MovePace(current, metrics) { metrics.countMoved(byteCount: $0) }
     let keys = KeySync(layouts: layouts, current: current, coordinator: coordinator, pace: pace)
     let (moves, sweeps) = (layouts.moves, layouts.sweeps)
@@ -105,6 +105,6 @@ package struct Replica: Sendable {
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
   package func reloaded() async {
     await layouts.reloaded()
-    await withTaskExecutorPreference(executors.network) { () async in await exchange.tellAll() }
+    await withTaskExecutorPreference(executors.network) { () async in await exchange.sendToAll() }
   }
 }

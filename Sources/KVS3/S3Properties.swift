@@ -103,7 +103,7 @@ package struct S3Properties: Equatable, Sendable {
       guard words.count == 2, let name = Self.unescaped(words[0]), let value = Self.unescaped(words[1]) else {
         continue
       }
-      take(name, value)
+      setProperty(name, value)
     }
     if partSizes.count != partCount { partSizes = [] }
     if partChecksums.count != partCount { partChecksums = [] }
@@ -113,7 +113,7 @@ package struct S3Properties: Equatable, Sendable {
     (try? PercentCoding.decode(text.span)).flatMap { String(validating: $0, as: UTF8.self) }
   }
 
-  private mutating func take(_ name: String, _ value: String) {
+  private mutating func setProperty(_ name: String, _ value: String) {
     switch name {
     case "etag": tag = Self.isFieldText(value) ? value : nil
     case "upload": uploadID = value

@@ -80,7 +80,7 @@ package final class Store: Sendable {
       path: path, stateDirectory: stateDirectory, mayBeReadOnly: readOnlyIndexPath != nil)
     let isReadOnly = dataDirectory.isReadOnly
     fileSystemProblems = Self.problems(
-      ofFileSystemAt: path, lacking: isReadOnly ? [] : try dataDirectory.tryFileSystem(path))
+      ofFileSystemAt: path, lacking: isReadOnly ? [] : try dataDirectory.probeFileSystem(path))
     votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory, isReadOnly: isReadOnly)
     do throws(SystemError) { features = try StoreFeatures(dataDirectory) } catch { throw .unusable(path: path, error) }
     index = ValueIndex(in: dataDirectory.root, path: path, elsewhere: isReadOnly ? readOnlyIndexPath : nil)
@@ -110,7 +110,7 @@ package final class Store: Sendable {
 
     // After a crash, the keys that the previous process had queued for the log are lost.
     if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
-    indexer.lookAtDirectories()
+    indexer.detectExternalChanges()
     vanishedValues.record()
     if isReadOnly { return }
     // The previous process may have died between a rename and its sync. If syncs are ordered, the sync by `BallotStore`
@@ -121,7 +121,7 @@ package final class Store: Sendable {
 
   private static func problems(ofFileSystemAt path: String, lacking lacks: [String]) -> [Problem] {
     let shown = PrintableText.escape(Array(path.utf8))
-    let objection = try? MountTable().objection(to: path)
+    let objection = try? MountTable().unsuitabilityReason(to: path)
     return lacks.map { Problem(.fileSystemUnfit, "the file system of \(shown) \($0)") }
       + (objection.map { [Problem(.fileSystemUnfit, "\(shown) \($0)", severity: .note)] } ?? [])
   }
@@ -153,7 +153,7 @@ package final class Store: Sendable {
 
   /// After a restore, makes the disk refuse all ballots that it may have promised before. Returns false if that cannot
   /// be written.
-  package func skipBallotsAfterRestore(_ remembered: DiskHistory) async -> Bool {
+  package func skipBallotsAfterRestore(_ remembered: DiskProgress) async -> Bool {
     await threads.perform { (try? votes.skipBallotsAfterRestore(remembered)) != nil }
   }
 
@@ -202,7 +202,7 @@ package final class Store: Sendable {
       let file = try dataDirectory.staging.createFile(StoreName.probe)
       try Array("probe\n".utf8).withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
       let began = Instant.now
-      try syncs.now(file)
+      try syncs.syncNow(file)
       syncs.noteDuration(since: began)
       if fieldsBytesMax == nil { fieldsBytesMax = (try? file.fieldsBytesMax()) ?? nil }
     } catch {

@@ -26,14 +26,14 @@ package enum StoreError: Error, Equatable, Sendable {
   /// The key's value does not satisfy the request's preconditions.
   case preconditionFailed
   /// The key's value was stored with the same idempotency key, but has different content.
-  case repeatedOtherwise
+  case idempotencyConflict
   /// Any other file system error.
   case failed(SystemError)
 
   /// Returns the failure to report to the client that requested the operation on the key.
   package func failure(_ operation: KVCore.Operation, _ key: Key) -> Failure {
     var failure = Failure(kind, "\(operation.rawValue) \(key): \(reason)")
-    if case .failed = self { failure.mayPass = true }
+    if case .failed = self { failure.isTransient = true }
     return failure
   }
 
@@ -52,7 +52,7 @@ package enum StoreError: Error, Equatable, Sendable {
     case .outbid: "others are writing it all the time; try again"
     case .damaged(let detail): "the stored value is damaged: \(detail)"
     case .preconditionFailed: "the precondition does not hold"
-    case .repeatedOtherwise: "another value was stored with the same \(IdempotencyKey.fieldName)"
+    case .idempotencyConflict: "another value was stored with the same \(IdempotencyKey.fieldName)"
     case .failed(let error): "\(error)"
     }
   }
@@ -76,7 +76,7 @@ package enum StoreError: Error, Equatable, Sendable {
     case .fieldsTooLarge: .headTooLarge
     case .readOnly, .locked, .unsynced, .shared, .versioned, .outbid: .unavailable
     case .preconditionFailed: .preconditionFailed
-    case .repeatedOtherwise: .repeatedOtherwise
+    case .idempotencyConflict: .idempotencyConflict
     case .damaged, .failed: .storeFailed
     }
   }

@@ -80,7 +80,7 @@ package struct BodyReader: Sendable {
     switch await supplier.next() {
     case .bytes(let bytes): stream.unread = bytes
     case .end: state = .complete
-    case .failed: throw .brokenOff
+    case .failed: throw .truncated
     }
   }
 
@@ -106,7 +106,7 @@ package struct BodyReader: Sendable {
   /// Returns the next step, after consuming any framing that precedes it.
   package mutating func next(in stream: inout Stream) throws(BodyError) -> Step {
     guard bytesBeforePause > 0 else {
-      let step = try look(in: &stream)
+      let step = try nextArrived(in: &stream)
       guard case .data = step else { return step }
       isPaused = true
       return .complete
@@ -117,7 +117,7 @@ package struct BodyReader: Sendable {
   }
 
   /// Like `next`, but returns `.data` only if a byte of the body has actually arrived.
-  package mutating func look(in stream: inout Stream) throws(BodyError) -> Step {
+  package mutating func nextArrived(in stream: inout Stream) throws(BodyError) -> Step {
     let step = try nextByFraming(in: &stream)
     guard case .data = step, stream.unread.isEmpty else { return step }
     let result: TransferResult
@@ -134,7 +134,7 @@ package struct BodyReader: Sendable {
     case .untilEnd: return .data(bytesMax: .max)
     case .length(let remaining): return .data(bytesMax: remaining)
     case .exactly(let remaining):
-      return remaining > 0 ? .data(bytesMax: remaining + 1) : try stepBehindLast(in: &stream)
+      return remaining > 0 ? .data(bytesMax: remaining + 1) : try checkForExcess(in: &stream)
     case .chunked(var decoder):
       let step = try Self.next(&decoder, in: &stream)
       if step == .complete { trailerLines = decoder.trailerLines }
@@ -150,7 +150,7 @@ package struct BodyReader: Sendable {
     switch (result, state) {
     case (.wouldBlock, _): return
     case (.end, .untilEnd), (.end, .exactly): state = .complete
-    case (.end, _): throw .brokenOff
+    case (.end, _): throw .truncated
     case (.moved(let count), .length(let remaining)):
       precondition(count <= remaining, "more was moved than the body has")
       state = count == remaining ? .complete : .length(remaining: remaining - count)
@@ -194,18 +194,18 @@ package struct BodyReader: Sendable {
 
   /// Checks whether more bytes follow the declared length, which happens if a file grows while it is being sent. A body
   /// that has reached its length is complete even without an end of stream, because some clients cannot signal one.
-  private mutating func stepBehindLast(in stream: inout Stream) throws(BodyError) -> Step {
+  private mutating func checkForExcess(in stream: inout Stream) throws(BodyError) -> Step {
     if !stream.unread.isEmpty { return .data(bytesMax: 1) }
     var result = TransferResult.end
     do throws(StreamError) { result = try stream.fetch(bytesMax: 1) } catch {
       guard case .tls(let reason) = error, reason.isUnannouncedEnd else { throw .stream(error) }
     }
-    let deadline = stream.silenceEnd ?? .after(Self.endWait)
+    let deadline = stream.optionalInputDeadline ?? .after(Self.endWait)
     if result == .wouldBlock, Instant.now < deadline {
-      stream.silenceEnd = deadline
+      stream.optionalInputDeadline = deadline
       return .wouldBlock
     }
-    stream.silenceEnd = nil
+    stream.optionalInputDeadline = nil
     if case .moved = result { return .data(bytesMax: 1) }
     state = .complete
     return .complete
@@ -228,7 +228,7 @@ package struct BodyReader: Sendable {
         stream.dropUnread(framingBytes)
         let result: TransferResult
         do throws(StreamError) { result = try stream.fetch(bytesMax: framingReadBytes) } catch { throw .stream(error) }
-        if result == .end { throw .brokenOff }
+        if result == .end { throw .truncated }
         if result == .wouldBlock { return .wouldBlock }
       }
     }
@@ -240,7 +240,7 @@ package enum BodyError: Error, Equatable {
   /// The connection failed.
   case stream(StreamError)
   /// The stream ended before the body did.
-  case brokenOff
+  case truncated
   /// The chunked framing violates RFC 9112 section 7.1.
   case malformed(HTTPSyntaxError)
 }

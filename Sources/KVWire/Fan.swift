@@ -59,7 +59,7 @@ package struct Fan {
       case .complete: return byteCount
       case .wouldBlock: try await wait(for: &body, in: &source)
       case .data(let bytesMax):
-        for sink in sinks { sink.heed() }
+        for sink in sinks { sink.dropIfResponded() }
         let result = try move(bytesMax, from: &source, at: byteCount, tap)
         do throws(BodyError) { try body.advance(result) } catch { throw .source(error) }
         if case .moved(let count) = result {
@@ -90,8 +90,8 @@ package struct Fan {
     _ bytesMax: Int, from source: inout Stream, at offset: Int, _ tap: (RawSpan) -> Bool
   ) throws(Failure) -> TransferResult {
     // Bytes that were read along with the head are already in memory, so they are copied.
-    if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, !sinks.isEmpty, source.fillsPipes, let pipes,
-      var pipe = pipes.take()
+    if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, !sinks.isEmpty, source.canSpliceInput, let pipes,
+      var pipe = pipes.borrow()
     {
       let shared = share(&pipe, min(bytesMax, Self.splicedBytesMax), from: source, at: offset, tap)
       pipes.put(pipe)
@@ -143,7 +143,7 @@ package struct Fan {
     }
   }
 
-  private var countLeft: Int { sinks.count { !$0.isLeftOut } }
+  private var countLeft: Int { sinks.count { !$0.isDropped } }
 
   private func flush(_ byteCount: Int) async throws(Failure) {
     // A sink that has not joined yet counts as behind, because it is no evidence that this host's own link is fast.
@@ -151,7 +151,7 @@ package struct Fan {
     for sink in sinks where sink.isBehind {
       let patience = countLeft > countMin ? lagMax : nil
       await sink.flush(
-        patience.map { Patience(lagMax: $0, isAlone: behindCount == 1, began: began, byteCount: byteCount) })
+        patience.map { StallLimit(lagMax: $0, isAlone: behindCount == 1, began: began, byteCount: byteCount) })
     }
     guard countLeft >= countMin else { throw .tooFew }
   }

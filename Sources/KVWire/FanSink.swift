@@ -11,13 +11,13 @@ extension Fan {
     private let meter: WaitMeter?
     private let holdMax: (Duration) -> Duration?
     /// Whether the sink was dropped, because it failed, responded early or was too slow.
-    package private(set) var isLeftOut = false
+    package private(set) var isDropped = false
     /// Whether the sink receives no bytes yet because `join` has not been called. It still counts as a remaining sink.
     package private(set) var isWaiting: Bool
     /// Whether the sink starts only at `join`. Its body is then chunked even if those of the other sinks are not.
     private let joinsLate: Bool
     /// The bytes to send before the next chunk header.
-    private var lead: [UInt8] = []
+    private var pendingFraming: [UInt8] = []
     /// How many bytes of the current chunk are still to come.
     private var chunkRestBytes = 0
 
@@ -34,7 +34,7 @@ extension Fan {
     }
 
     /// Makes a late sink receive all further bytes, preceded by `chunks`, which must be complete encoded chunks.
-    package func join(after chunks: [UInt8]) { (isWaiting, lead) = (false, chunks) }
+    package func join(after chunks: [UInt8]) { (isWaiting, pendingFraming) = (false, chunks) }
 
     /// Returns the framing to send before a piece. If the remaining length is known, a single chunk covers all of it.
     func framing(ofPiece byteCount: Int, restBytes: Int?, isChunked: Bool) -> [UInt8] {
@@ -42,11 +42,11 @@ extension Fan {
       defer { chunkRestBytes -= byteCount }
       guard chunkRestBytes == 0 else { return [] }
       chunkRestBytes = restBytes ?? byteCount
-      return exchange(&lead, with: ChunkHead.chunkEnd) + ChunkHead.encoded(byteCount: chunkRestBytes)
+      return exchange(&pendingFraming, with: ChunkHead.chunkEnd) + ChunkHead.encoded(byteCount: chunkRestBytes)
     }
 
     func sendEnd(trailers: HTTPFields, isChunked: Bool) {
-      if isChunked || joinsLate { (lead + ChunkHead.lastChunk(with: trailers)).withBytes { send([], $0) } }
+      if isChunked || joinsLate { (pendingFraming + ChunkHead.lastChunk(with: trailers)).withBytes { send([], $0) } }
     }
 
     /// Returns the stream to the caller. Call it only once.
@@ -56,30 +56,30 @@ extension Fan {
     }
 
     /// Drops the sink if it responds before it has received the whole body, which can only be a refusal.
-    func heed() {
-      if !isLeftOut, stream?.hasArrived == true { leaveOut() }
+    func dropIfResponded() {
+      if !isDropped, stream?.hasArrived == true { drop() }
     }
 
     /// Drops the sink, and discards its buffered bytes so that its pipe no longer counts against the pool.
-    private func leaveOut() {
-      isLeftOut = true
+    private func drop() {
+      isDropped = true
       outbox = Outbox(pipes: nil)
     }
 
     /// Sends as much of a piece as the socket accepts, and buffers the rest.
     func send(_ framing: [UInt8], _ bytes: RawSpan) {
-      guard !isLeftOut, let taken = stream.take() else { return }
-      do throws(StreamError) { try outbox.send(framing, bytes, on: taken) } catch { leaveOut() }
+      guard !isDropped, let taken = stream.take() else { return }
+      do throws(StreamError) { try outbox.send(framing, bytes, on: taken) } catch { drop() }
       stream = consume taken
     }
 
     /// Duplicates the pipe's contents and sends as much as the socket accepts. Returns false if the piece must be
     /// copied instead.
     func send(_ framing: [UInt8], sharing pipe: borrowing Pipe) -> Bool {
-      guard !isLeftOut, let taken = stream.take() else { return true }
-      let isShared = taken.drainsPipes && outbox.share(pipe, framing: framing)
+      guard !isDropped, let taken = stream.take() else { return true }
+      let isShared = taken.canSpliceOutput && outbox.share(pipe, framing: framing)
       if isShared {
-        do throws(StreamError) { try outbox.flush(on: taken) } catch { leaveOut() }
+        do throws(StreamError) { try outbox.flush(on: taken) } catch { drop() }
       }
       stream = consume taken
       return isShared
@@ -88,7 +88,7 @@ extension Fan {
     func count(_ byteCount: Int) { meter?.moved(byteCount) }
 
     /// Returns the time limit for the next wait.
-    private func waitMax(_ patience: Patience, at now: Instant) -> Duration {
+    private func waitMax(_ patience: StallLimit, at now: Instant) -> Duration {
       guard let held = meter?.total, let holdMax = holdMax(now.since(patience.began) - held) else {
         return patience.lagMax
       }
@@ -96,10 +96,10 @@ extension Fan {
     }
 
     /// Whether the sink has buffered bytes that its socket has not accepted yet.
-    var isBehind: Bool { !isLeftOut && !outbox.isEmpty }
+    var isBehind: Bool { !isDropped && !outbox.isEmpty }
 
     /// Sends all buffered bytes, waiting as needed. Drops the sink if it fails or exceeds the limits of `patience`.
-    func flush(_ patience: Patience?) async {
+    func flush(_ patience: StallLimit?) async {
       guard isBehind, let taken = stream.take() else { return }
       do throws(StreamError) {
         try outbox.flush(on: taken)
@@ -114,17 +114,17 @@ extension Fan {
           let now = Instant.now
           if patience.isAlone { lag.waited(now.since(began)) }
           let elapsed = now.since(patience.began)
-          if lag.isTooMuch(of: patience.byteCount, in: elapsed, lagMax: patience.lagMax) { throw .timedOut }
+          if lag.isTooSlow(of: patience.byteCount, in: elapsed, lagMax: patience.lagMax) { throw .timedOut }
         }
       } catch {
-        leaveOut()
+        drop()
       }
       stream = consume taken
     }
   }
 
   /// The inputs for deciding whether a slow sink has delayed the others for too long.
-  struct Patience {
+  struct StallLimit {
     /// The limit on a single wait, and on the total delay that `Lag` tolerates.
     let lagMax: Duration
     /// Whether this is the only sink that the transfer is waiting for.

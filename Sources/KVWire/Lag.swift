@@ -16,7 +16,7 @@ struct Lag {
 
   /// Returns whether the sink is too slow: it has delayed the others for more than `lagMax` and for more than half of
   /// `elapsed`, and its throughput is below `bytesPerSecondMin`.
-  func isTooMuch(of byteCount: Int, in elapsed: Duration, lagMax: Duration) -> Bool {
+  func isTooSlow(of byteCount: Int, in elapsed: Duration, lagMax: Duration) -> Bool {
     held > lagMax && held * 2 > elapsed
       && Double(byteCount) < Double(Self.bytesPerSecondMin) * elapsed.inSeconds
   }

@@ -3,9 +3,9 @@ import KVHTTP
 import KVLinux
 
 /// Reads message heads from a stream: requests from clients and monitors, and responses from other nodes.
-package struct Messages {
+package struct HeadReader {
   /// The time limit for receiving a head.
-  package enum Patience: Sendable {
+  package enum HeadTimeout: Sendable {
     /// The whole head must arrive within this time from now.
     case whole(Duration)
     /// The whole head must arrive within this time from its first byte. The wait for the first byte is limited by
@@ -24,7 +24,7 @@ package struct Messages {
   /// Reads until `parse` finds a head at the start of the unread bytes. `parse` must then consume the head and return
   /// true. Returns false if the stream ends first; any unread bytes are then an incomplete head.
   nonisolated(nonsending) package func head(
-    from stream: inout Stream, within patience: Patience, parse: (inout Stream) -> Bool
+    from stream: inout Stream, within patience: HeadTimeout, parse: (inout Stream) -> Bool
   ) async throws(StreamError) -> Bool {
     var deadline: Instant?
     var pauseEnd: Instant?
@@ -47,7 +47,7 @@ package struct Messages {
 
   /// Reads the next HTTP request head. Returns nil if the stream ends first.
   nonisolated(nonsending) package func request(
-    from stream: inout Stream, within patience: Patience
+    from stream: inout Stream, within patience: HeadTimeout
   ) async throws(StreamError) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
     var found: Result<HTTPRequestHead, HTTPSyntaxError>?
     _ = try await head(from: &stream, within: patience) { stream in
@@ -59,7 +59,7 @@ package struct Messages {
 
   /// Reads the next HTTP response head. Returns nil if the stream ends first.
   nonisolated(nonsending) package func response(
-    from stream: inout Stream, within patience: Patience
+    from stream: inout Stream, within patience: HeadTimeout
   ) async throws(StreamError) -> Result<HTTPResponseHead, HTTPSyntaxError>? {
     var found: Result<HTTPResponseHead, HTTPSyntaxError>?
     _ = try await head(from: &stream, within: patience) { stream in

@@ -26,11 +26,11 @@ struct Outbox: ~Copyable {
 
   /// Splices received bytes from `source` into a pipe, to be sent after their framing. Returns nil if no pipe is
   /// available.
-  mutating func take(
+  mutating func splice(
     from source: borrowing Stream, bytesMax: Int, framing: (Int) -> [UInt8]
   ) throws(StreamError) -> TransferResult? {
     precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
-    guard let pipes, var pipe = pipes.take() else { return nil }
+    guard let pipes, var pipe = pipes.borrow() else { return nil }
     let result: TransferResult
     do throws(StreamError) {
       result = try source.fill(&pipe, bytesMax: bytesMax)
@@ -51,7 +51,7 @@ struct Outbox: ~Copyable {
   /// or the contents do not fit.
   mutating func share(_ other: borrowing Pipe, framing: [UInt8]) -> Bool {
     precondition(isEmpty, "a piece is sent before the one ahead of it has gone")
-    guard let pipes, var pipe = pipes.take() else { return false }
+    guard let pipes, var pipe = pipes.borrow() else { return false }
     guard (try? pipe.duplicate(other)) == true else {
       pipes.put(pipe)
       return false

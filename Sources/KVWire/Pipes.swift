@@ -18,7 +18,7 @@ package final class PipePool: Sendable {
   package init() {}
 
   /// Borrows an empty pipe. Returns nil if none is available, in which case the caller copies the bytes instead.
-  package func take() -> Pipe? {
+  package func borrow() -> Pipe? {
     let (idle, mayMake) = state.withLock { state -> (Handoff<Pipe>?, Bool) in
       if let pipe = state.idle.popLast() { return (pipe, false) }
       guard state.madeCount < Self.pipesMax else {

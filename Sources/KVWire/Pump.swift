@@ -12,15 +12,15 @@ package struct Pump {
     /// The whole body, of `byteCount` bytes, has been sent.
     case complete(byteCount: Int)
     /// The sink responded or failed before it had received the whole body. A response may be waiting to be read.
-    case sinkSpoke
+    case sinkResponded
     /// The source is too slow, as judged by `isCrawling`. All bytes read from it have been forwarded.
-    case crawled
+    case sourceTooSlow
   }
 
   /// Whether the sink has responded or failed.
   private enum Sink {
     case quiet
-    case spoke
+    case responded
   }
 
   /// If fewer bytes than this remain, copying is cheaper than splicing.
@@ -37,9 +37,9 @@ package struct Pump {
   package let framesChunks: Bool
   /// Whether to watch for an early response from the sink. If so, a failure of the sink also ends the run with
   /// `.sinkSpoke`.
-  package let heedsSink: Bool
+  package let watchesSinkResponse: Bool
   /// The size limits to enforce while the body arrives, or nil if the source's framing is trusted.
-  package let size: ValueSize?
+  package let size: ValueSizeCheck?
   /// How long the source may be silent. If it is nil, the source's idle timeout applies.
   package var stallMax: Duration?
 
@@ -47,13 +47,13 @@ package struct Pump {
   package var sourceMeter: WaitMeter?
   package var sinkMeter: WaitMeter?
   /// Decides from each completed sample of `sourceMeter` whether the source is too slow to continue.
-  package var isCrawling: @Sendable (WaitMeter.Sample) -> Bool = { _ in false }
+  package var isSourceTooSlow: @Sendable (WaitMeter.Sample) -> Bool = { _ in false }
 
   /// Creates a pump, which can be reused for several bodies.
-  package init(pipes: PipePool?, framesChunks: Bool, heedsSink: Bool, size: ValueSize?) {
+  package init(pipes: PipePool?, framesChunks: Bool, watchesSinkResponse: Bool, size: ValueSizeCheck?) {
     self.pipes = pipes
     self.framesChunks = framesChunks
-    self.heedsSink = heedsSink
+    self.watchesSinkResponse = watchesSinkResponse
     self.size = size
   }
 
@@ -64,12 +64,12 @@ package struct Pump {
     var outbox = Outbox(pipes: pipes)
     var turn = TimeSlice()
     var byteCount = 0
-    defer { if byteCount >= Self.largeBytesMin { sink.setFillsPackets(false) } }
+    defer { if byteCount >= Self.largeBytesMin { sink.setCorked(false) } }
     while true {
       switch try next(of: &body, in: &source) {
       case .complete:
         try check(byteCount, isComplete: true)
-        if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .spoke { return .sinkSpoke }
+        if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .responded { return .sinkResponded }
         return .complete(byteCount: byteCount)
       case .wouldBlock:
         if let end = try await pause(for: &body, in: &source, sink) { return end }
@@ -78,17 +78,17 @@ package struct Pump {
         let framing = Framing(isChunked: framesChunks, isFirst: byteCount == 0)
         let result = try move(bytesMax, framing, from: &source, to: sink, &outbox, &sinkError)
         if let sinkError {
-          _ = try heed(sinkError)
-          return .sinkSpoke
+          _ = try handleSinkError(sinkError)
+          return .sinkResponded
         }
         do throws(BodyError) { try body.advance(result) } catch { throw .source(error) }
         if case .moved(let count) = result {
-          if byteCount < Self.largeBytesMin, byteCount + count >= Self.largeBytesMin { sink.setFillsPackets(true) }
+          if byteCount < Self.largeBytesMin, byteCount + count >= Self.largeBytesMin { sink.setCorked(true) }
           byteCount += count
           sourceMeter?.moved(count)
           sinkMeter?.moved(count)
           try check(byteCount, isComplete: false)
-          if !outbox.isEmpty, try await flush(&outbox, to: sink) == .spoke { return .sinkSpoke }
+          if !outbox.isEmpty, try await flush(&outbox, to: sink) == .responded { return .sinkResponded }
           await turn.moved(count)
         } else if result == .wouldBlock {
           if let end = try await pause(for: &body, in: &source, sink) { return end }
@@ -110,8 +110,8 @@ package struct Pump {
     do throws(StreamError) {
       // Bytes that were read along with the head are already in memory, and small amounts are cheaper to copy than to
       // splice.
-      if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, source.fillsPipes, sink.drainsPipes,
-        let result = try outbox.take(from: source, bytesMax: bytesMax, framing: framing.bytes)
+      if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, source.canSpliceInput, sink.canSpliceOutput,
+        let result = try outbox.splice(from: source, bytesMax: bytesMax, framing: framing.bytes)
       {
         return result
       }
@@ -145,7 +145,7 @@ package struct Pump {
       return .quiet
     } catch {
       guard case .failed = error else { throw .sink(error) }
-      return try heed(error)
+      return try handleSinkError(error)
     }
   }
 
@@ -154,10 +154,10 @@ package struct Pump {
       do throws(StreamError) {
         try outbox.flush(on: sink)
       } catch {
-        return try heed(error)
+        return try handleSinkError(error)
       }
       if outbox.isEmpty { return .quiet }
-      if try await waitForSink(sink) == .spoke { return .spoke }
+      if try await waitForSink(sink) == .responded { return .responded }
     }
   }
 
@@ -165,11 +165,11 @@ package struct Pump {
     let began = Instant.now
     defer { sinkMeter?.waited(since: began) }
     do throws(StreamError) {
-      try await sink.wait(heedsSink ? .readableOrWritable : .writable, urgency: .bulk)
+      try await sink.wait(watchesSinkResponse ? .readableOrWritable : .writable, urgency: .bulk)
     } catch {
       throw .sink(error)
     }
-    return heedsSink ? try listen(to: sink) : .quiet
+    return watchesSinkResponse ? try checkForResponse(to: sink) : .quiet
   }
 
   /// Waits for the source. Returns how the run ends, or nil if it continues.
@@ -182,37 +182,37 @@ package struct Pump {
       sourceMeter?.waited(since: began)
       throw error
     }
-    if heard == .spoke { return .sinkSpoke }
-    return sourceMeter?.waited(since: began).map(isCrawling) == true ? .crawled : nil
+    if heard == .responded { return .sinkResponded }
+    return sourceMeter?.waited(since: began).map(isSourceTooSlow) == true ? .sourceTooSlow : nil
   }
 
   private func wait(
     for body: inout BodyReader, in source: inout Stream, orSink sink: borrowing Stream
   ) async throws(PumpError) -> Sink {
-    guard heedsSink, !body.isSupplied else {
+    guard watchesSinkResponse, !body.isSupplied else {
       do throws(BodyError) { try await body.wait(in: &source, until: stallMax.map { .after($0) }) } catch {
         throw .source(error)
       }
       // A sink that knows the length may respond before the supplier has reported the end of the body.
       if body.isComplete, !framesChunks { return .quiet }
-      return heedsSink ? try listen(to: sink) : .quiet
+      return watchesSinkResponse ? try checkForResponse(to: sink) : .quiet
     }
     do throws(StreamError) { try await source.waitReadable(or: sink, urgency: .bulk) } catch {
       throw .source(.stream(error))
     }
-    return try listen(to: sink)
+    return try checkForResponse(to: sink)
   }
 
-  private func listen(to sink: borrowing Stream) throws(PumpError) -> Sink {
-    do throws(StreamError) { return try sink.peek() ? .spoke : .quiet } catch { return try heed(error) }
+  private func checkForResponse(to sink: borrowing Stream) throws(PumpError) -> Sink {
+    do throws(StreamError) { return try sink.peek() ? .responded : .quiet } catch { return try handleSinkError(error) }
   }
 
   /// Treats an error of a watched sink as a possible early response, because the sink may have responded before it
   /// closed the connection. A TCP timeout is thrown instead.
-  private func heed(_ error: StreamError) throws(PumpError) -> Sink {
-    guard heedsSink else { throw .sink(error) }
+  private func handleSinkError(_ error: StreamError) throws(PumpError) -> Sink {
+    guard watchesSinkResponse else { throw .sink(error) }
     if case .failed(let cause) = error, cause.isTimeout { throw .sink(.timedOut) }
-    return .spoke
+    return .responded
   }
 
   private func check(_ byteCount: Int, isComplete: Bool) throws(PumpError) {

@@ -13,7 +13,7 @@ import KVLinux
   package var idleTimeout: Duration
   /// The deadline of a wait for optional input. When it passes, the wait ends as if input had arrived, instead of
   /// timing out.
-  var silenceEnd: Instant?
+  var optionalInputDeadline: Instant?
   /// The bytes that have been received but not yet consumed, oldest first.
   package internal(set) var unread: ArraySlice<UInt8> = []
 
@@ -125,7 +125,7 @@ import KVLinux
   }
 
   /// The session that must encrypt outgoing bytes, or nil if the socket accepts plaintext (no TLS, or kernel TLS).
-  private var encryption: TLSSession? { session.flatMap { $0.takesPlainBytes ? nil : $0 } }
+  private var encryption: TLSSession? { session.flatMap { $0.usesKernelTLS ? nil : $0 } }
 
   /// Sends as many bytes as the socket accepts, without waiting. Set `more` if further bytes follow immediately.
   package func sendNow(_ bytes: ArraySlice<UInt8>, more: Bool = false) throws(StreamError) -> TransferResult {
@@ -196,10 +196,10 @@ import KVLinux
   package var resumption: TLSResumption? { session?.resumption }
 
   /// Whether input can be spliced into a pipe. With TLS it cannot, because the pipe would receive ciphertext.
-  package var fillsPipes: Bool { session == nil }
+  package var canSpliceInput: Bool { session == nil }
 
   /// Whether output can be spliced from a pipe.
-  package var drainsPipes: Bool { encryption == nil }
+  package var canSpliceOutput: Bool { encryption == nil }
 
   /// Splices up to `bytesMax` received bytes into an empty pipe. Call it only while `unread` is empty.
   package func fill(_ pipe: inout Pipe, bytesMax: Int) throws(StreamError) -> TransferResult {
@@ -233,7 +233,7 @@ import KVLinux
 
   /// Corks the socket while a large value is being sent, so that only full packets go out. Uncorking flushes the held
   /// bytes.
-  package func setFillsPackets(_ fills: Bool) { socket.setFillsPackets(fills) }
+  package func setCorked(_ fills: Bool) { socket.setCorked(fills) }
 
   /// Sets how long sent data may stay unacknowledged before the connection is dropped. Time with a closed receive
   /// window counts too.
@@ -245,10 +245,10 @@ import KVLinux
   ///
   /// Closing a socket with unread input resets it, and the other side may then lose the response. Input is therefore
   /// read and discarded until the other side closes too, within the limits that `Linger` derives from `announcedBytes`.
-  package consuming func closeInOrder(announcedBytes: Int = 0, by interrupter: Interrupter? = nil) async {
-    guard await announceEnd(by: interrupter) else { return }
+  package consuming func closeGracefully(announcedBytes: Int = 0, by interrupter: Interrupter? = nil) async {
+    guard await sendCloseNotify(by: interrupter) else { return }
     // Further input is discarded without being decrypted.
-    (session, silenceEnd) = (nil, nil)
+    (session, optionalInputDeadline) = (nil, nil)
     guard (try? socket.shutdownSending()) != nil else { return }
     let linger = Linger(announcedBytes: announcedBytes)
     let deadline = Instant.after(linger.timeout)

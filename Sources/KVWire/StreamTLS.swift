@@ -12,7 +12,7 @@ extension Stream {
   private static let endingBytes: CInt = 384 << 10
 
   /// The initial and the maximum interval at which `awaitDelivery` polls.
-  private static let looks = (first: Duration.milliseconds(1), max: Duration.milliseconds(500))
+  private static let pollIntervals = (first: Duration.milliseconds(1), max: Duration.milliseconds(500))
 
   /// Waits for the first byte, and performs the TLS handshake if the client starts one.
   package mutating func acceptTLS(
@@ -28,7 +28,7 @@ extension Stream {
     guard case .moved = first.0, first.1 == Self.handshakeType else { return }
     let begun: TLSSession
     do throws(TLSError) { begun = try TLSSession(accepting: socket, context) } catch { throw .tls(error) }
-    try await goThrough(begun, until: deadline, by: interrupter)
+    try await performHandshake(begun, until: deadline, by: interrupter)
     session = begun
   }
 
@@ -40,11 +40,11 @@ extension Stream {
     do throws(TLSError) { begun = try TLSSession(connecting: socket, context, to: host, resuming: earlier) } catch {
       throw .tls(error)
     }
-    try await goThrough(begun, until: deadline, by: nil)
+    try await performHandshake(begun, until: deadline, by: nil)
     session = begun
   }
 
-  private borrowing func goThrough(
+  private borrowing func performHandshake(
     _ session: TLSSession, until deadline: Instant, by interrupter: Interrupter?
   ) async throws(StreamError) {
     while true {
@@ -60,11 +60,11 @@ extension Stream {
 
   /// Sends TLS's close_notify alert, so that the other side can distinguish a clean end from a truncation. Returns
   /// false if the connection must be reset, because the other side has not accepted all earlier output.
-  borrowing func announceEnd(by interrupter: Interrupter?) async -> Bool {
+  borrowing func sendCloseNotify(by interrupter: Interrupter?) async -> Bool {
     guard let session else { return true }
-    if session.takesPlainBytes { return await announceEndBehindRecords(session) }
+    if session.usesKernelTLS { return await sendCloseNotifyAfterPendingRecords(session) }
     let deadline = Instant.after(Linger.idleTimeout)
-    while !session.announceEnd() {
+    while !session.sendCloseNotify() {
       guard (try? await wait(.writable, until: deadline, by: interrupter)) != nil else { return true }
     }
     return true
@@ -72,9 +72,9 @@ extension Stream {
 
   /// Sends close_notify on a best-effort basis, without waiting. With kernel TLS it does wait, because pending records
   /// would otherwise be lost.
-  package borrowing func announceEndAtOnce() async {
+  package borrowing func trySendCloseNotify() async {
     guard let session else { return }
-    if session.takesPlainBytes { _ = await announceEndBehindRecords(session) } else { _ = session.announceEnd() }
+    if session.usesKernelTLS { _ = await sendCloseNotifyAfterPendingRecords(session) } else { _ = session.sendCloseNotify() }
   }
 
   /// Sends close_notify on a kernel TLS connection without losing pending output.
@@ -83,14 +83,14 @@ extension Stream {
   /// these when the socket is closed, and cannot send them after a shutdown. Sending the alert flushes them as far as
   /// the buffer has space. So this waits for space with the normal idle timeout, and cannot be interrupted even to
   /// admit another connection. Any records that are still pending are sent as the other side acknowledges earlier data.
-  private borrowing func announceEndBehindRecords(_ session: TLSSession) async -> Bool {
-    socket.widenSending(toBytes: Self.endingBytes)
+  private borrowing func sendCloseNotifyAfterPendingRecords(_ session: TLSSession) async -> Bool {
+    socket.growSendBuffer(toBytes: Self.endingBytes)
     repeat {
       guard (try? await wait(.writable)) != nil else {
         socket.setResetOnClose(true)
         return false
       }
-    } while !session.announceEnd()
+    } while !session.sendCloseNotify()
     await awaitDelivery()
     return true
   }
@@ -99,15 +99,15 @@ extension Stream {
   /// no event for this, so the socket is polled.
   private borrowing func awaitDelivery() async {
     let end = Instant.after(Linger.timeoutMax)
-    var (left, deadline, pause) = (Int.max, end, Self.looks.first)
+    var (left, deadline, pause) = (Int.max, end, Self.pollIntervals.first)
     while true {
-      socket.sendHeldBack()
+      socket.flushPartialSegment()
       let count = socket.unacknowledgedByteCount
       if count != left { (left, deadline) = (count, min(end, .after(idleTimeout))) }
       guard count > 0, Instant.now < deadline,
         await IOExecutor.current.wait(until: .after(pause)) == .timedOut
       else { return }
-      pause = min(pause * 2, Self.looks.max)
+      pause = min(pause * 2, Self.pollIntervals.max)
     }
   }
 }

@@ -13,7 +13,7 @@ extension Stream {
     case readableOrWritable
 
     /// The condition to wait for instead when TLS needs the opposite direction (`TLSSession.isCrossed`).
-    fileprivate var crossed: Readiness {
+    fileprivate var opposite: Readiness {
       switch self {
       case .readable: .writable
       case .writable: .readable
@@ -28,13 +28,13 @@ extension Stream {
     _ readiness: Readiness, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt,
     interruptible: Bool = false, by interrupter: Interrupter? = nil
   ) async throws(StreamError) {
-    if readiness != .writable, session?.mayHoldMore == true { return }
+    if readiness != .writable, session?.mayHaveBufferedInput == true { return }
     // With kernel TLS, Linux 6.1 may fill the send buffer with encrypted records and wait for more data before sending
     // any.
-    if readiness != .readable, session?.takesPlainBytes == true { socket.sendHeldBack() }
-    let silenceEnd = readiness == .readable ? silenceEnd : nil
+    if readiness != .readable, session?.usesKernelTLS == true { socket.flushPartialSegment() }
+    let silenceEnd = readiness == .readable ? optionalInputDeadline : nil
     let wakeup = await IOExecutor.current.wait(
-      for: socket.interest(session?.isCrossed == true ? readiness.crossed : readiness),
+      for: socket.interest(session?.needsOppositeDirection == true ? readiness.opposite : readiness),
       until: silenceEnd ?? deadline ?? .after(idleTimeout), urgency: urgency,
       interruptible: interruptible, by: interrupter)
     if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
@@ -44,12 +44,12 @@ extension Stream {
   nonisolated(nonsending) package func waitReadable(
     or other: borrowing Stream, until deadline: Instant? = nil, urgency: IOExecutor.Urgency = .prompt
   ) async throws(StreamError) {
-    if session?.mayHoldMore == true || other.session?.mayHoldMore == true { return }
+    if session?.mayHaveBufferedInput == true || other.session?.mayHaveBufferedInput == true { return }
     let wakeup = await IOExecutor.current.wait(
-      for: socket.interest(session?.isCrossed == true ? .writable : .readable), or: other.socket.interest(.readable),
-      until: silenceEnd ?? deadline ?? .after(idleTimeout),
+      for: socket.interest(session?.needsOppositeDirection == true ? .writable : .readable), or: other.socket.interest(.readable),
+      until: optionalInputDeadline ?? deadline ?? .after(idleTimeout),
       urgency: urgency)
-    if silenceEnd == nil || wakeup != .timedOut { try wakeup.check() }
+    if optionalInputDeadline == nil || wakeup != .timedOut { try wakeup.check() }
   }
 }
 

@@ -14,7 +14,7 @@ package final class WaitMeter: Sendable {
   }
 
   /// A sample is reported once it has accumulated this much waiting time.
-  package static let pieceWait = Duration.milliseconds(250)
+  package static let waitPerSample = Duration.milliseconds(250)
 
   private let state = Mutex((piece: Sample(), total: Duration.zero, isHeld: false))
   private let report: @Sendable (Sample) -> Void
@@ -32,7 +32,7 @@ package final class WaitMeter: Sendable {
     let piece: Sample? = state.withLock { state in
       state.total += duration
       state.piece.waited += duration
-      return state.isHeld || state.piece.waited < Self.pieceWait ? nil : exchange(&state.piece, with: Sample())
+      return state.isHeld || state.piece.waited < Self.waitPerSample ? nil : exchange(&state.piece, with: Sample())
     }
     if let piece { report(piece) }
     return piece

@@ -27,7 +27,7 @@ struct Kvctl: ParsableCommand {
       CommandGroup(name: "Version", subcommands: [Versions.self, Undelete.self, Undo.self]),
       CommandGroup(
         name: "Access and rule",
-        subcommands: [BucketCommand.self, TokenCommand.self, RuleCommand.self, History.self, CertificateCommand.self]),
+        subcommands: [BucketCommand.self, TokenCommand.self, RuleCommand.self, HistoryCommand.self, CertificateCommand.self]),
       CommandGroup(name: "Monitoring", subcommands: [Status.self, Where.self, Bench.self]),
       CommandGroup(
         name: "Host and disk",
@@ -61,7 +61,7 @@ struct Kvctl: ParsableCommand {
     }
     do {
       var command = try parseAsRoot(arguments)
-      Slips.warn(Slips.ofRepeats(in: arguments, meaning: meaning))
+      RuleWarnings.warn(RuleWarnings.ofRepeats(in: arguments, meaning: parsedDescription))
       try command.run()
       Process.exit(0)
     } catch {
@@ -70,7 +70,7 @@ struct Kvctl: ParsableCommand {
   }
 
   /// Returns a description of the parsed command with the values of all its options, or nil if `arguments` are invalid.
-  static func meaning(of arguments: [String]) -> String? { (try? parseAsRoot(arguments)).map { "\($0)" } }
+  static func parsedDescription(of arguments: [String]) -> String? { (try? parseAsRoot(arguments)).map { "\($0)" } }
 
   private static var commandNames: [String] {
     ["help"] + configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }

@@ -18,10 +18,10 @@ struct ConfigurationCheck {
     } catch {
       Kvnode.end(ExitStatus.configuration, ["[TLS]: \(error)"])
     }
-    UnresolvedPeer.look(configuration) { Kvnode.warn([$0]) }
-    let drawn = drawnShares
+    UnresolvedPeer.check(configuration) { Kvnode.warn([$0]) }
+    let drawn = expectedShares
     // Warn about nodes that cannot receive the share of values that their weights ask for.
-    if let drawn { Kvnode.warn(drawn.shares.lopsided(names: drawn.names)) }
+    if let drawn { Kvnode.warn(drawn.shares.imbalanceWarnings(names: drawn.names)) }
     guard !isQuiet else { return }
     let standing: (contents: LayoutFile.Contents, disk: DiskID)?
     do throws(LayoutFile.Unusable) {
@@ -59,27 +59,27 @@ struct ConfigurationCheck {
         Process.writeOutput("share        \(name) \(text) of all values\n")
       }
     }
-    tellStranded(topology, isDecided: layout != nil)
+    printStranded(topology, isDecided: layout != nil)
   }
 
   /// A summary of the access control settings, or nil if access is unrestricted.
   private var access: String? {
     let access = configuration.access
-    guard access.isGuarded else { return nil }
+    guard access.checksPermissions else { return nil }
     var tokens = access.hasTokens ? Counted(access.tokens.count, "access key").description : "no access keys"
     if access.usesClusterTokens { tokens += " and those kept in the cluster" }
     return "\(tokens), without one: \(access.anonymous?.description ?? "all from this host, none from others")"
   }
 
   /// Each node's expected share of the values under rendezvous placement. Nil for other placements, and with `Disks=`.
-  private var drawnShares: (names: [String], shares: MemberShares)? {
-    let wish = DesiredMembers(configuration)
-    guard wish.rule == .rendezvous, !wish.hosts.isEmpty, configuration.diskPatterns.isEmpty else { return nil }
-    return (wish.names, MemberShares(members: wish.drawing(MD5.digest), copies: wish.copies))
+  private var expectedShares: (names: [String], shares: MemberShares)? {
+    let desired = DesiredMembers(configuration)
+    guard desired.rule == .rendezvous, !desired.hosts.isEmpty, configuration.diskPatterns.isEmpty else { return nil }
+    return (desired.names, MemberShares(members: desired.rendezvousMembers(MD5.digest), copies: desired.copies))
   }
 
   /// Prints how many locally stored values are stranded: they belong to other hosts, so no request finds them.
-  private func tellStranded(_ topology: Topology, isDecided: Bool) {
+  private func printStranded(_ topology: Topology, isDecided: Bool) {
     guard isDecided || !configuration.peers.isEmpty else { return }
     // A host that was alone serves its values until there is a layout, and then moves them.
     if !isDecided, Joining.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }

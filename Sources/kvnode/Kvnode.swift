@@ -70,7 +70,7 @@ enum Kvnode {
   }
 
   static func warn(_ warnings: [some CustomStringConvertible]) {
-    for warning in warnings { tell("warning: \(warning)") }
+    for warning in warnings { printError("warning: \(warning)") }
   }
 
   private static func run(
@@ -82,7 +82,7 @@ enum Kvnode {
       let signals = try Signals()
       let openFilesMax = try Process.raiseOpenFilesLimit()
       let isJournal = Journal.isStandardError
-      let log = try LogQueue(write: { LogSink.write($0, toJournal: isJournal) }, told: LogEntry.dropped)
+      let log = try LogQueue(write: { LogSink.write($0, toJournal: isJournal) }, makeDropReport: LogEntry.dropped)
       defer { log.flush(within: logFlushTimeout) }
       let logger = Logger(label: "kvnode") { _ in QueueLogHandler(log) }
       let start = try StartExtension()
@@ -152,11 +152,11 @@ enum Kvnode {
   }
 
   static func end(_ status: Int32, _ lines: [String]) -> Never {
-    for line in lines { tell(line) }
+    for line in lines { printError(line) }
     Process.exit(status)
   }
 
-  private static func tell(_ line: String) { Process.writeError("kvnode: \(line)\n") }
+  private static func printError(_ line: String) { Process.writeError("kvnode: \(line)\n") }
 }
 
 /// The exit statuses of the process (sysexits.h).

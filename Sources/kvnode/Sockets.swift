@@ -114,7 +114,7 @@ enum SocketsError: Error, CustomStringConvertible {
   /// address may be assigned later.
   var needsAdministrator: Bool {
     switch self {
-    case .binding(_, _, let error): error.isForAdministrator
+    case .binding(_, _, let error): error.needsAdministrator
     case .passing: false
     case .noClientSocket, .nothingToListenOn: true
     }

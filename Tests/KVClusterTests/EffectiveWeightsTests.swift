@@ -83,22 +83,22 @@ struct MemberSharesTests {
   @Test(arguments: [1, 3, 7], [3, 4, 50])
   func equalMembersAreEven(copies: Int, count: Int) {
     let shares = shares(Array(repeating: 65_535, count: count), copies: copies)
-    #expect(rounded(shares.lopsidedness).allSatisfy { $0 == 1 })
+    #expect(rounded(shares.imbalance).allSatisfy { $0 == 1 })
   }
 
   /// No member holds two copies of a slot: what one member cannot hold the others do.
   @Test func aMemberHoldsNoMoreThanEverything() {
     let shares = shares([1, 1, 1, 1, 4])
     #expect(shares.attainable.map { Double($0) / Double(MemberShares.whole) } == [0.5, 0.5, 0.5, 0.5, 1])
-    #expect(rounded(shares.lopsidedness) == [1.333, 1.333, 1.333, 1.333, 0.667])
+    #expect(rounded(shares.imbalance) == [1.333, 1.333, 1.333, 1.333, 0.667])
   }
 
   @Test func aZoneOfOneMemberIsTheFullest() {
     let ones = Array(repeating: 1, count: 7)
-    #expect(rounded(shares(Array(ones.prefix(6)), [0, 0, 1, 1, 2, 2]).lopsidedness).allSatisfy { $0 == 1 })
+    #expect(rounded(shares(Array(ones.prefix(6)), [0, 0, 1, 1, 2, 2]).imbalance).allSatisfy { $0 == 1 })
     #expect(
-      rounded(shares(Array(ones.prefix(5)), [0, 0, 1, 1, 2]).lopsidedness) == [0.833, 0.833, 0.833, 0.833, 1.667])
-    let last = rounded(shares(ones, [0, 0, 0, 1, 1, 1, 2]).lopsidedness)
+      rounded(shares(Array(ones.prefix(5)), [0, 0, 1, 1, 2]).imbalance) == [0.833, 0.833, 0.833, 0.833, 1.667])
+    let last = rounded(shares(ones, [0, 0, 0, 1, 1, 1, 2]).imbalance)
     #expect(last == Array(repeating: 0.778, count: 6) + [2.333])
   }
 

@@ -29,14 +29,14 @@ import Testing
     let ballot = Ballot(counter: counter, member: Member(1))
     return HeldKey(
       key: try Key(Array(name.utf8)), ballot: ballot,
-      descriptor: ValueVersion(
-        upload: VersionID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 1,
+      registerValue: RegisterValue(
+        blob: BlobID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 1,
         checksum: ValueChecksum(high: 0, low: 0)))
   }
 
   private func questions(_ sources: [UInt16], behind: String? = nil) throws -> GroupSurvey.Step {
     let key = try behind.map { try Key(Array($0.utf8)) }
-    return .ask(sources.map { GroupSurvey.Question(source: Member($0), behind: key) })
+    return .ask(sources.map { GroupSurvey.Request(source: Member($0), behind: key) })
   }
 
   private func decided(_ held: HeldKey, _ holders: [UInt16]) -> GroupSurvey.Finding {
@@ -49,11 +49,11 @@ import Testing
     let (same, old, new, alone) = (
       try held("a", at: 5), try held("b", at: 5), try held("b", at: 6), try held("c", at: 5)
     )
-    survey.take([same, old, alone], isLast: true, from: Member(1))
-    survey.take([new], isLast: true, from: Member(2))
-    survey.take([same], isLast: true, from: Member(3))
+    survey.record([same, old, alone], isLast: true, from: Member(1))
+    survey.record([new], isLast: true, from: Member(2))
+    survey.record([same], isLast: true, from: Member(3))
     // The third has nothing of b: no two hold the same. Of c most hold nothing, which is what is decided.
-    #expect(survey.next() == .take([decided(same, [1, 3]), .unsettled(old.key)]))
+    #expect(survey.next() == .apply([decided(same, [1, 3]), .unsettled(old.key)]))
     #expect(survey.next() == .finished)
   }
 
@@ -62,13 +62,13 @@ import Testing
     var survey = survey(for: 4, layout([1, 2, 3], copies: 3, to: [4, 2, 3], copies: 3))
     _ = survey.next()
     let (first, second) = (try held("a", at: 5), try held("b", at: 5))
-    survey.take([first], isLast: false, from: Member(1))
-    survey.take([first, second], isLast: true, from: Member(2))
-    survey.take([], isLast: true, from: Member(3))
-    #expect(survey.next() == .take([decided(first, [1, 2])]))
+    survey.record([first], isLast: false, from: Member(1))
+    survey.record([first, second], isLast: true, from: Member(2))
+    survey.record([], isLast: true, from: Member(3))
+    #expect(survey.next() == .apply([decided(first, [1, 2])]))
     #expect(survey.next() == (try questions([1], behind: "a")))
-    survey.take([second], isLast: true, from: Member(1))
-    #expect(survey.next() == .take([decided(second, [1, 2])]))
+    survey.record([second], isLast: true, from: Member(1))
+    #expect(survey.next() == .apply([decided(second, [1, 2])]))
     #expect(survey.next() == .finished)
   }
 
@@ -76,11 +76,11 @@ import Testing
     var survey = survey(for: 4, layout([1, 2, 3], copies: 3, to: [4, 2, 3], copies: 3))
     _ = survey.next()
     let key = try held("a", at: 5)
-    survey.fall(silent: Member(1))
-    survey.take([key], isLast: true, from: Member(2))
-    survey.take([], isLast: true, from: Member(3))
-    #expect(survey.next() == .take([.unsettled(key.key)]))
-    survey.fall(silent: Member(3))
+    survey.markUnresponsive(silent: Member(1))
+    survey.record([key], isLast: true, from: Member(2))
+    survey.record([], isLast: true, from: Member(3))
+    #expect(survey.next() == .apply([.unsettled(key.key)]))
+    survey.markUnresponsive(silent: Member(3))
     #expect(survey.next() == .stuck([Member(1), Member(3)]))
   }
 
@@ -88,7 +88,7 @@ import Testing
   @Test func anEmptyPageThatIsNotTheLastIsNoAnswer() {
     var survey = survey(for: 2, layout([1], copies: 1, to: [2], copies: 1))
     _ = survey.next()
-    survey.take([], isLast: false, from: Member(1))
+    survey.record([], isLast: false, from: Member(1))
     #expect(survey.next() == .stuck([Member(1)]))
   }
 
@@ -97,10 +97,10 @@ import Testing
     var survey = survey(for: 1, layout([1, 2, 3], copies: 3, to: [1, 2, 3], copies: 1), slot: Slot(number: 0x0700))
     #expect(survey.next() == (try questions([1, 2, 3])))
     let key = try held("a", at: 5)
-    survey.take([], isLast: true, from: Member(1))
-    survey.take([key], isLast: true, from: Member(2))
-    survey.take([key], isLast: true, from: Member(3))
-    #expect(survey.next() == .take([decided(key, [2, 3])]))
+    survey.record([], isLast: true, from: Member(1))
+    survey.record([key], isLast: true, from: Member(2))
+    survey.record([key], isLast: true, from: Member(3))
+    #expect(survey.next() == .apply([decided(key, [2, 3])]))
   }
 
   /// The same owners; the only one there was; and none of those to be.
@@ -124,9 +124,9 @@ import Testing
     var survey = GroupSurvey(of: 0x80, for: Member(3), layout) { _ in Slot(number: 0x8000) }
     #expect(survey.next() == (try questions([1, 2])))
     let (own, stray) = (try held("a", at: 5), try held("b", at: 9))
-    survey.take([own], isLast: true, from: Member(1))
-    survey.take([stray], isLast: true, from: Member(2))
-    #expect(survey.next() == .take([decided(own, [1])]))
+    survey.record([own], isLast: true, from: Member(1))
+    survey.record([stray], isLast: true, from: Member(2))
+    #expect(survey.next() == .apply([decided(own, [1])]))
     #expect(survey.next() == .finished)
   }
 

@@ -12,10 +12,10 @@ import Testing
       return writer.bytes
     }
     let hello = Hello(
-      name: "a", disk: DiskID(high: 0, low: 1), wish: DesiredMembers(hosts: [], copies: 1, rule: .ranges),
+      name: "a", disk: DiskID(high: 0, low: 1), desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges),
       addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])
-    let (bytes, empty) = (NodeQuestion.hello(hello).bytes, written([]))
+    let (bytes, empty) = (PeerRequest.hello(hello).bytes, written([]))
     #expect(Array(bytes.suffix(4 + empty.count)) == Array("7776".utf8) + empty)
-    #expect(try NodeQuestion(Array(bytes.dropLast(empty.count)) + written(["c", "d"])) == .hello(hello))
+    #expect(try PeerRequest(Array(bytes.dropLast(empty.count)) + written(["c", "d"])) == .hello(hello))
   }
 }

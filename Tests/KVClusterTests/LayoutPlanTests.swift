@@ -24,7 +24,7 @@ private enum Hosts {
   ) -> Hello {
     Hello(
       name: String(name), disk: disk(name), cluster: layout?.cluster, version: layout?.version ?? 0,
-      wish: DesiredMembers(names: names(wishes)), valueCount: values, strandedCount: stranded, synced: synced)
+      desired: DesiredMembers(names: names(wishes)), valueCount: values, strandedCount: stranded, synced: synced)
   }
 
   static func layout(_ text: String) -> Layout { Layout(first: list(text), of: cluster, proposal: .none) }
@@ -39,7 +39,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 @Suite struct FoundingTests {
   private func plan(_ own: Hello, _ others: [Hello]) -> LayoutPlan {
-    LayoutPlan(known: nil, own: own, heard: others, digest: MD5.digest)
+    LayoutPlan(known: nil, own: own, heartbeats: others, digest: MD5.digest)
   }
 
   @Test func theFirstOfTheListProposesItWhenAllAreThere() {
@@ -80,7 +80,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func copiesOfOneDataDirectoryAreFoundOut() {
     var twin = Hosts.hello("c", wishes: "abc")
-    twin = Hello(name: "c", disk: Hosts.disk("b"), wish: twin.wish)
+    twin = Hello(name: "c", disk: Hosts.disk("b"), desired: twin.desired)
     let plan = plan(Hosts.hello("a", wishes: "abc"), [Hosts.hello("b", wishes: "abc"), twin])
     #expect(plan.founding() == nil)
     #expect(plan.progress?.text == "no layout yet: b and c have copies of one data directory")
@@ -107,14 +107,14 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   private func hello(_ name: Character, disk: DiskID? = nil, in layout: Layout? = nil, values: UInt64 = 0) -> Hello {
     Hello(
       name: String(name), disk: disk ?? Hosts.disk(name), cluster: layout?.cluster, version: layout?.version ?? 0,
-      wish: wish, valueCount: values)
+      desired: wish, valueCount: values)
   }
 
   /// Each value that is there already is there once: a majority of three would not know of it.
   @Test(arguments: [(0, 3), (5, 1)] as [(UInt64, Int)])
   func valuesThatAreThereBeginWithOneCopy(values: UInt64, copies: Int) {
     let plan = LayoutPlan(
-      known: nil, own: hello("a", values: values), heard: [hello("b"), hello("c")], digest: MD5.digest)
+      known: nil, own: hello("a", values: values), heartbeats: [hello("b"), hello("c")], digest: MD5.digest)
     #expect(plan.founding()?.copies == copies)
   }
 
@@ -123,7 +123,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
     let disk = DiskID(high: 1, low: 1)
     let heard = [hello("b", disk: disk), hello("c", in: layout)]
-    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, digest: MD5.digest)
+    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
       .following(layout, ballot)?.next
     #expect(next?.members.map(\.disk) == [Hosts.disk("a"), disk, Hosts.disk("c")])
     #expect(next?.members.map(\.member.number) == [1, 4, 3])
@@ -135,7 +135,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
     let disk = DiskID(high: 1, low: 1)
     let heard = [hello("b", disk: disk), hello("c", in: layout)]
-    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, digest: MD5.digest)
+    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
       .following(layout, ballot)
     return (try #require(next).moving([0, 1], proposal: ballot), disk)
   }
@@ -158,7 +158,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var heard = [synced(hello("c", in: layout), layout, [0, 1])]
     if isThere { heard.append(synced(hello("b", disk: disk, in: layout), layout, [1])) }
     let following = LayoutPlan(
-      known: layout, own: own, heard: heard, gone: isGone ? [disk, Hosts.disk("b")] : [], digest: MD5.digest
+      known: layout, own: own, heartbeats: heard, gone: isGone ? [disk, Hosts.disk("b")] : [], digest: MD5.digest
     ).following(layout, ballot)
     #expect((following ?? layout).groups[0...1].map(\.phase) == phases)
   }
@@ -166,7 +166,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aNewDiskIsToldOf() throws {
     let (layout, disk) = try refilling()
     let heard = [hello("b", disk: disk, in: layout), hello("c", in: layout)]
-    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, gone: [], digest: MD5.digest)
+    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, gone: [], digest: MD5.digest)
     #expect(
       plan.progress
         == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups"))
@@ -178,7 +178,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   func aHostThatIsNotThereIsToldOf(gone: [String], words: String, isWaiting: Bool) throws {
     let (layout, disk) = try refilling()
     let plan = LayoutPlan(
-      known: layout, own: hello("a", in: layout), heard: [hello("c", in: layout)],
+      known: layout, own: hello("a", in: layout), heartbeats: [hello("c", in: layout)],
       gone: gone.isEmpty ? [] : [disk, Hosts.disk("b")], digest: MD5.digest)
     #expect(
       plan.progress
@@ -191,7 +191,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("abc").changing(
       to: MemberList(Hosts.list("abc").members, copies: 3), proposal: ballot)
     let plan = LayoutPlan(
-      known: layout, own: hello("a", in: layout), heard: [hello("b", in: layout), hello("c", in: layout)],
+      known: layout, own: hello("a", in: layout), heartbeats: [hello("b", in: layout), hello("c", in: layout)],
       digest: MD5.digest)
     #expect(plan.progress?.text == "going from 1 copy of each value to 3: 0 of 256 groups")
   }
@@ -202,7 +202,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
       .losing([Member(2)], proposal: ballot)
     let heard = [hello("b", disk: DiskID(high: 1, low: 1)), hello("c", in: layout)]
-    let following = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, digest: MD5.digest)
+    let following = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
       .following(layout, ballot)
     #expect(following?.current == layout.current)
     #expect(following?.next?.members.map(\.member.number) == [1, 4, 3])
@@ -211,12 +211,12 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func nobodyIsGivenUpWhileMostCopiesAreLeft() throws {
     let layout = Layout(
       first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
-    let refusal = #expect(throws: LayoutOrder.Void.self) {
-      try LayoutOrder.givingUp(["b"], of: layout, heard: [], own: hello("a", in: layout))
+    let refusal = #expect(throws: AdministratorCommand.Refusal.self) {
+      try AdministratorCommand.givingUp(["b"], of: layout, heard: [], own: hello("a", in: layout))
     }
-    #expect(refusal?.isOutlived == true)
+    #expect(refusal?.isUnnecessary == true)
     #expect(refusal?.description.contains("(kvctl layout force --accept-loss b --accept-loss c)") == true)
-    let order = try LayoutOrder.givingUp(["b", "c"], of: layout, heard: [], own: hello("a", in: layout))
+    let order = try AdministratorCommand.givingUp(["b", "c"], of: layout, heard: [], own: hello("a", in: layout))
     let forced = try #require(order.following(layout, ballot))
     #expect(forced.view(of: Slot(number: 1)).isQuorum([Member(1)]))
     // What those who are given up have asked before is refused.
@@ -228,7 +228,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
       .losing([Member(2), Member(3)], proposal: ballot)
     let heard = ["b", "c"].map { hello($0, disk: DiskID(high: 1, low: UInt64($0.utf8.first ?? 0))) }
-    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heard: heard, digest: MD5.digest)
+    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
     let changing = try #require(plan.following(layout, ballot))
     #expect(changing.next?.members.map(\.member.number) == [1, 4, 5])
     #expect(!plan.isImpassable(changing))
@@ -250,10 +250,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
       .changing(to: MemberList(Hosts.list("ade").members, copies: 3), proposal: ballot)
     let lost = layout.losing([Member(4), Member(5)], proposal: ballot)
-    let plan = LayoutPlan(known: lost, own: hello("a", in: lost), heard: [], digest: MD5.digest)
+    let plan = LayoutPlan(known: lost, own: hello("a", in: lost), heartbeats: [], digest: MD5.digest)
     #expect(plan.isImpassable(lost) && !plan.isImpassable(layout))
     #expect(plan.progress?.text == "d was given up while values moved to it: go back (kvctl layout cancel)")
-    #expect(throws: Never.self) { try LayoutOrder.callingOff(lost) }
+    #expect(throws: Never.self) { try AdministratorCommand.callingOff(lost) }
   }
 
   /// Each copy counts: what stays with one host, what the others get.
@@ -274,7 +274,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let hellos = wishes.sorted { $0.key < $1.key }.map { name, wish in
       Hosts.hello(name, wishes: wish, in: layout, synced: synced[name] ?? [])
     }
-    return LayoutPlan(known: layout, own: hellos[0], heard: Array(hellos[1...]), digest: MD5.digest)
+    return LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
   }
 
   @Test func nothingFollowsWhatIsWished() {
@@ -314,7 +314,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let other = Layout(first: Hosts.list("c"), of: ClusterID(high: 1, low: 1), proposal: .none)
     let plan = LayoutPlan(
       known: layout, own: Hosts.hello("a", wishes: "abc", in: layout),
-      heard: [Hosts.hello("b", wishes: "abc", in: layout), Hosts.hello("c", wishes: "abc", in: other)],
+      heartbeats: [Hosts.hello("b", wishes: "abc", in: layout), Hosts.hello("c", wishes: "abc", in: other)],
       digest: MD5.digest)
     #expect(plan.following(layout, ballot) == nil)
     #expect(plan.progress?.text == "[Peers] differs from the layout in force: c belongs to another cluster")
@@ -322,9 +322,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func aNewDiskUnderAnOldNameWaitsForSomebodyToDecide() {
     let layout = Hosts.layout("ab")
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b"]))
     let plan = LayoutPlan(
-      known: layout, own: Hosts.hello("a", wishes: "ab", in: layout), heard: [stranger], digest: MD5.digest)
+      known: layout, own: Hosts.hello("a", wishes: "ab", in: layout), heartbeats: [stranger], digest: MD5.digest)
     #expect(plan.following(layout, ballot) == nil)
     #expect(plan.progress?.isWaiting == true)
     #expect(plan.progress?.text.contains("b has another disk than before") == true)
@@ -335,8 +335,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(plan(layout, ["a": "abc", "b": "abc", "c": "abc"]).isProposer)
     #expect(plan(layout, ["b": "abc", "c": "abc"]).isProposer)
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc", in: layout) }
-    #expect(!LayoutPlan(known: layout, own: hellos[1], heard: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
-    #expect(!LayoutPlan(known: layout, own: Hosts.hello("x", wishes: "abc"), heard: [], digest: MD5.digest).isProposer)
+    #expect(!LayoutPlan(known: layout, own: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
+    #expect(!LayoutPlan(known: layout, own: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
   }
 
   /// A whole change, step by step: never more groups move than may, none switches before its new owner has it, and at the
@@ -433,7 +433,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func whatWasCalledOffBeginsAgainOnlyOnceSomethingElseWasWished() throws {
     let layout = Hosts.layout("ab")
     let changing = layout.changing(to: Hosts.list("abc"), proposal: ballot)
-    let refused = try #require(changing.next?.wish)
+    let refused = try #require(changing.next?.desired)
     var back = changing.reversing(refusing: refused, proposal: ballot)
     let still: [Character: String] = ["a": "abc", "b": "abc", "c": "abc"]
     back = try #require(plan(back, still).following(back, ballot))
@@ -454,7 +454,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 @Suite struct LossTests {
   private func plan(_ layout: Layout, _ hellos: [Hello]) -> LayoutPlan {
-    LayoutPlan(known: layout, own: hellos[0], heard: Array(hellos[1...]), digest: MD5.digest)
+    LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
   }
 
   /// Of two hosts one is gone: the other cannot decide anything, until it is given up.
@@ -485,7 +485,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func aNewDiskUnderTheNameOfOneThatIsGivenUpTakesItsPlace() throws {
     let layout = Hosts.layout("ab")
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b"]))
     let hellos = [Hosts.hello("a", wishes: "ab", in: layout), stranger]
     #expect(plan(layout, hellos).progress?.text.contains("kvctl layout force --accept-loss b") == true)
     let forced = layout.losing([Member(2)], proposal: ballot)
@@ -514,7 +514,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       changing, [Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing)])
     #expect(waiting.progress?.isWaiting == true)
     #expect(waiting.progress?.text.hasPrefix("c was given up while values moved to it") == true)
-    let stranger = Hello(name: "c", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a", "b", "c"]))
+    let stranger = Hello(name: "c", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b", "c"]))
     let hellos = [
       Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing), stranger,
     ]
@@ -529,7 +529,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func whatComesFromALostDiskArrivesBeforeAnotherStandsInForIt() throws {
     let changing = Hosts.layout("ab").changing(to: Hosts.list("a"), proposal: ballot).moving([200], proposal: ballot)
       .losing([Member(2)], proposal: ballot)
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: DesiredMembers(names: ["a"]))
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a"]))
     func following(_ layout: Layout, synced: [SyncedGroup] = []) -> Layout? {
       plan(layout, [Hosts.hello("a", wishes: "a", in: layout, synced: synced), stranger]).following(layout, ballot)
     }
@@ -546,12 +546,12 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aChangeLeadsAwayFromWhoWasGivenUp() throws {
     let lost = Hosts.layout("abc").losing([Member(3)], proposal: ballot)
     let away = lost.changing(to: Hosts.list("ab"), proposal: ballot)
-    #expect(throws: LayoutOrder.Void.self) { try LayoutOrder.callingOff(away) }
+    #expect(throws: AdministratorCommand.Refusal.self) { try AdministratorCommand.callingOff(away) }
     let hellos = [Hosts.hello("a", wishes: "abc", in: away), Hosts.hello("b", wishes: "abc", in: away)]
     #expect(plan(away, hellos).following(away, ballot)?.next == away.next)
     let back = Hosts.layout("abc").changing(to: Hosts.list("ab"), proposal: ballot)
-      .reversing(refusing: Hosts.list("ab").wish, proposal: ballot).losing([Member(3)], proposal: ballot)
-    #expect(try LayoutOrder.callingOff(back) == .callOff(Hosts.list("abc").wish))
+      .reversing(refusing: Hosts.list("ab").desired, proposal: ballot).losing([Member(3)], proposal: ballot)
+    #expect(try AdministratorCommand.callingOff(back) == .callOff(Hosts.list("abc").desired))
   }
 
   /// A change does not end before all that are there have asked about what lies on their disks.
@@ -641,7 +641,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(round.step(.answer(.done, from: Hosts.disk("a"))) == [.decided(forced)])
     // If no host is given up, the same answer means that other hosts went on meanwhile.
     var ordinary = LayoutRound(at: later, from: known) { _, _ in nil }
-    let older = LayoutAnswer.promised(accepted: ballot, first)
+    let older = LayoutResponse.promised(accepted: ballot, first)
     _ = ordinary.step(.answer(older, from: Hosts.disk("a")))
     #expect(ordinary.step(.answer(older, from: Hosts.disk("b"))) == [.failed(above: later)])
   }
@@ -650,14 +650,14 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 @Suite struct LayoutOrderTests {
   @Test func aChangeIsCalledOffOnce() throws {
     let layout = Hosts.layout("ab")
-    #expect(throws: LayoutOrder.Void("no change is under way")) { try LayoutOrder.callingOff(layout) }
+    #expect(throws: AdministratorCommand.Refusal("no change is under way")) { try AdministratorCommand.callingOff(layout) }
     let changing = layout.changing(to: Hosts.list("abc"), proposal: ballot)
-    let order = try LayoutOrder.callingOff(changing)
-    #expect(order == .callOff(Hosts.list("abc").wish))
+    let order = try AdministratorCommand.callingOff(changing)
+    #expect(order == .callOff(Hosts.list("abc").desired))
     let back = try #require(order.following(changing, ballot))
-    #expect(back.next == layout.current && back.refused == Hosts.list("abc").wish)
+    #expect(back.next == layout.current && back.refused == Hosts.list("abc").desired)
     #expect(order.following(back, ballot) == nil)
-    #expect(throws: LayoutOrder.Void("the change is being gone back on already")) { try LayoutOrder.callingOff(back) }
+    #expect(throws: AdministratorCommand.Refusal("the change is being gone back on already")) { try AdministratorCommand.callingOff(back) }
     // A change that began meanwhile is not meant.
     let other = layout.changing(to: Hosts.list("abd"), proposal: ballot)
     #expect(order.following(other, ballot) == nil)
@@ -666,23 +666,23 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func onlyWhoGivesNoSignOfLifeIsGivenUp() throws {
     let layout = Hosts.layout("abc")
     let own = Hosts.hello("a", wishes: "abc", in: layout)
-    func order(_ names: [String], heard: [Hello] = []) throws -> LayoutOrder {
-      try LayoutOrder.givingUp(names, of: layout, heard: heard, own: own)
+    func order(_ names: [String], heard: [Hello] = []) throws -> AdministratorCommand {
+      try AdministratorCommand.givingUp(names, of: layout, heard: heard, own: own)
     }
     #expect(try order(["b"], heard: [Hosts.hello("c", wishes: "abc", in: layout)]) == .giveUp([Member(2)]))
     #expect(try order(["b", "c"]) == .giveUp([Member(2), Member(3)]))
-    #expect(throws: LayoutOrder.Void("d is not in the layout")) { try order(["d"]) }
-    #expect(throws: LayoutOrder.Void("a has been heard of lately: stop it first")) { try order(["a"]) }
-    #expect(throws: LayoutOrder.Void("b has been heard of lately: stop it first")) {
+    #expect(throws: AdministratorCommand.Refusal("d is not in the layout")) { try order(["d"]) }
+    #expect(throws: AdministratorCommand.Refusal("a has been heard of lately: stop it first")) { try order(["a"]) }
+    #expect(throws: AdministratorCommand.Refusal("b has been heard of lately: stop it first")) {
       try order(["b"], heard: [Hosts.hello("b", wishes: "abc", in: layout)])
     }
     // Another disk under its name is no sign of life of the old one.
-    let stranger = Hello(name: "b", disk: Hosts.disk("z"), wish: own.wish)
+    let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: own.desired)
     #expect(try order(["b"], heard: [stranger]) == .giveUp([Member(2)]))
     let forced = try #require(order(["b"]).following(layout, ballot))
     #expect(try order(["b"]).following(forced, ballot) == nil)
-    #expect(throws: LayoutOrder.Void("nobody would be left")) {
-      try LayoutOrder.givingUp(["b"], of: Hosts.layout("b"), heard: [], own: own)
+    #expect(throws: AdministratorCommand.Refusal("nobody would be left")) {
+      try AdministratorCommand.givingUp(["b"], of: Hosts.layout("b"), heard: [], own: own)
     }
   }
 }
@@ -735,9 +735,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let stuck = Instant(nanoseconds: 70_000_000_000)
     estimate.follow(half, at: stuck)
     #expect(estimate.secondsLeft(half, at: stuck) == nil)
-    #expect(MoveEstimate.words(secondsLeft: 59) == "less than a minute left")
-    #expect(MoveEstimate.words(secondsLeft: 61) == "about 2 min left")
-    #expect(MoveEstimate.words(secondsLeft: 9000) == "about 3 h left")
+    #expect(MoveEstimate.text(secondsLeft: 59) == "less than a minute left")
+    #expect(MoveEstimate.text(secondsLeft: 61) == "about 2 min left")
+    #expect(MoveEstimate.text(secondsLeft: 9000) == "about 3 h left")
   }
 }
 
@@ -750,9 +750,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private func change(_ layout: Layout, to wish: DesiredMembers) throws -> MemberList {
     let hellos = wish.names.map { name in
-      Hello(name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, wish: wish)
+      Hello(name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, desired: wish)
     }
-    let plan = LayoutPlan(known: layout, own: hellos[0], heard: Array(hellos[1...]), digest: MD5.digest)
+    let plan = LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
     return try #require(plan.following(layout, ballot)?.next)
   }
 
@@ -899,8 +899,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 @Suite struct NodeMessageTests {
   private static let key = Key.vectors
-  private static let descriptor = ValueVersion(
-    upload: VersionID(member: Member(3), counter: 4), kind: .value, valueBytes: 5, committedAtNanoseconds: -6,
+  private static let descriptor = RegisterValue(
+    blob: BlobID(member: Member(3), counter: 4), kind: .value, valueBytes: 5, committedAtNanoseconds: -6,
     checksum: ValueChecksum(high: 7, low: 8), request: RequestToken(number: 9))
   private static let changing = Hosts.layout("abc").changing(to: Hosts.list("abcd"), proposal: ballot)
     .moving([0, 255], proposal: ballot)
@@ -914,7 +914,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   ).changing(to: Hosts.list("b"), proposal: ballot).reversing(refusing: DesiredMembers(names: ["b"]), proposal: ballot)
     .losing([Member(1)], proposal: ballot)
 
-  private static let group = GroupQuestion(version: 1, epoch: 2, group: 3, member: Member(4))
+  private static let group = GroupRequest(version: 1, epoch: 2, group: 3, member: Member(4))
 
   private static let slots: SlotSet = {
     var slots = SlotSet()
@@ -928,46 +928,46 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     return digest
   }()
 
-  private static let questions: [NodeQuestion] =
+  private static let questions: [PeerRequest] =
     [
       .hello(
         Hello(
           name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
-          wish: DesiredMembers(names: ["a", "b"]),
+          desired: DesiredMembers(names: ["a", "b"]),
           valueCount: nil, strandedCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
           addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
       .learnLayout(drawn),
       .renewLayout(
-        RenewalQuestion(ballot: ballot, disk: Hosts.disk("a"), givenUp: [Hosts.disk("b"), Hosts.disk("c")])),
-      .held(HeldQuestion(version: 1, epoch: 2, group: 3, behind: nil, member: Member(4), source: Member(5))),
-      .held(HeldQuestion(version: 1, epoch: 2, group: 3, behind: key, member: Member(4), source: Member(5))),
+        RenewalRequest(ballot: ballot, disk: Hosts.disk("a"), givenUp: [Hosts.disk("b"), Hosts.disk("c")])),
+      .held(HeldKeysRequest(version: 1, epoch: 2, group: 3, afterKey: nil, member: Member(4), source: Member(5))),
+      .held(HeldKeysRequest(version: 1, epoch: 2, group: 3, afterKey: key, member: Member(4), source: Member(5))),
       .register(
-        RegisterQuestion(
+        KeyRequest(
           version: 1, epoch: 2, key: key, request: .accept(ballot, descriptor), source: nil, content: content)),
       .write(order(content: nil, conditions: [], mayBeWritten: false)),
       .write(order(content: content, conditions: Array("If-None-Match: *\r\n".utf8), mayBeWritten: true)),
-      .digests(group), .states(group, SlotSet(), behind: nil), .states(group, slots, behind: key), .look(key),
-      .reads([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
+      .digests(group), .states(group, SlotSet(), behind: nil), .states(group, slots, behind: key), .repair(key),
+      .reads([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
       .registers(
-        requests.map { RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
+        requests.map { KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
       .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isLasting: true, syncMicroseconds: 300)),
       .register(acceptWithoutBytes),
-      .transfer(TransferNote(.kept, key, VersionID(member: Member(2), counter: 7), host: "gpu1")),
-      .values([ReadQuestion(epoch: 2, key: key), ReadQuestion(epoch: .max, key: key)]),
-    ] + requests.map { .register(RegisterQuestion(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
+      .transfer(TransferNote(.kept, key, BlobID(member: Member(2), counter: 7), host: "gpu1")),
+      .values([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
+    ] + requests.map { .register(KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
 
-  private static var acceptWithoutBytes: RegisterQuestion {
-    var question = RegisterQuestion(version: 1, epoch: 2, key: key, request: .accept(ballot, descriptor), source: nil)
+  private static var acceptWithoutBytes: KeyRequest {
+    var question = KeyRequest(version: 1, epoch: 2, key: key, request: .accept(ballot, descriptor), source: nil)
     question.mayLackBytes = true
     return question
   }
 
   private static let content = SmallContent(bytes: [1, 2, 3], fields: ValueFields(contentType: "a/b") ?? ValueFields())
 
-  private static func order(content: SmallContent?, conditions: [UInt8], mayBeWritten: Bool) -> WriteOrder {
-    WriteOrder(
-      epoch: 2, key: key, descriptor: descriptor, source: Member(3), content: content, conditions: conditions,
+  private static func order(content: SmallContent?, conditions: [UInt8], mayBeWritten: Bool) -> WriteCommand {
+    WriteCommand(
+      epoch: 2, key: key, registerValue: descriptor, source: Member(3), content: content, conditions: conditions,
       mayBeWritten: mayBeWritten)
   }
 
@@ -977,17 +977,17 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private static let modifiedAt = HTTPDate(secondsSince1970: -1)
 
-  private static let answers: [NodeAnswer] = [
+  private static let answers: [PeerResponse] = [
     .hello(Hosts.hello("a", wishes: "ab"), nil, nil),
-    .hello(Hosts.hello("a", wishes: "ab"), changing, DiskHistory(bootCount: 1, begunAbove: 2, used: 1 << 62)),
+    .hello(Hosts.hello("a", wishes: "ab"), changing, DiskProgress(bootCount: 1, begunAbove: 2, used: 1 << 62)),
     .layout(.done, Hosts.disk("a")), .layout(.outbid(ballot), Hosts.disk("a")),
-    .layout(.promised(accepted: ballot, changing), Hosts.disk("a")), .noted, .otherLayout(5),
-    .held([HeldKey(key: key, ballot: ballot, descriptor: descriptor)], isLast: true),
+    .layout(.promised(accepted: ballot, changing), Hosts.disk("a")), .acknowledged, .otherLayout(5),
+    .held([HeldKey(key: key, ballot: ballot, registerValue: descriptor)], isLast: true),
     .digests(digest), .states([KeyState(key: key, ballot: ballot, hasBytes: false)], isLast: false),
     .reads([.register(.unable, Member(2)), .otherLayout(7), .busy]),
     .source(TransferSource(host: "gpu1", depth: 3)), .backlog(9),
     .values([
-      .alone, .value(SmallValue(ValueHead(byteCount: 2, checksum: nil, modifiedAt: modifiedAt), [1, 2])),
+      .fetchSeparately, .value(SmallValue(ValueHead(byteCount: 2, checksum: nil, modifiedAt: modifiedAt), [1, 2])),
       .value(
         SmallValue(
           ValueHead(
@@ -998,29 +998,29 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     .register(.outbid(highest: ballot, accepted: .none), Member(2)),
     .register(.promised(AcceptorState(held: nil, floor: ballot)), Member(2)),
     .written(.done(existed: true)), .written(.done(existed: false)), .written(.done(existed: nil)),
-    .written(.doneBefore), .written(.repeatedOtherwise),
+    .written(.doneBefore), .written(.idempotencyConflict),
     .written(.refused(exists: true)), .written(.refused(exists: false)), .written(.notWritten), .written(.unknown),
     .written(.moved(mayBeWritten: true)), .written(.moved(mayBeWritten: false)),
     .register(
       .holds(
-        AcceptorState(held: AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false), floor: .none)),
+        AcceptorState(held: AcceptedValue(ballot: ballot, registerValue: descriptor, hasBytes: false), floor: .none)),
       Member(2)),
   ]
 
-  @Test(arguments: questions) func aQuestionIsReadAsItWasWritten(question: NodeQuestion) throws {
-    #expect(try NodeQuestion(question.bytes) == question)
+  @Test(arguments: questions) func aQuestionIsReadAsItWasWritten(question: PeerRequest) throws {
+    #expect(try PeerRequest(question.bytes) == question)
   }
 
-  @Test(arguments: answers) func anAnswerIsReadAsItWasWritten(answer: NodeAnswer) throws {
-    #expect(try NodeAnswer(answer.bytes) == answer)
+  @Test(arguments: answers) func anAnswerIsReadAsItWasWritten(answer: PeerResponse) throws {
+    #expect(try PeerResponse(answer.bytes) == answer)
   }
 
   /// What is cut off, or goes on, is no message; and no byte of it makes the reader stumble.
-  @Test(arguments: questions) func whatIsNotWholeIsRefused(question: NodeQuestion) {
+  @Test(arguments: questions) func whatIsNotWholeIsRefused(question: PeerRequest) {
     let bytes = question.bytes
-    #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(bytes + [0]) }
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(bytes + [0]) }
     for count in stride(from: 0, to: bytes.count, by: max(1, bytes.count / 50)) {
-      #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(Array(bytes[..<count])) }
+      #expect(throws: ByteReader.Malformed.self) { try PeerRequest(Array(bytes[..<count])) }
     }
   }
 
@@ -1032,9 +1032,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     }
     let list = MemberList(members, copies: 1, rule: .rendezvous)
     let layout = Layout(first: list, of: Hosts.cluster, proposal: .none).changing(to: list, proposal: ballot)
-      .reversing(refusing: list.wish, proposal: ballot)
+      .reversing(refusing: list.desired, proposal: ballot)
     #expect(layout.predecessors.count == 2)
-    #expect(NodeQuestion.acceptLayout(ballot, layout).bytes.count <= NodeQuestion.writtenBytesMax)
+    #expect(PeerRequest.acceptLayout(ballot, layout).bytes.count <= PeerRequest.writtenBytesMax)
   }
 
   /// Copies, and the numbers of the members.
@@ -1067,16 +1067,16 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var writer = ByteWriter()
     writer.write(UInt8(2))
     writer.write(Ballot(counter: counter, member: Member(1)))
-    #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(writer.bytes) }
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(writer.bytes) }
   }
 
   /// It would stand in log lines and on terminals.
   @Test(arguments: ["", "a\nb", "a b", "\u{1b}[31m", String(repeating: "n", count: 65)])
   func aNameThatIsNoHostsIsRefused(name: String) {
-    let hello = Hello(name: name, disk: Hosts.disk("a"), wish: DesiredMembers(names: []))
-    #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(NodeQuestion.hello(hello).bytes) }
-    let wish = Hello(name: "a", disk: Hosts.disk("a"), wish: DesiredMembers(names: [name]))
-    #expect(throws: ByteReader.Malformed.self) { try NodeQuestion(NodeQuestion.hello(wish).bytes) }
+    let hello = Hello(name: name, disk: Hosts.disk("a"), desired: DesiredMembers(names: []))
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.hello(hello).bytes) }
+    let wish = Hello(name: "a", disk: Hosts.disk("a"), desired: DesiredMembers(names: [name]))
+    #expect(throws: ByteReader.Malformed.self) { try PeerRequest(PeerRequest.hello(wish).bytes) }
   }
 }
 
@@ -1096,10 +1096,10 @@ private func expectedCause(of text: String) -> Problem.Code {
   private func plan(_ layout: Layout, full: [Character: [Int]]) -> LayoutPlan {
     let hellos = "abcd".map { name in
       var hello = Hosts.hello(name, wishes: "abcd", in: layout)
-      hello.withoutRoom = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: change.version + 1) }
+      hello.groupsWithoutSpace = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: change.version + 1) }
       return hello
     }
-    return LayoutPlan(known: layout, own: hellos[0], heard: hellos, digest: MD5.digest)
+    return LayoutPlan(known: layout, own: hellos[0], heartbeats: hellos, digest: MD5.digest)
   }
 
   private func moving(after layout: Layout, full: [Character: [Int]]) -> [Int]? {
@@ -1127,7 +1127,7 @@ private func expectedCause(of text: String) -> Problem.Code {
   }
 
   @Test func aChangeThatGoesBackIsNotAdvisedToGoBack() {
-    let back = change.reversing(refusing: change.next?.wish, proposal: ballot)
+    let back = change.reversing(refusing: change.next?.desired, proposal: ballot)
     #expect(plan(change, full: [:]).adviceOnRoom(change).contains("kvctl layout cancel"))
     #expect(plan(back, full: [:]).adviceOnRoom(back) == "delete values, or grow the file system")
   }
@@ -1142,8 +1142,8 @@ private func expectedCause(of text: String) -> Problem.Code {
   }
 
   /// After an attempt at group 65 that began with room for 100 bytes and failed at second 0.
-  private func shortage(attemptSeconds: Int = 0) -> RoomShortage {
-    var shortage = RoomShortage()
+  private func shortage(attemptSeconds: Int = 0) -> SpaceShortage {
+    var shortage = SpaceShortage()
     shortage.add(
       SyncedGroup(group: 65, epoch: change.version + 1), roomBytes: 100, began: second(-attemptSeconds), at: second(0))
     return shortage
@@ -1172,8 +1172,8 @@ private func expectedCause(of text: String) -> Problem.Code {
 
   @Test func aGreetingKeepsGroupsWithoutRoomApartFromSyncedOnes() throws {
     var hello = Hosts.hello("a", wishes: "ab", synced: [SyncedGroup(group: 1, epoch: 7)])
-    hello.withoutRoom = [SyncedGroup(group: 2, epoch: 7)]
-    #expect(try NodeQuestion(NodeQuestion.hello(hello).bytes) == .hello(hello))
+    hello.groupsWithoutSpace = [SyncedGroup(group: 2, epoch: 7)]
+    #expect(try PeerRequest(PeerRequest.hello(hello).bytes) == .hello(hello))
   }
 
   @Test func onlyAnOwnerThatStaysMayLackBytesAndOnlyBesideAMajorityThatHasThem() {

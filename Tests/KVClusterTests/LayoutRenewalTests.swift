@@ -57,7 +57,7 @@ import Testing
   @Test(arguments: [(1, ["2", "3"]), (3, ["2"])])
   func doesWithoutAReplacedDiskOnlyIfThereAreCopies(copies: Int, names: [String]) {
     let first = Layout(first: MemberList(list(1...3).members, copies: copies), proposal: .none)
-    let hello = Hello(name: "3", disk: disk(9), wish: first.current.wish)
+    let hello = Hello(name: "3", disk: disk(9), desired: first.current.desired)
     var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first], heard: [hello])
     #expect(asked(renewal.start()) == names)
   }
@@ -98,15 +98,15 @@ import Testing
   private static func hello(process: UInt64, _ boots: UInt64, above: UInt64, used: UInt64) -> Hello {
     Hello(
       name: "a", disk: DiskID(high: 0, low: 1), process: process,
-      history: DiskHistory(bootCount: boots, begunAbove: above, used: used),
-      wish: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
+      progress: DiskProgress(bootCount: boots, begunAbove: above, used: used),
+      desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
   /// A copy of a running disk has a horizon ahead of what was accepted since.
   @Test func aDiskThatHasAcceptedLessHasGoneBack() {
-    let later = DiskHistory(bootCount: 2, begunAbove: 900, used: 900, accepted: 70)
-    #expect(!later.follows(DiskHistory(bootCount: 1, begunAbove: 0, used: 90, accepted: 80)))
-    #expect(later.follows(DiskHistory(bootCount: 1, begunAbove: 0, used: 90, accepted: 70)))
+    let later = DiskProgress(bootCount: 2, begunAbove: 900, used: 900, accepted: 70)
+    #expect(!later.follows(DiskProgress(bootCount: 1, begunAbove: 0, used: 90, accepted: 80)))
+    #expect(later.follows(DiskProgress(bootCount: 1, begunAbove: 0, used: 90, accepted: 70)))
   }
 
   /// A node must be able to count on from any number that it reads.
@@ -114,9 +114,9 @@ import Testing
     var numbers: [UInt64] = [1, 2, 3]
     numbers[place] = 1 << 62 + 1
     var writer = ByteWriter()
-    DiskHistory(bootCount: numbers[0], begunAbove: numbers[1], used: numbers[2]).write(to: &writer)
+    DiskProgress(bootCount: numbers[0], begunAbove: numbers[1], used: numbers[2]).write(to: &writer)
     var reader = ByteReader(writer.bytes)
-    #expect(throws: ByteReader.Malformed.self) { _ = try DiskHistory(reading: &reader) }
+    #expect(throws: ByteReader.Malformed.self) { _ = try DiskProgress(reading: &reader) }
   }
 
   /// After a process that was the fifth on the disk, began above 100, and used 150.
@@ -128,7 +128,7 @@ import Testing
     ])
   func aDiskGoesOnlyOn(hello: Hello, isLater: Bool) {
     var disk = RememberedDisk(Self.hello(process: 1, 5, above: 100, used: 150))
-    #expect(disk.take(hello) == isLater)
-    #expect(disk.history.used == (isLater ? hello.history.used : 150))
+    #expect(disk.update(hello) == isLater)
+    #expect(disk.progress.used == (isLater ? hello.progress.used : 150))
   }
 }

@@ -16,14 +16,14 @@ private func proposesSecond(_ layout: Layout, _ ballot: Ballot) -> Layout? {
 }
 
 extension LayoutRound {
-  fileprivate mutating func answer(_ disks: UInt64..., with answer: LayoutAnswer) -> [Effect] {
+  fileprivate mutating func answer(_ disks: UInt64..., with answer: LayoutResponse) -> [Effect] {
     var effects: [Effect] = []
     for number in disks { effects = step(.answer(answer, from: disk(number))) }
     return effects
   }
 }
 
-private let nothing = LayoutAnswer.promised(accepted: .none, nil)
+private let nothing = LayoutResponse.promised(accepted: .none, nil)
 
 @Suite struct LayoutRoundTests {
   @Test func itAsksTheMembersOfWhatIsKnown() {

@@ -110,7 +110,7 @@ import Testing
       var (given, start) = ([] as [ListedValue], [] as [UInt8]?)
       while let from = start {
         var merged = MergedListing(world.pages(from: from, &generator), world.layout, slot: World.slot)
-        var gathering = ListGathering(limit: 7)
+        var gathering = ListPageBuilder(limit: 7)
         // A page may end anywhere.
         var findingsLeft = Int.random(in: 1...20, using: &generator)
         while !gathering.isFull, findingsLeft > 0 {

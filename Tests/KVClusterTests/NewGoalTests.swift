@@ -23,8 +23,8 @@ import Testing
   }
 
   private static func plan(_ layout: Layout, answering disks: [Int]) -> LayoutPlan {
-    let all = disks.enumerated().map { Hello(name: "h\($0)", disk: disk($1), cluster: layout.cluster, wish: wish) }
-    return LayoutPlan(known: layout, own: all[0], heard: Array(all[1...])) { $0 }
+    let all = disks.enumerated().map { Hello(name: "h\($0)", disk: disk($1), cluster: layout.cluster, desired: wish) }
+    return LayoutPlan(known: layout, own: all[0], heartbeats: Array(all[1...])) { $0 }
   }
 
   private static func groups(_ phase: GroupState.Phase, of layout: Layout) -> [Int] {
@@ -48,8 +48,8 @@ import Testing
     .moving([0], proposal: Self.ballot).losing([Member(4), Member(5)], proposal: Self.ballot)
     .redirecting(to: Self.list([1, 6, 7]), proposal: Self.ballot)
     let synced = SyncedGroup(group: 0, epoch: layout.groups[0].epoch)
-    let own = Hello(name: "h0", disk: Self.disk(1), wish: Self.wish, synced: [synced])
-    let plan = LayoutPlan(known: layout, own: own, heard: []) { $0 }
+    let own = Hello(name: "h0", disk: Self.disk(1), desired: Self.wish, synced: [synced])
+    let plan = LayoutPlan(known: layout, own: own, heartbeats: []) { $0 }
     #expect(plan.following(layout, Self.ballot) == layout.cancelling([0], proposal: Self.ballot))
   }
 

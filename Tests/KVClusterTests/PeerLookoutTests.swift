@@ -13,7 +13,7 @@ private func peer(_ number: Int) -> Peer {
 @Suite struct PeerLookoutTests {
   /// The names of those that are due.
   private static func due(
-    _ lookout: inout PeerLookout, _ seconds: Int64, _ peers: [Peer] = [peer(1), peer(2)],
+    _ lookout: inout ProbeSchedule, _ seconds: Int64, _ peers: [Peer] = [peer(1), peer(2)],
     heard: [String: Int64] = [:], chance: Double = 1
   ) -> [String] {
     lookout.due(among: peers, at: at(seconds), heardAt: { heard[$0.name].map(at) }, chance: { chance }).map(\.name)
@@ -21,7 +21,7 @@ private func peer(_ number: Int) -> Peer {
 
   @Test(arguments: [(0.0, Int64(8)), (0.5, 10), (1, 12)])
   func aNodeThatIsSilentIsLookedAtAfterEachPause(chance: Double, pause: Int64) {
-    var lookout = PeerLookout()
+    var lookout = ProbeSchedule()
     // The first pause is the shorter one or less.
     let first = Int64(8 * chance)
     if first > 0 { #expect(Self.due(&lookout, 0, chance: chance) == []) }
@@ -34,7 +34,7 @@ private func peer(_ number: Int) -> Peer {
   }
 
   @Test func oneThatIsHeardOfIsNot() {
-    var lookout = PeerLookout()
+    var lookout = ProbeSchedule()
     #expect(Self.due(&lookout, 0) == [])
     #expect(Self.due(&lookout, 8, heard: ["node1": 7]) == ["node2"])
     #expect(Self.due(&lookout, 18, heard: ["node1": 7]) == [])
@@ -44,7 +44,7 @@ private func peer(_ number: Int) -> Peer {
   }
 
   @Test func eachHasATimeOfItsOwn() {
-    var lookout = PeerLookout()
+    var lookout = ProbeSchedule()
     var chances = [0.25, 0.75, 0, 0, 0].makeIterator()
     func due(_ seconds: Int64) -> [String] {
       lookout.due(
@@ -58,7 +58,7 @@ private func peer(_ number: Int) -> Peer {
   }
 
   @Test func whoLeavesTheListIsForgotten() {
-    var lookout = PeerLookout()
+    var lookout = ProbeSchedule()
     #expect(Self.due(&lookout, 0) == [])
     #expect(Self.due(&lookout, 4, [peer(2)]) == [])
     #expect(Self.due(&lookout, 8, [peer(2)]) == ["node2"])

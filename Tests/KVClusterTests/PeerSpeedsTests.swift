@@ -101,7 +101,7 @@ private struct Clockwork {
   @Test func aSlowHostIsTriedNowAndThenAndForgottenWithoutSamples() {
     var clock = Clockwork()
     clock.run(3, of: .download, ["a": [2], "b": [100]])
-    let trials = ["a", "b"].map { name in (3...13).filter { clock.speeds.takeTrial(.download, of: name, at: time($0)) }
+    let trials = ["a", "b"].map { name in (3...13).filter { clock.speeds.claimTrial(.download, of: name, at: time($0)) }
     }
     #expect(trials == [[], [8, 13]])
     clock.run(31, [:])
@@ -140,7 +140,7 @@ private struct Clockwork {
   func writersAreSlowedFromFiveMinutesOfGrowthUntilItIsUndone(counts: [Int], slowed: [Int]) {
     var trend = BacklogTrend()
     let minutes = counts.indices.filter { minute in
-      trend.take(counts[minute], at: time(60 * minute))
+      trend.record(counts[minute], at: time(60 * minute))
       return trend.slowsWriters
     }
     #expect(minutes == slowed)
@@ -181,6 +181,6 @@ extension OwnSlowness {
   fileprivate mutating func complain(about name: String, isLasting: Bool = true, syncMicroseconds: Int, at seconds: Int)
   {
     let note = SlownessNote(isLasting: isLasting, syncMicroseconds: 400)
-    take(note, about: name, syncMicroseconds: syncMicroseconds, at: time(seconds))
+    record(note, about: name, syncMicroseconds: syncMicroseconds, at: time(seconds))
   }
 }

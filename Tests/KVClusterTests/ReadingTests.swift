@@ -8,11 +8,11 @@ private struct Case: Sendable, CustomTestStringConvertible {
   let testDescription: String
   var view = threeOwners
   var waitsForAll = false
-  let answers: [(UInt16, RegisterAnswer)]
-  let outcome: Reading.Outcome?
+  let answers: [(UInt16, RegisterResponse)]
+  let outcome: QuorumRead.Outcome?
 }
 
-private func holds(_ held: AcceptedVersion?, floor: UInt64 = 0) -> RegisterAnswer {
+private func holds(_ held: AcceptedValue?, floor: UInt64 = 0) -> RegisterResponse {
   .holds(testimony(held, floor: floor))
 }
 
@@ -68,10 +68,10 @@ private let cases = [
 
 @Suite struct ReadingTests {
   @Test(arguments: cases) fileprivate func whatOwnersHoldIsAnAnswerOrNot(example: Case) {
-    var reading = Reading(example.view, waitsForAll: example.waitsForAll)
-    var outcomes: [Reading.Outcome?] = []
+    var reading = QuorumRead(example.view, waitsForAll: example.waitsForAll)
+    var outcomes: [QuorumRead.Outcome?] = []
     for (member, answer) in example.answers {
-      outcomes.append(reading.take(answer, asked: Member(member), member: Member(member)))
+      outcomes.append(reading.record(answer, asked: Member(member), member: Member(member)))
     }
     #expect(outcomes.last == example.outcome)
     // Not one answer too early.
@@ -79,10 +79,10 @@ private let cases = [
   }
 
   @Test func votesAreCountedByDiskNotByWhoWasAsked() {
-    var reading = Reading(threeOwners)
-    #expect(reading.take(holds(old), asked: Member(1), member: Member(1)) == nil)
-    #expect(reading.take(holds(old), asked: Member(2), member: Member(1)) == nil)
-    #expect(reading.take(holds(old), asked: Member(2), member: Member(9)) == nil)
+    var reading = QuorumRead(threeOwners)
+    #expect(reading.record(holds(old), asked: Member(1), member: Member(1)) == nil)
+    #expect(reading.record(holds(old), asked: Member(2), member: Member(1)) == nil)
+    #expect(reading.record(holds(old), asked: Member(2), member: Member(9)) == nil)
     #expect(reading.end() == .unavailable)
   }
 
@@ -96,16 +96,16 @@ private let cases = [
       ([(1, holds(held(4, deletion(1)))), (2, holds(held(4, deletion(1)))), (3, .unable)], nil),
       ([(1, holds(held(4, deletion(1)))), (2, holds(held(4, deletion(1)))), (3, holds(held(5, deletion(1))))], nil),
       ([(1, holds(old)), (2, holds(old)), (3, holds(old))], nil),
-    ] as [([(UInt16, RegisterAnswer)], Ballot?)])
-  func aDeletionIsForgottenOnlyWhereAllOwnersHoldIt(answers: [(UInt16, RegisterAnswer)], expected: Ballot?) {
-    var reading = Reading(threeOwners, waitsForAll: true)
-    for (member, answer) in answers { _ = reading.take(answer, asked: Member(member), member: Member(member)) }
-    #expect(reading.deletionOfAll == expected)
+    ] as [([(UInt16, RegisterResponse)], Ballot?)])
+  func aDeletionIsForgottenOnlyWhereAllOwnersHoldIt(answers: [(UInt16, RegisterResponse)], expected: Ballot?) {
+    var reading = QuorumRead(threeOwners, waitsForAll: true)
+    for (member, answer) in answers { _ = reading.record(answer, asked: Member(member), member: Member(member)) }
+    #expect(reading.purgeableBallot == expected)
   }
 
   @Test func noDeletionIsForgottenWhileTheGroupMoves() {
-    var reading = Reading(joint, waitsForAll: true)
-    for member in joint.voters { _ = reading.take(holds(held(4, deletion(1))), asked: member, member: member) }
-    #expect(reading.deletionOfAll == nil)
+    var reading = QuorumRead(joint, waitsForAll: true)
+    for member in joint.voters { _ = reading.record(holds(held(4, deletion(1))), asked: member, member: member) }
+    #expect(reading.purgeableBallot == nil)
   }
 }

@@ -15,26 +15,26 @@ private func key(_ text: String) -> Key {
 func ballot(_ counter: UInt64, _ member: UInt16 = 1) -> Ballot { Ballot(counter: counter, member: Member(member)) }
 
 /// The descriptor of an upload of member 1, of as many bytes as its number where nothing else is said.
-func value(_ upload: UInt64, bytes: UInt64? = nil, request: UInt64? = nil) -> ValueVersion {
+func value(_ upload: UInt64, bytes: UInt64? = nil, request: UInt64? = nil) -> RegisterValue {
   descriptor(upload, .value, bytes: bytes, request: request)
 }
 
-func deletion(_ upload: UInt64) -> ValueVersion { descriptor(upload, .deletion) }
+func deletion(_ upload: UInt64) -> RegisterValue { descriptor(upload, .deletion) }
 
 private func descriptor(
-  _ upload: UInt64, _ kind: ValueVersion.Kind, bytes: UInt64? = nil, request: UInt64? = nil
-) -> ValueVersion {
-  ValueVersion(
-    upload: VersionID(member: Member(1), counter: upload), kind: kind, valueBytes: Int(bytes ?? upload),
+  _ upload: UInt64, _ kind: RegisterValue.Kind, bytes: UInt64? = nil, request: UInt64? = nil
+) -> RegisterValue {
+  RegisterValue(
+    blob: BlobID(member: Member(1), counter: upload), kind: kind, valueBytes: Int(bytes ?? upload),
     committedAtNanoseconds: 0,
     checksum: ValueChecksum(high: 0, low: bytes ?? upload), request: request.map { RequestToken(number: $0) })
 }
 
-func held(_ counter: UInt64, _ descriptor: ValueVersion, hasBytes: Bool = true) -> AcceptedVersion {
-  AcceptedVersion(ballot: ballot(counter), descriptor: descriptor, hasBytes: hasBytes)
+func held(_ counter: UInt64, _ descriptor: RegisterValue, hasBytes: Bool = true) -> AcceptedValue {
+  AcceptedValue(ballot: ballot(counter), registerValue: descriptor, hasBytes: hasBytes)
 }
 
-func testimony(_ held: AcceptedVersion?, floor: UInt64 = 0) -> AcceptorState {
+func testimony(_ held: AcceptedValue?, floor: UInt64 = 0) -> AcceptorState {
   AcceptorState(held: held, floor: floor == 0 ? .none : ballot(floor))
 }
 

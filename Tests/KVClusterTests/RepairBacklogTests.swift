@@ -12,23 +12,23 @@ import Testing
 
   @Test mutating func aKeyIsLookedAtOnceItIsDueAndByOneAtATime() {
     backlog.note(sampleKey, .behind, at: at(0), due: at(5))
-    #expect(backlog.take(at: at(4), silent: []) == nil)
-    #expect(backlog.take(at: at(5), silent: []) == sampleKey)
-    #expect(backlog.take(at: at(5), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(4), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(5), silent: []) == sampleKey)
+    #expect(backlog.claimDueKey(at: at(5), silent: []) == nil)
     #expect(backlog.finish(sampleKey, .done, at: at(6)) == nil)
-    #expect(backlog.take(at: at(1000), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(1000), silent: []) == nil)
     #expect(backlog.behindCount == 0)
   }
 
   @Test mutating func whatIsNotedWhileItIsInHandIsLookedAtAgain() {
     backlog.note(sampleKey, .behind, at: at(0), due: at(0))
-    _ = backlog.take(at: at(0), silent: [])
+    _ = backlog.claimDueKey(at: at(0), silent: [])
     backlog.note(sampleKey, .behind, at: at(1), due: at(3))
     _ = backlog.finish(sampleKey, .done, at: at(2))
-    #expect(backlog.take(at: at(2), silent: []) == nil)
-    #expect(backlog.take(at: at(3), silent: []) == sampleKey)
+    #expect(backlog.claimDueKey(at: at(2), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(3), silent: []) == sampleKey)
     _ = backlog.finish(sampleKey, .done, at: at(3))
-    #expect(backlog.take(at: at(3), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(3), silent: []) == nil)
   }
 
   @Test(arguments: [(0, 1), (1, 2), (5, 32), (9, 512), (10, 600), (1000, 600)])
@@ -41,9 +41,9 @@ import Testing
     backlog.note(sampleKey, .behind, at: at(0), due: at(0))
     var told: [String?] = []
     for second in [0, 1, 3, 7] {
-      #expect(backlog.take(at: at(Int64(second)), silent: []) == sampleKey)
+      #expect(backlog.claimDueKey(at: at(Int64(second)), silent: []) == sampleKey)
       told.append(backlog.finish(sampleKey, .failed("full"), at: at(Int64(second))))
-      #expect(backlog.take(at: at(Int64(second)), silent: []) == nil)
+      #expect(backlog.claimDueKey(at: at(Int64(second)), silent: []) == nil)
     }
     #expect(told == [nil, "full", nil, nil])
     #expect(backlog.behindSince == at(0))
@@ -54,10 +54,10 @@ import Testing
     backlog.note(sampleKey, .behind, at: at(0), due: at(0), waitingFor: [second])
     backlog.note(otherKey, .behind, at: at(0), due: at(0), waitingFor: [third])
     // Time and again it is put off, further each time.
-    for second in 0..<2000 { #expect(backlog.take(at: at(Int64(second)), silent: [Member(2), third]) == nil) }
-    backlog.answerAgain([second], at: at(2000))
-    #expect(backlog.take(at: at(2000), silent: [third]) == sampleKey)
-    #expect(backlog.take(at: at(2000), silent: [third]) == nil)
+    for second in 0..<2000 { #expect(backlog.claimDueKey(at: at(Int64(second)), silent: [Member(2), third]) == nil) }
+    backlog.resumeWaiting([second], at: at(2000))
+    #expect(backlog.claimDueKey(at: at(2000), silent: [third]) == sampleKey)
+    #expect(backlog.claimDueKey(at: at(2000), silent: [third]) == nil)
   }
 
   @Test mutating func aKeyThatWaitsForASlowOwnerCountsAgainstThatOwnerAlone() {
@@ -69,7 +69,7 @@ import Testing
   @Test mutating func aKeyThatWaitsInVainKeepsNoOtherFromItsTurn() throws {
     backlog.note(sampleKey, .behind, at: at(0), due: at(0), waitingFor: [Member(2)])
     backlog.note(otherKey, .behind, at: at(0), due: at(0))
-    #expect(backlog.take(at: at(0), silent: [Member(2)]) == otherKey)
+    #expect(backlog.claimDueKey(at: at(0), silent: [Member(2)]) == otherKey)
   }
 
   /// What is known to be missing has room where there is none any more for what is only to be forgotten.
@@ -81,17 +81,17 @@ import Testing
     #expect(backlog.entries.count == 4)
     #expect(backlog.behindCount == 2)
     #expect(backlog.isIncomplete)
-    backlog.compared()
+    backlog.markComplete()
     #expect(!backlog.isIncomplete)
   }
 
   @Test mutating func aDeletionThatIsNotOldEnoughIsNoCopyTooFew() {
     backlog.note(sampleKey, .behind, at: at(0), due: at(0))
-    _ = backlog.take(at: at(0), silent: [])
+    _ = backlog.claimDueKey(at: at(0), silent: [])
     #expect(backlog.finish(sampleKey, .notBefore(at(30)), at: at(1)) == nil)
     #expect(backlog.behindCount == 0)
-    #expect(backlog.take(at: at(29), silent: []) == nil)
-    #expect(backlog.take(at: at(30), silent: []) == sampleKey)
+    #expect(backlog.claimDueKey(at: at(29), silent: []) == nil)
+    #expect(backlog.claimDueKey(at: at(30), silent: []) == sampleKey)
   }
 }
 
@@ -103,9 +103,9 @@ import Testing
     backlog.note(sampleKey, .behind, at: start, due: start)
     _ = backlog.finish(sampleKey, .lacksRoom(byteCount: 100, "no space"), at: start)
     _ = backlog.finish(sampleKey, .waiting(for: []), at: start)
-    backlog.haveRoom(for: 99, at: start)
+    backlog.resumeWithFreeSpace(for: 99, at: start)
     #expect(backlog.lackingRoomCount == 1 && backlog.nextDue != start)
-    backlog.haveRoom(for: 100, at: start)
+    backlog.resumeWithFreeSpace(for: 100, at: start)
     #expect(backlog.lackingRoomCount == 0 && backlog.nextDue == start)
   }
 

@@ -22,38 +22,38 @@ private struct Play {
   }
 
   /// What an owner holds, which it says with its promise.
-  mutating func promise(_ member: UInt16, _ held: AcceptedVersion?, floor: UInt64 = 0) {
+  mutating func promise(_ member: UInt16, _ held: AcceptedValue?, floor: UInt64 = 0) {
     answer(member, .promised(testimony(held, floor: floor)), to: .prepare(current))
   }
 
-  mutating func accept(_ member: UInt16, _ descriptor: ValueVersion, _ answer: RegisterAnswer = .done) {
+  mutating func accept(_ member: UInt16, _ descriptor: RegisterValue, _ answer: RegisterResponse = .done) {
     self.answer(member, answer, to: .accept(current, descriptor))
   }
 
-  mutating func answer(_ member: UInt16, _ answer: RegisterAnswer, to request: RegisterRequest) {
+  mutating func answer(_ member: UInt16, _ answer: RegisterResponse, to request: RegisterRequest) {
     last = round.step(.answer(answer, to: request, asked: Member(member), member: Member(member)))
   }
 
   mutating func timeOut() { last = round.step(.timedOut) }
 }
 
-private func write(_ upload: UInt64, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true })
+private func write(_ upload: UInt64, if condition: @escaping @Sendable (RegisterValue?) -> Bool = { _ in true })
   -> Round.Purpose
 {
   Round.Purpose(write: value(upload), if: condition)
 }
 
-private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Round.Effect] {
+private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Round.Effect] {
   [.send(.accept(ballot(counter), descriptor), to: threeOwners.owners)]
 }
 
 @Suite struct AcceptOrderTests {
-  private let done = RegisterAnswer.done
-  private let refusal = RegisterAnswer.outbid(highest: .none, accepted: .none)
+  private let done = RegisterResponse.done
+  private let refusal = RegisterResponse.outbid(highest: .none, accepted: .none)
 
-  private func order(_ owners: [UInt16], next: [UInt16]?) -> AcceptOrder {
+  private func order(_ owners: [UInt16], next: [UInt16]?) -> AcceptSequence {
     let view = View(epoch: 1, owners: owners.map { Member($0) }, nextOwners: next?.map { Member($0) })
-    return AcceptOrder(view.voters, by: view)
+    return AcceptSequence(view.voters, by: view)
   }
 
   @Test func allAreAskedAtOnceWhereNothingMoves() {
@@ -63,17 +63,17 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
   @Test func thePresentOwnerIsAskedOnceTheNextOneHasAccepted() {
     var order = order([1], next: [2])
     #expect(order.first == [Member(2)])
-    #expect(order.take(.lacksBytes, asked: Member(2), member: Member(2)) == .wait)
-    #expect(order.take(done, asked: Member(2), member: Member(2)) == .ask([Member(1)]))
-    #expect(order.take(done, asked: Member(1), member: Member(1)) == .wait)
+    #expect(order.record(.lacksBytes, asked: Member(2), member: Member(2)) == .wait)
+    #expect(order.record(done, asked: Member(2), member: Member(2)) == .ask([Member(1)]))
+    #expect(order.record(done, asked: Member(1), member: Member(1)) == .wait)
   }
 
   @Test func thePresentOwnersAreSparedIfThereWillBeNoQuorum() {
     var order = order([1, 2, 3], next: [3, 4, 5])
     #expect(order.first == [Member(3), Member(4), Member(5)])
-    #expect(order.take(refusal, asked: Member(3), member: Member(3)) == .wait)
+    #expect(order.record(refusal, asked: Member(3), member: Member(3)) == .wait)
     // Another disk than the one that was asked has no vote.
-    #expect(order.take(done, asked: Member(4), member: Member(9)) == .spare([Member(1), Member(2)]))
+    #expect(order.record(done, asked: Member(4), member: Member(9)) == .skip([Member(1), Member(2)]))
   }
 }
 
@@ -133,8 +133,8 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
   @Test(
     arguments: [
       (held(4, value(1)), false), (held(4, deletion(1)), true), (nil, true),
-    ] as [(AcceptedVersion?, Bool)])
-  func aConditionSeesNothingInADeletion(held: AcceptedVersion?, holds: Bool) {
+    ] as [(AcceptedValue?, Bool)])
+  func aConditionSeesNothingInADeletion(held: AcceptedValue?, holds: Bool) {
     var play = Play(write(2, if: { $0 == nil }))
     play.begin(5)
     play.promise(1, held)
@@ -151,11 +151,11 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
       (held(5, value(2)), held(5, value(2)), [.finish(.chosen(held(5, value(2))))]),
       (held(5, value(2)), old, askToAccept(9, value(2))),
       (held(5, value(2)), held(6, value(3)), [.finish(.unknown)]),
-    ] as [(AcceptedVersion?, AcceptedVersion?, [Round.Effect])])
+    ] as [(AcceptedValue?, AcceptedValue?, [Round.Effect])])
   func aWriteThatMayHaveBeenTakenEndsInSuccessOrDoubt(
-    first: AcceptedVersion?, second: AcceptedVersion?, effects: [Round.Effect]
+    first: AcceptedValue?, second: AcceptedValue?, effects: [Round.Effect]
   ) {
-    var play = Play(write(2, if: { $0?.upload == value(1).upload }), mayBeWritten: true)
+    var play = Play(write(2, if: { $0?.blob == value(1).blob }), mayBeWritten: true)
     play.begin(9)
     play.promise(1, first)
     play.promise(2, second)
@@ -168,9 +168,9 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     arguments: [
       (held(4, value(1, bytes: 2, request: 7)), Round.Outcome.chosen),
       (held(4, value(1, bytes: 3, request: 7)), Round.Outcome.refused),
-    ] as [(AcceptedVersion, @Sendable (AcceptedVersion?) -> Round.Outcome)])
+    ] as [(AcceptedValue, @Sendable (AcceptedValue?) -> Round.Outcome)])
   func whatIsRepeatedIsRecognisedWhileItIsInForce(
-    present: AcceptedVersion, outcome: @Sendable (AcceptedVersion?) -> Round.Outcome
+    present: AcceptedValue, outcome: @Sendable (AcceptedValue?) -> Round.Outcome
   ) {
     let purpose = Round.Purpose(write: value(2, request: 7)) { $0 == nil }
     var play = Play(purpose)
@@ -183,10 +183,10 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     play.begin(9)
     play.promise(1, present)
     play.promise(2, nil)
-    #expect(play.last == askToAccept(9, present.descriptor))
-    play.accept(1, present.descriptor)
-    play.accept(3, present.descriptor)
-    #expect(play.last == [.finish(outcome(held(9, present.descriptor)))])
+    #expect(play.last == askToAccept(9, present.registerValue))
+    play.accept(1, present.registerValue)
+    play.accept(3, present.registerValue)
+    #expect(play.last == [.finish(outcome(held(9, present.registerValue)))])
     // What may yet be made itself could come after what the client does next.
     play = Play(purpose, mayBeWritten: true)
     play.begin(9)
@@ -240,8 +240,8 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
         [.outbid(highest: ballot(8), accepted: ballot(4)), .done, .outbid(highest: ballot(8), accepted: ballot(4))],
         true
       ),
-    ] as [([RegisterAnswer], Bool)])
-  func aRefusalIsProofOnlyWithWhatIsHeld(answers: [RegisterAnswer], mayBeWritten: Bool) {
+    ] as [([RegisterResponse], Bool)])
+  func aRefusalIsProofOnlyWithWhatIsHeld(answers: [RegisterResponse], mayBeWritten: Bool) {
     var play = Play(write(2))
     play.begin(5)
     play.promise(1, old)
@@ -267,9 +267,9 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
       // Each of these may have replaced the write.
       (old, held(7, value(3)), 0, false), (nil, held(7, value(3)), 0, false), (nil, nil, 7, false),
       (old, nil, 7, false),
-    ] as [(AcceptedVersion?, AcceptedVersion?, UInt64, Bool)])
+    ] as [(AcceptedValue?, AcceptedValue?, UInt64, Bool)])
   func aTriedWriteIsProposedAgainOnlyIfTheKeyIsAsItWas(
-    before: AcceptedVersion?, after: AcceptedVersion?, floor: UInt64, isProposed: Bool
+    before: AcceptedValue?, after: AcceptedValue?, floor: UInt64, isProposed: Bool
   ) {
     var play = Play(write(2))
     play.begin(5)
@@ -321,7 +321,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
     play.promise(1, nil)
     play.promise(2, nil)
     play.accept(3, value(2), .lacksBytes)
-    #expect(play.last == [.supply(value(2).upload, to: Member(3))])
+    #expect(play.last == [.supply(value(2).blob, to: Member(3))])
     play.last = play.round.step(.supplied(Member(3)))
     #expect(play.last == [.send(.accept(ballot(5), value(2)), to: members(3))])
   }
@@ -448,11 +448,11 @@ private func askToAccept(_ counter: UInt64, _ descriptor: ValueVersion) -> [Roun
 
 @Suite struct RoundOverVersionsTests {
   /// The host that runs it may lack the rule that keeps versions.
-  @Test(arguments: [ValueVersion.Kind.value, .deletion], [true, false])
-  func anOrdinaryWriteReplacesNoVersion(kind: ValueVersion.Kind, isChosen: Bool) {
-    let version = ValueVersion(
-      upload: value(1).upload, kind: kind, valueBytes: 0, committedAtNanoseconds: 1, checksum: value(1).checksum,
-      versionRecord: VersionRecord(number: VersionNumber(ballot(4)), storedAtMilliseconds: 1))
+  @Test(arguments: [RegisterValue.Kind.value, .deletion], [true, false])
+  func anOrdinaryWriteReplacesNoVersion(kind: RegisterValue.Kind, isChosen: Bool) {
+    let version = RegisterValue(
+      blob: value(1).blob, kind: kind, valueBytes: 0, committedAtNanoseconds: 1, checksum: value(1).checksum,
+      versionRecord: VersionRecord(number: VersionID(ballot(4)), storedAtMilliseconds: 1))
     var play = Play(write(2))
     play.begin(5)
     play.promise(1, held(4, version))

@@ -10,11 +10,11 @@ import Testing
   private func states(_ held: [UInt16: Int]) -> [Member: AcceptorState] {
     let states = held.map { member, number in
       let counter = UInt64(abs(number))
-      let value = ValueVersion(
-        upload: VersionID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 0,
+      let value = RegisterValue(
+        blob: BlobID(member: Member(1), counter: counter), kind: .value, valueBytes: 1, committedAtNanoseconds: 0,
         checksum: ValueChecksum(high: 0, low: counter))
-      let version = AcceptedVersion(
-        ballot: Ballot(counter: counter, member: Member(1)), descriptor: value, hasBytes: number > 0)
+      let version = AcceptedValue(
+        ballot: Ballot(counter: counter, member: Member(1)), registerValue: value, hasBytes: number > 0)
       return (Member(member), AcceptorState(held: number == 0 ? nil : version, floor: .none))
     }
     return Dictionary(uniqueKeysWithValues: states)

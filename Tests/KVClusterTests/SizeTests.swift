@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct SizeTests {
   private static let layout = Layout(first: memberList([1, 2, 3, 4, 5]), proposal: ballot(1))
-  private static let size = PrefixSize(prefix: Array("team/".utf8), bytes: 1 << 40)
+  private static let size = PrefixQuota(prefix: Array("team/".utf8), bytes: 1 << 40)
 
   private static func sums(_ byteCount: Int) -> OwnerSums {
     var sums = OwnerSums()
@@ -26,9 +26,9 @@ import Testing
         answers[member, default: OwnerSums()].add(byteCount, to: counters[0])
       }
     }
-    #expect(SizeCount(answers, gaps: []).sums.totalBytes == total)
+    #expect(QuotaCount(answers, gaps: []).sums.totalBytes == total)
     answers[stale] = nil
-    #expect(SizeCount(answers, gaps: []).sums.totalBytes == total)
+    #expect(QuotaCount(answers, gaps: []).sums.totalBytes == total)
   }
 
   @Test func onlyASlotWithoutBothCountersIsAGap() {
@@ -38,12 +38,12 @@ import Testing
 
   /// A count sees what was stored when it began, and writes end while it is under way.
   @Test(arguments: 0..<20) func noWriteOfThisHostIsEverLeftOut(round: Int) {
-    var (random, account) = (SeededGenerator(round: round, 0xacc0), SizeAccount())
+    var (random, account) = (SeededGenerator(round: round, 0xacc0), QuotaAccount())
     var (stored, open, now) = (0, [Int](), Instant(nanoseconds: 0))
     var running = (mark: account.beginCount(at: now), seen: 0)
     func endCount() {
       now = now.advanced(by: .seconds(1))
-      account.record(SizeCount([Member(1): Self.sums(running.seen)], gaps: []), begunAt: running.mark, at: now)
+      account.record(QuotaCount([Member(1): Self.sums(running.seen)], gaps: []), begunAt: running.mark, at: now)
       running = (account.beginCount(at: now), stored)
     }
     for _ in 0..<300 {
@@ -66,23 +66,23 @@ import Testing
   }
 
   @Test func messagesAreReadAsWrittenAndNoSumOverflows() throws {
-    let question = NodeQuestion.sizes(SizeQuestion(layoutVersion: 7, member: Member(2), prefixes: [[1], [2, 3]]))
-    #expect(try NodeQuestion(question.bytes) == question)
-    let answer = NodeAnswer.sizes([nil, OwnerSums(), Self.sums(.max)])
-    #expect(try NodeAnswer(answer.bytes) == answer)
-    let count = SizeCount(
+    let question = PeerRequest.sizes(PrefixSumsRequest(layoutVersion: 7, member: Member(2), prefixes: [[1], [2, 3]]))
+    #expect(try PeerRequest(question.bytes) == question)
+    let answer = PeerResponse.sizes([nil, OwnerSums(), Self.sums(.max)])
+    #expect(try PeerResponse(answer.bytes) == answer)
+    let count = QuotaCount(
       [Member(1): Self.sums(.min), Member(2): Self.sums(.max), Member(3): Self.sums(.max)], gaps: [])
-    #expect(count.sums.totalBytes == PrefixSize.byteCounts.upperBound)
+    #expect(count.sums.totalBytes == PrefixQuota.byteCounts.upperBound)
   }
 
   @Test func aClusterHasOnlySoManySizes() throws {
     var settings = SharedSettings()
-    for number in 0..<PrefixSize.countMax { settings.set(.size(bytes: 4096 + number), for: Array("\(number)/".utf8)) }
-    try settings.checkSizes(after: SharedSettings(), isConfined: false, "RULES")
+    for number in 0..<PrefixQuota.countMax { settings.set(.size(bytes: 4096 + number), for: Array("\(number)/".utf8)) }
+    try settings.checkQuotas(after: SharedSettings(), isConfined: false, "RULES")
     #expect(
       try SettingsVersion(SettingsVersion(settings, SettingsStamp.none.next(nonce: 1)).bytes).settings == settings)
     let earlier = settings
     settings.set(.size(bytes: 4096), for: Self.size.prefix)
-    #expect(throws: Failure.self) { try settings.checkSizes(after: earlier, isConfined: false, "RULES") }
+    #expect(throws: Failure.self) { try settings.checkQuotas(after: earlier, isConfined: false, "RULES") }
   }
 }

@@ -9,7 +9,7 @@ private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: millise
 /// A node that became suspect at 0 ms.
 private func suspectPeer() -> PeerSuspicion {
   var suspicion = PeerSuspicion()
-  for _ in 0..<PeerSuspicion.failureCountMax { _ = suspicion.keptWaiting(at: at(0), reason: "silent") }
+  for _ in 0..<PeerSuspicion.failureCountMax { _ = suspicion.timedOut(at: at(0), reason: "silent") }
   return suspicion
 }
 
@@ -24,10 +24,10 @@ private func suspectPeer() -> PeerSuspicion {
   @Test func itBecomesSuspectAtTheLastOfSeveralFailuresInARow() {
     var suspicion = PeerSuspicion()
     for _ in 1..<PeerSuspicion.failureCountMax {
-      #expect(suspicion.keptWaiting(at: at(0), reason: "silent") == nil)
+      #expect(suspicion.timedOut(at: at(0), reason: "silent") == nil)
       #expect(suspicion.request(at: at(0)) == .ask)
     }
-    #expect(suspicion.keptWaiting(at: at(0), reason: "silent") == .suspected(pause: PeerSuspicion.pauseMin))
+    #expect(suspicion.timedOut(at: at(0), reason: "silent") == .suspected(pause: PeerSuspicion.pauseMin))
     #expect(suspicion.request(at: at(999)) == .failFast(reason: "silent"))
   }
 
@@ -35,7 +35,7 @@ private func suspectPeer() -> PeerSuspicion {
     var suspicion = PeerSuspicion()
     for _ in 0..<10 {
       for _ in 1..<PeerSuspicion.failureCountMax {
-        #expect(suspicion.keptWaiting(at: at(0), reason: "silent") == nil)
+        #expect(suspicion.timedOut(at: at(0), reason: "silent") == nil)
       }
       #expect(suspicion.reacted() == nil)
     }
@@ -56,7 +56,7 @@ private func suspectPeer() -> PeerSuspicion {
     #expect(suspicion.reacted() == nil)
     #expect(suspicion.request(at: at(1001)) == .ask)
     // And what was counted before is forgotten.
-    #expect(suspicion.keptWaiting(at: at(1002), reason: "silent") == nil)
+    #expect(suspicion.timedOut(at: at(1002), reason: "silent") == nil)
   }
 
   @Test func aLateReactionToAnOlderRequestClearsItToo() {
@@ -73,14 +73,14 @@ private func suspectPeer() -> PeerSuspicion {
       now += seconds * 1000
       #expect(suspicion.request(at: at(now)) == .ask)
       let next = Duration.seconds(min(seconds * 2, 8))
-      #expect(suspicion.keptWaiting(at: at(now), reason: "silent") == .suspected(pause: next))
+      #expect(suspicion.timedOut(at: at(now), reason: "silent") == .suspected(pause: next))
     }
   }
 
   @Test func failuresOfOlderRequestsDoNotPutOffTheProbe() {
     var suspicion = suspectPeer()
     for late: Int64 in [100, 500, 900] {
-      #expect(suspicion.keptWaiting(at: at(late), reason: "late") == nil)
+      #expect(suspicion.timedOut(at: at(late), reason: "late") == nil)
     }
     #expect(suspicion.request(at: at(999)) == .failFast(reason: "silent"))
     #expect(suspicion.request(at: at(1000)) == .ask)
@@ -103,21 +103,21 @@ private func suspectPeer() -> PeerSuspicion {
     var suspicion = suspectPeer()
     for second: Int64 in [1, 3, 7] {
       #expect(suspicion.request(at: at(second * 1000)) == .ask)
-      _ = suspicion.keptWaiting(at: at(second * 1000), reason: "silent")
+      _ = suspicion.timedOut(at: at(second * 1000), reason: "silent")
     }
     #expect(suspicion.request(at: at(9000)) == .failFast(reason: "silent"))
-    suspicion.spoke()
+    suspicion.sentMessage()
     #expect(suspicion.request(at: at(7999)) == .failFast(reason: "silent"))
     #expect(suspicion.request(at: at(9000)) == .ask)
     // It is heard, and does not hear.
-    #expect(suspicion.keptWaiting(at: at(9000), reason: "silent") != nil)
+    #expect(suspicion.timedOut(at: at(9000), reason: "silent") != nil)
     #expect(suspicion.request(at: at(9999)) == .failFast(reason: "silent"))
   }
 
   @Test func theReasonIsThatOfTheFailureThatCounted() {
     var suspicion = suspectPeer()
     #expect(suspicion.request(at: at(1000)) == .ask)
-    #expect(suspicion.keptWaiting(at: at(1500), reason: "unreachable") == .suspected(pause: .seconds(2)))
+    #expect(suspicion.timedOut(at: at(1500), reason: "unreachable") == .suspected(pause: .seconds(2)))
     #expect(suspicion.request(at: at(1600)) == .failFast(reason: "unreachable"))
   }
 }

@@ -20,7 +20,7 @@ import Testing
   }
 
   private func record(isNull: Bool = false) -> VersionRecord {
-    var record = VersionRecord(number: VersionNumber(Ballot(counter: 1, member: Member(1))), storedAtMilliseconds: 0)
+    var record = VersionRecord(number: VersionID(Ballot(counter: 1, member: Member(1))), storedAtMilliseconds: 0)
     (record.isNull, record.replacedAtMilliseconds) = (isNull, 1_000_000)
     return record
   }

@@ -5,7 +5,7 @@ import Testing
 
 struct CompletionAttemptsTests {
   private static let checksum = ValueChecksum(high: 1, low: 2)
-  private static let version = VersionID(member: Member(3), counter: 4)
+  private static let version = BlobID(member: Member(3), counter: 4)
   private static let fence = Preconditions(holding: checksum, version: version)
   private static let date = HTTPDate(secondsSince1970: 0)
 
@@ -14,11 +14,11 @@ struct CompletionAttemptsTests {
   }
 
   @Test func aFenceTellsTheSameBytesStoredAgain() {
-    func outcome(_ version: VersionID?) -> Preconditions.Outcome {
+    func outcome(_ version: BlobID?) -> Preconditions.Outcome {
       Self.fence.evaluate(ValueState(checksum: Self.checksum, modifiedAt: Self.date, version: version), for: .put)
     }
     #expect(outcome(Self.version) == .proceed)
-    #expect(outcome(VersionID(member: Member(3), counter: 5)) == .failed)
+    #expect(outcome(BlobID(member: Member(3), counter: 5)) == .failed)
     // An owner of an earlier release does not name the version.
     #expect(outcome(nil) == .proceed)
     #expect(Self.fence.evaluate(nil, for: .put) == .failed)

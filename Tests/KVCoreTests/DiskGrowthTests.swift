@@ -8,7 +8,7 @@ import Testing
   private static func growth(hours: Int, bytesPerHour: Int) -> DiskGrowth {
     var growth = DiskGrowth()
     for hour in 0...hours {
-      _ = growth.take(usedBytes: 1000 + hour * bytesPerHour, at: 1_800_000_000 + hour * Self.hour)
+      _ = growth.addSample(usedBytes: 1000 + hour * bytesPerHour, at: 1_800_000_000 + hour * Self.hour)
     }
     return growth
   }
@@ -31,7 +31,7 @@ import Testing
     #expect(growth.text.split(separator: "\n").count == 121)
     #expect(growth.text.utf8.count <= DiskGrowth.bytesMax)
     #expect(DiskGrowth(parsing: growth.text) == growth)
-    #expect(growth.take(usedBytes: 5, at: 100) == true)
+    #expect(growth.addSample(usedBytes: 5, at: 100) == true)
     #expect(growth.text == "kvnode growth 1\n100 5\n")
   }
 

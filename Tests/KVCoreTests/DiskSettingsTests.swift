@@ -38,7 +38,7 @@ struct DiskSettingsTests {
   @Test func aStatusThatIsNotUnderstoodCountsAsFailedAndStaysText() throws {
     let status = try #require(DiskStatus(parsing: #"{"disk":2,"state":"asleep","serial":"\u001b[2J","free":7}"#))
     #expect(status.state == .failed && status.freeBytes == 7)
-    #expect(status.whereabouts.hasSuffix("[2J") && !status.whereabouts.contains("\u{1b}"))
+    #expect(status.locationText.hasSuffix("[2J") && !status.locationText.contains("\u{1b}"))
     #expect(DiskStatus(parsing: #"{"state":"ok"}"#) == nil)
   }
 }

@@ -6,8 +6,8 @@ import Testing
 struct EarlierClientTests {
   @Test(arguments: [("kvctl/0.1.0", true), ("kvctl/0.2.0", false), ("curl/8.0", false)])
   func isKnownByItsName(name: String, isEarlier: Bool) {
-    #expect(EarlierClient.isAsking(["User-Agent": name]) == isEarlier)
-    #expect(!EarlierClient.isAsking([:]))
+    #expect(EarlierClient.isSender(["User-Agent": name]) == isEarlier)
+    #expect(!EarlierClient.isSender([:]))
   }
 
   @Test func readsTagsAsBareDigits() {

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct FollowingTests {
   private func terms(_ text: String) throws -> VersionTerms {
-    try VersionTerms([Original.field: text], isRelayed: false)
+    try VersionTerms([SourceMetadata.field: text], isRelayed: false)
   }
 
   @Test(arguments: [
@@ -50,12 +50,12 @@ import Testing
   }
 
   @Test func aSecondSiteKeepsItsTimeUntilItsSourceChanges() throws {
-    let asked = Following(source: "https://first:7776").forGood
+    let asked = Following(source: "https://first:7776").asSecondSite
     let first = asked.granted(to: "root", after: Following(source: asked.source), atMilliseconds: 5)
     #expect(first.sinceMilliseconds == 5)
     #expect(asked.granted(to: "root", after: first, atMilliseconds: 6) == first)
     #expect(
-      Following(source: "https://other").forGood.granted(to: "root", after: first, atMilliseconds: 6).sinceMilliseconds
+      Following(source: "https://other").asSecondSite.granted(to: "root", after: first, atMilliseconds: 6).sinceMilliseconds
         == 6)
     var (settings, writer) = (SharedSettings(), ByteWriter())
     settings.set(.following(first), for: Array("photos/".utf8))

@@ -4,8 +4,8 @@ import Testing
 @testable import KVCore
 
 struct GrantsTests {
-  private static func need(_ permission: Permission, _ keys: String) -> Need {
-    Need(permission, keys: Array(keys.utf8))
+  private static func need(_ permission: Permission, _ keys: String) -> RequiredPermission {
+    RequiredPermission(permission, keys: Array(keys.utf8))
   }
 
   @Test(arguments: [

@@ -24,7 +24,7 @@ struct IgnoredLineTests {
       MinimumVersion=1.3
       """
     let configuration = try Self.parse(text)
-    #expect(configuration.cluster.copies == 2 && configuration.access.isGuarded)
+    #expect(configuration.cluster.copies == 2 && configuration.access.checksPermissions)
     #expect(try Self.parse(text.lowercased()) == configuration)
     let shouted = text.uppercased().replacing("=A\n", with: "=a\n").replacing("\nA=", with: "\na=")
       .replacing("\nB=", with: "\nb=").replacing("=X", with: "=x").replacing("[ACCESS]", with: "[ Access ]")

@@ -42,7 +42,7 @@ struct KeyTests {
     let key = try Key(text.utf8)
     #expect(key.isReserved == isReserved)
     #expect(key.namedSlot?.number == slot)
-    #expect((Request.value(ValueRequest(.get, key)).reservation != nil) == isReserved)
-    #expect((Request.list(ListRequest(prefix: key.bytes)).reservation != nil) == isReserved)
+    #expect((Request.value(ValueRequest(.get, key)).nodeOnlyRefusal != nil) == isReserved)
+    #expect((Request.list(ListRequest(prefix: key.bytes)).nodeOnlyRefusal != nil) == isReserved)
   }
 }

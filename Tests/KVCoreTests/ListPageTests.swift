@@ -118,7 +118,7 @@ import Testing
       let limit = Int.random(in: 1...20, using: &generator)
       let names = (0..<3000).map { _ in Array("\(Int.random(in: 0..<5000, using: &generator))/".utf8) }
       let end = Bool.random(using: &generator) ? names.randomElement(using: &generator) : nil
-      var gathering = ListGathering(limit: limit)
+      var gathering = ListPageBuilder(limit: limit)
       for name in names { gathering.insert(.group(name)) }
       if let end { gathering.end(before: end) }
       let sorted = Set(names).sorted { $0.lexicographicallyPrecedes($1) }
@@ -133,14 +133,14 @@ import Testing
     ("a/", "a/5", "a0"), ("a/", "a/", "a/"), ("a/", "b", "b"), ("a/", "a0", "a0"), ("a\u{7f}", "a\u{7f}b", "a\u{80}"),
   ])
   func aPageThatHasAGroupEndsBehindIt(group: String, end: String, next: String) {
-    var gathering = ListGathering(limit: 10)
+    var gathering = ListPageBuilder(limit: 10)
     gathering.insert(.group(Array(group.unicodeScalars.map { UInt8($0.value) })))
     gathering.end(before: Array(end.unicodeScalars.map { UInt8($0.value) }))
     #expect(gathering.page().next == Array(next.unicodeScalars.map { UInt8($0.value) }))
   }
 
   @Test func behindAGroupOfTheLastBytesThereIsNothing() {
-    var gathering = ListGathering(limit: 10)
+    var gathering = ListPageBuilder(limit: 10)
     gathering.insert(.group([0xFF, 0xFF]))
     gathering.end(before: [0xFF, 0xFF, 1])
     #expect(gathering.page() == ListPage(entries: [.group([0xFF, 0xFF])], next: nil))
@@ -160,7 +160,7 @@ import Testing
       var given: [[UInt8]] = []
       var start: [UInt8]? = []
       while let from = start {
-        var gathering = ListGathering(limit: 4)
+        var gathering = ListPageBuilder(limit: 4)
         for keys in nodes {
           let rest = keys.filter { !$0.lexicographicallyPrecedes(from) }
           let passed = rest.prefix(Int.random(in: 1...40, using: &generator))

@@ -57,7 +57,7 @@ import Testing
     #expect(offsets == [0, 4, 10, 12, 30, 35])
     #expect(record.fragments(at: 9).map(\.offsets) == [0..<4, 4..<10])
     #expect(record.parts.count == 5)
-    #expect(record.stretch(at: 31) == 30..<35)
+    #expect(record.partRange(at: 31) == 30..<35)
     let key = UploadRecord.key(of: record.handle, at: Slot(number: 0x12ab))
     #expect(key.namedSlot?.number == 0x12ab && UploadRecord.isStored(under: key))
   }

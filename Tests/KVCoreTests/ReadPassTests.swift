@@ -21,6 +21,6 @@ import Testing
     let shown = try #require(ReadPass(head))
     #expect(shown == given)
     let now = HTTPDate(secondsSince1970: Self.start.secondsSince1970 + afterSeconds)
-    #expect(shown.flaw(at: now) { code, text in code == Self.code(text) } == flaw)
+    #expect(shown.rejectionReason(at: now) { code, text in code == Self.code(text) } == flaw)
   }
 }

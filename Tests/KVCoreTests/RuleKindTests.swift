@@ -14,7 +14,7 @@ import Testing
       .expiry(Expiry(.after(seconds: 90))), .publicAccess(PublicAccess([.read])), .origins(AllowedOrigins(["*"])),
       .keep(seconds: 7), .versioning(BucketVersioning(isEnabled: true)), .expiry(ofVersions), .publicAccess(access),
       .denial(PublicAccess([.read])), .following(Following(source: "http://a")),
-      .following(Following(source: "http://a").forGood), .size(bytes: 4096),
+      .following(Following(source: "http://a").asSecondSite), .size(bytes: 4096),
     ]
   }
 
@@ -58,7 +58,7 @@ import Testing
   @Test func aQuotaKeepsItsReleasedNameInJSONAndInTheHistory() {
     let rule = PrefixRule(prefix: Self.prefix, .size(bytes: 8192))
     #expect(rule.text == "quota 8.0 KiB")
-    let use = rule.size.map { SizeUse($0, usedBytes: 4096, isComplete: false) }
+    let use = rule.size.map { QuotaUsage($0, usedBytes: 4096, isComplete: false) }
     #expect(
       rule.json(with: use).description == """
         {"prefix":"b/","kind":"size","text":"size 8.0 KiB, at least 4.0 KiB used","bytes":8192,"used":4096,\

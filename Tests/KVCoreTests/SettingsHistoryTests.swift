@@ -77,9 +77,9 @@ import Testing
   func rulesLeaveRoomAndCanAlwaysShrink(count: Int, isConfined: Bool, fits: Bool) throws {
     var settings = SharedSettings()
     settings.replaceRules(where: { _ in false }, by: rules(count, prefixBytes: 1000))
-    #expect(((try? settings.checkRoom(after: SharedSettings(), isConfined: isConfined, "RULES")) != nil) == fits)
+    #expect(((try? settings.checkCapacity(after: SharedSettings(), isConfined: isConfined, "RULES")) != nil) == fits)
     var fewer = settings
     _ = fewer.remove([.keep], of: settings.rules[0].prefix)
-    try fewer.checkRoom(after: settings, isConfined: isConfined, "RULES")
+    try fewer.checkCapacity(after: settings, isConfined: isConfined, "RULES")
   }
 }

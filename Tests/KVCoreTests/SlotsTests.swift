@@ -7,15 +7,15 @@ import Testing
   private static let prefix = Array("photos/".utf8)
   private let request = SlotsRequest(prefix: prefix, group: 7, places: [0, 255])
 
-  private var answer: SlotsAnswer {
+  private var answer: SlotsResponse {
     let key = Self.prefix + [0, 255]
     var value = ListedValue(
       key: key, byteCount: 3, checksum: ValueChecksum(high: 1, low: 2), modifiedAt: HTTPDate(secondsSince1970: 5),
       contentType: "text/plain", tag: "x",
       versionRecord: VersionRecord(
-        number: VersionNumber(Ballot(counter: 9, member: Member(1))), storedAtMilliseconds: 5074))
+        number: VersionID(Ballot(counter: 9, member: Member(1))), storedAtMilliseconds: 5074))
     value.millisecond = 74
-    var answer = SlotsAnswer()
+    var answer = SlotsResponse()
     (answer.groupDigests, answer.slotDigests) = ([1], (0..<256).map { $0 == 255 ? nil : $0 })
     answer.listings = [
       [SlotKey(key: key, versions: [SlotKey.Version(ListedVersion(value, isCurrent: true), detailsHash: 4)])],
@@ -34,16 +34,16 @@ import Testing
     #expect(SlotsRequest(Array(text.utf8), prefix: Self.prefix) == nil)
   }
 
-  @Test func anAnswerIsReadAsItWasWritten() throws { #expect(try SlotsAnswer(answer.bytes, to: request) == answer) }
+  @Test func anAnswerIsReadAsItWasWritten() throws { #expect(try SlotsResponse(answer.bytes, to: request) == answer) }
 
   @Test func anAnswerThatIsShortOrAboutOtherKeysIsRefused() {
     let bytes = answer.bytes
-    for count in 0..<bytes.count { #expect((try? SlotsAnswer(Array(bytes.prefix(count)), to: request)) == nil) }
+    for count in 0..<bytes.count { #expect((try? SlotsResponse(Array(bytes.prefix(count)), to: request)) == nil) }
     let others = [
       SlotsRequest(prefix: Self.prefix), SlotsRequest(prefix: Self.prefix, group: 7),
       SlotsRequest(prefix: [1], group: 7, places: [0, 1]),
     ]
-    for other in others { #expect((try? SlotsAnswer(bytes, to: other)) == nil) }
+    for other in others { #expect((try? SlotsResponse(bytes, to: other)) == nil) }
   }
 
   @Test func aChangedByteNeverGivesTheSameAnswer() {
@@ -51,7 +51,7 @@ import Testing
     for index in bytes.indices {
       var changed = bytes
       changed[index] ^= 0xFF
-      #expect((try? SlotsAnswer(changed, to: request)) != whole)
+      #expect((try? SlotsResponse(changed, to: request)) != whole)
     }
   }
 

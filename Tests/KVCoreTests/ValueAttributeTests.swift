@@ -33,7 +33,7 @@ import Testing
   private static let attribute = ValueAttribute(
     valueBytes: 134_217_728, committedAtNanoseconds: 1_700_000_000_123_456_789,
     checksum: ValueChecksum(high: 0x99AA_06D3_0147_98D8, low: 0x6001_C324_468D_497F),
-    upload: VersionID(member: Member(3), counter: 1_700_000_000_000_000),
+    blob: BlobID(member: Member(3), counter: 1_700_000_000_000_000),
     ballot: Ballot(counter: 1_700_000_000_123_456, member: Member(258)))
 
   @Test func isNamedAndSizedAsDocumented() {
@@ -50,7 +50,7 @@ import Testing
 
   @Test func readsWhatTheVersionBeforeWrote() throws {
     var expected = Self.attribute
-    expected.upload = VersionID(member: Member(0), counter: 1_700_000_000_123_456_789)
+    expected.blob = BlobID(member: Member(0), counter: 1_700_000_000_123_456_789)
     expected.ballot = Ballot(counter: 1_700_000_000_123_456, member: Member(0))
     #expect(try ValueAttribute(decoding: Self.firstFixture) == expected)
   }
@@ -59,10 +59,10 @@ import Testing
   @Test(
     arguments: [(Int64.min, 1), (0, 1), (999, 1), (2000, 2), (Int64.max, 9_223_372_036_854_775)] as [(Int64, UInt64)])
   func whatHasNoBallotOfItsOwnCountsByItsTime(time: Int64, counter: UInt64) {
-    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: time)
+    let (upload, ballot) = ValueAttribute.implicitBlobAndBallot(committedAtNanoseconds: time)
     #expect(ballot == Ballot(counter: counter, member: Member(0)))
     #expect(ballot > .none)
-    #expect(upload == VersionID(member: Member(0), counter: UInt64(max(time, 0))))
+    #expect(upload == BlobID(member: Member(0), counter: UInt64(max(time, 0))))
   }
 
   @Test func tellsADeletion() throws {
@@ -85,7 +85,7 @@ import Testing
     bytes[54] = 2
     bytes += [0x01, 0x23, 0x45, 0x67, 0x89, 0xAB, 0xCD, 0xEF]
     var expected = Self.attribute
-    expected.request = RequestToken(number: 0x0123_4567_89AB_CDEF)
+    expected.requestToken = RequestToken(number: 0x0123_4567_89AB_CDEF)
     #expect(ValueAttribute.byteCountWithToken == bytes.count)
     #expect(try ValueAttribute(decoding: bytes) == expected)
     #expect(expected.encoded == bytes)
@@ -115,7 +115,7 @@ import Testing
     let checksum = ValueChecksum(high: .max, low: 1)
     let attribute = ValueAttribute(
       valueBytes: valueBytes, committedAtNanoseconds: time, checksum: checksum,
-      upload: VersionID(member: Member(.max), counter: .max), ballot: Ballot(counter: .max, member: Member(.max)))
+      blob: BlobID(member: Member(.max), counter: .max), ballot: Ballot(counter: .max, member: Member(.max)))
     #expect(attribute.encoded.count == 55)
     #expect(try ValueAttribute(decoding: attribute.encoded) == attribute)
   }

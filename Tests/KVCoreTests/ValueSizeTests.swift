@@ -4,11 +4,11 @@ import Testing
 @testable import KVCore
 
 @Suite struct ValueSizeTests {
-  private func size(stated: Int?, bytesMax: Int?) throws -> ValueSize {
+  private func size(stated: Int?, bytesMax: Int?) throws -> ValueSizeCheck {
     var limits = Limits()
     limits.valueBytesMax = bytesMax
     let key = try Key(Array("k".utf8))
-    return ValueSize(of: ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated), limits: limits)
+    return ValueSizeCheck(of: ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated), limits: limits)
   }
 
   private func failure(_ check: () throws(Failure) -> Void) -> Failure? {

@@ -4,12 +4,12 @@ import Testing
 
 @testable import KVCore
 
-private func number(_ counter: UInt64, _ member: UInt16 = 1) -> VersionNumber {
-  VersionNumber(Ballot(counter: counter, member: Member(member)))
+private func number(_ counter: UInt64, _ member: UInt16 = 1) -> VersionID {
+  VersionID(Ballot(counter: counter, member: Member(member)))
 }
 
 extension SeededGenerator {
-  fileprivate mutating func number() -> VersionNumber {
+  fileprivate mutating func number() -> VersionID {
     KVCoreTests.number(UInt64(size(through: 1 << 61)), [0, 1, 256, .max].randomElement(using: &self) ?? 0)
   }
 
@@ -43,7 +43,7 @@ extension SeededGenerator {
   }
 
   @Test(arguments: ["", "null", "FFF9F5DBE7DFDDBFFEFD", "fff9f5dbe7dfddbffef", "fff9f5dbe7dfddbffefg"])
-  func anIDHasOneSpelling(text: String) { #expect(VersionNumber(text.utf8) == nil) }
+  func anIDHasOneSpelling(text: String) { #expect(VersionID(text.utf8) == nil) }
 
   @Test func sortsByKeyAndThenNewestFirst() throws {
     for round in 0..<2000 {
@@ -55,7 +55,7 @@ extension SeededGenerator {
         try #require(one.key.oldVersion(one.number)), try #require(other.key.oldVersion(other.number))
       )
       let (place, otherPlace) = (
-        VersionPlace(one.key.bytes, after: one.number), VersionPlace(other.key.bytes, after: other.number)
+        VersionCursor(one.key.bytes, after: one.number), VersionCursor(other.key.bytes, after: other.number)
       )
       #expect(oldOne.bytes.lexicographicallyPrecedes(oldOther.bytes) == (place < otherPlace))
       #expect(oldOne.versionOf?.key == one.key && oldOne.versionOf?.number == one.number)
@@ -63,11 +63,11 @@ extension SeededGenerator {
       #expect(
         oldOne.bytes.starts(with: Key.oldVersionsPrefix(below: other.key.bytes))
           == one.key.bytes.starts(with: other.key.bytes))
-      #expect(VersionPlace(token: Array(place.token.utf8)) == place)
-      let cut = Array(oldOne.bytes.dropLast(random.size(through: VersionNumber.digitCount)))
-      #expect((otherPlace <= VersionPlace(oldVersionsName: cut)) == oldOther.bytes.lexicographicallyPrecedes(cut))
+      #expect(VersionCursor(token: Array(place.token.utf8)) == place)
+      let cut = Array(oldOne.bytes.dropLast(random.size(through: VersionID.digitCount)))
+      #expect((otherPlace <= VersionCursor(oldVersionsName: cut)) == oldOther.bytes.lexicographicallyPrecedes(cut))
       // A page that ends before a version has all that comes before it.
-      #expect((otherPlace <= VersionPlace(oldVersionsName: oldOne.bytes)) == (otherPlace < place))
+      #expect((otherPlace <= VersionCursor(oldVersionsName: oldOne.bytes)) == (otherPlace < place))
     }
   }
 
@@ -96,8 +96,8 @@ extension SeededGenerator {
       let record = random.record()
       let attribute = ValueAttribute(
         valueBytes: 1, committedAtNanoseconds: 2, checksum: ValueChecksum(high: 3, low: 4),
-        upload: VersionID(member: Member(5), counter: 6), ballot: .none,
-        request: random.once(in: 2) ? RequestToken(number: 7) : nil, versionRecord: record)
+        blob: BlobID(member: Member(5), counter: 6), ballot: .none,
+        requestToken: random.once(in: 2) ? RequestToken(number: 7) : nil, versionRecord: record)
       #expect(attribute.encoded.count <= ValueAttribute.byteCountMax)
       #expect(try ValueAttribute(decoding: attribute.encoded) == attribute)
       #expect((try? ValueAttribute(decoding: attribute.encoded.dropLast(1 + random.size(through: 100)))) == nil)

@@ -17,7 +17,7 @@ import Testing
   }
 
   @Test func anOldVersionBecomesAValueOnlyBelowAPrefix() throws {
-    let number = VersionNumber(Ballot(counter: 7, member: Member(1)))
+    let number = VersionID(Ballot(counter: 7, member: Member(1)))
     let key = try #require(Key("a".utf8).oldVersion(number))
     #expect(AdoptionWork.name(of: key, below: prefix) == Array("back/a@\(number)".utf8))
     #expect(AdoptionWork.name(of: key, below: []) == key.bytes)

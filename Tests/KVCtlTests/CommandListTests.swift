@@ -9,7 +9,7 @@ import Testing
   func tokenIsAnAliasOfAccessKey(arguments: [String]) throws {
     let command = try Kvctl.parseAsRoot(["access-key"] + arguments)
     #expect(type(of: command)._commandName == arguments[0])
-    #expect(Kvctl.meaning(of: ["token"] + arguments) == "\(command)")
+    #expect(Kvctl.parsedDescription(of: ["token"] + arguments) == "\(command)")
   }
 
   @Test func everyCommandBelongsToAGroup() {

@@ -120,6 +120,6 @@ import Testing
   @Test func whatTheRemoteKvctlHasEscapedIsNotEscapedAgain() throws {
     let script = #"printf 'kvctl: /mnt/a\\x5cb is \033full\n' >&2"#
     let child = try ChildProcess(running: ["sh", "-c", script], within: .seconds(60))
-    #expect(child.complaint.lowercased() == #"/mnt/a\x5cb is \x1bfull"#)
+    #expect(child.errorSummary.lowercased() == #"/mnt/a\x5cb is \x1bfull"#)
   }
 }

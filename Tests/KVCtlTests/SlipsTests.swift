@@ -8,16 +8,16 @@ import Testing
     "/photos/", "photos/*", "./photos/", "photos", "s3://photos/", " photos/", "photos//", "/photos/*.jpg",
   ])
   func aPrefixThatLooksLikeASlipGetsItsLikelyForm(prefix: String) {
-    #expect(Slips.of(prefix: Array(prefix.utf8))?.hasSuffix("did you mean photos/?") == true)
+    #expect(RuleWarnings.of(prefix: Array(prefix.utf8))?.hasSuffix("did you mean photos/?") == true)
   }
 
   @Test(arguments: ["*", "/", "./", " "])
   func noPrefixStandsForAllKeys(prefix: String) {
-    #expect(Slips.of(prefix: Array(prefix.utf8))?.contains("name each bucket") == true)
+    #expect(RuleWarnings.of(prefix: Array(prefix.utf8))?.contains("name each bucket") == true)
   }
 
   @Test(arguments: ["photos/", "photos/2026-", ".cache/", "my photos/a/"])
-  func aUsualPrefixGetsNoWarning(prefix: String) { #expect(Slips.of(prefix: Array(prefix.utf8)) == nil) }
+  func aUsualPrefixGetsNoWarning(prefix: String) { #expect(RuleWarnings.of(prefix: Array(prefix.utf8)) == nil) }
 
   @Test(arguments: [
     ("7", "--expire 7 is 7 seconds; for days write 7d"),
@@ -26,7 +26,7 @@ import Testing
     ("7d", nil), ("6min", nil), ("1h 30m", nil),
   ])
   func aSpanThatMayMeanSomethingElseIsSpelledOut(span: String, warning: String?) {
-    #expect(Slips.of(span: span, option: "--expire") == warning)
+    #expect(RuleWarnings.of(span: span, option: "--expire") == warning)
   }
 
   @Test func digitsWithABlankBetweenThemAreRefused() throws {
@@ -41,6 +41,6 @@ import Testing
     ("rule set --yes a/ --yes --keep 1d --keep 1d", []),
   ])
   func onlyARepeatThatIsDroppedGetsAWarning(line: String, warnings: [String]) {
-    #expect(Slips.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.meaning) == warnings)
+    #expect(RuleWarnings.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription) == warnings)
   }
 }

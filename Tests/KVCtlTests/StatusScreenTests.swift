@@ -113,11 +113,11 @@ import Testing
   @Test func readsWhatOneHostSaysOfAll() throws {
     let silence = #"{"node":"node2","error":"node2 \"is\" away"}"#
     let text = #"{"nodes":[\#(try status("node1").json),\#(silence)],"later":[true,{"a":[null]}],"b":{}}"#
-    let hosts = try ClusterAnswer(parsing: Array(text.utf8)).hosts
+    let hosts = try ClusterStatusResponse(parsing: Array(text.utf8)).hosts
     #expect(hosts.map(\.name) == ["node1", "node2"])
     #expect(try hosts[0].state.get() == status("node1"))
-    #expect(throws: ClusterAnswer.Silence.self) { try hosts[1].state.get() }
-    #expect(throws: JSONError.self) { try ClusterAnswer(parsing: Array(#"{"nodes":[{}]}"#.utf8)) }
+    #expect(throws: ClusterStatusResponse.Unavailability.self) { try hosts[1].state.get() }
+    #expect(throws: JSONError.self) { try ClusterStatusResponse(parsing: Array(#"{"nodes":[{}]}"#.utf8)) }
   }
 
   @Test func doesNotWaitForAHostThatWantsAnotherToken() throws {

@@ -15,7 +15,7 @@ import Testing
 
     /// A value is known by its size; nil is a deletion.
     mutating func write(_ size: Int?, at seconds: Int, by writer: String = "other") {
-      let number = VersionNumber(Ballot(counter: UInt64(versions.count + 1), member: Member(1)))
+      let number = VersionID(Ballot(counter: UInt64(versions.count + 1), member: Member(1)))
       var version = KeyVersion(key: key, name: .number(number), time: at(seconds), byteCount: size ?? 0, writer: writer)
       (version.isCurrent, version.isMarker, version.isCreation) = (true, size == nil, !hasValue)
       if let last = versions.indices.last {

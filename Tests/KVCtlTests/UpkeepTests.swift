@@ -99,7 +99,7 @@ import Testing
     ("/home/a/disk", true), ("/tmp", true), ("/var/tmp/a", true), ("/homes/a", false), ("/mnt/home", false),
   ])
   func knowsWhatTheSandboxHides(path: String, isHidden: Bool) {
-    #expect((DiskChecks.concealment(of: path) != nil) == isHidden)
+    #expect((DiskChecks.sandboxProblem(of: path) != nil) == isHidden)
   }
 
   @Test func aProbeReadsBackFromItsLine() {

@@ -65,7 +65,7 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
     let actions: [BlobRequest.Action] = [
       .read, .follow(from: 7), .verify, .stage(.init()), .stage(chained), .compose, .discard,
     ]
-    let id = VersionID(member: Member(3), counter: 9)
+    let id = BlobID(member: Member(3), counter: 9)
     var compose = ValueRequest(.put, try key("a"))
     compose.options.peerOperation = .compose
     for asked in actions.map({ ValueRequest($0, blob: id, of: compose.key) }) + [compose] {
@@ -89,7 +89,7 @@ private func lines(_ lines: String...) -> String { lines.map { $0 + "\r\n" }.joi
       return
     }
     #expect(read.options.storedAtNanoseconds == 1_700_000_000_123_456_789)
-    #expect(request.reservation?.kind == .badRequest)
+    #expect(request.nodeOnlyRefusal?.kind == .badRequest)
   }
 
   @Test func theOwnerReadsWhatTheRelayWrites() throws {

@@ -25,7 +25,7 @@ import Testing
     #expect(!upload.isLast && upload.valueBytes == 9 && upload.interopVersion == 6)
     let again = try ValueRequest(put.key, terms: put.terms, now: .fixture)
     #expect(again.options == put.options && again.preconditions == put.preconditions)
-    #expect(request.need == Need(.create, keys: [0x61]))
+    #expect(request.need == RequiredPermission(.create, keys: [0x61]))
   }
 
   @Test func theLastContentTellsTheLength() throws {
@@ -74,9 +74,9 @@ import Testing
   }
 
   @Test func clientsReachNoKeyOfTheNodesOwn() throws {
-    #expect(try request("POST /%00kvnode/a", "Upload-Complete: ?0").reservation != nil)
-    #expect(try request("POST /a", "Upload-Complete: ?0", "Kvnode-Compose: yes").reservation != nil)
-    #expect(try request("GET /%00kvnode/a?parts").reservation != nil)
+    #expect(try request("POST /%00kvnode/a", "Upload-Complete: ?0").nodeOnlyRefusal != nil)
+    #expect(try request("POST /a", "Upload-Complete: ?0", "Kvnode-Compose: yes").nodeOnlyRefusal != nil)
+    #expect(try request("GET /%00kvnode/a?parts").nodeOnlyRefusal != nil)
     #expect(try request("GET /a?upload=1").operationName == "GET")
   }
 }

@@ -7,11 +7,11 @@ import Testing
   private static let key = Array("photos/a".utf8)
 
   /// A version is a number: 0 is a marker, and equal numbers look alike. Histories are oldest first.
-  private func histories(source: [Int], target: [Int]) -> Histories {
+  private func histories(source: [Int], target: [Int]) -> KeyVersions {
     let fingerprint = { (number: Int) in
       Fingerprint(storedAtMilliseconds: Int64(number), byteCount: number, entityTag: number == 0 ? nil : "\(number)")
     }
-    return Histories(
+    return KeyVersions(
       key: Self.key,
       source: source.reversed().enumerated().map {
         SourceVersion(key: Self.key, id: "\($0)", fingerprint($1), isCurrent: $0 == 0)
@@ -52,11 +52,11 @@ import Testing
     let whole = histories(source: [1, 2], target: [3])
     var damaged = whole.target
     damaged[0].isDamaged = true
-    let long = histories(source: Array(0...Histories.versionsMax), target: [])
-    let cases: [(Histories, KeyPlan.Obstacle)] = [
-      (Histories(key: Self.key, source: Array(whole.source.dropFirst()), target: whole.target), .unlisted),
-      (Histories(key: Self.key, source: whole.source + whole.source, target: whole.target), .unlisted),
-      (Histories(key: Self.key, source: whole.source, target: damaged), .unreadable), (long, .tooManyVersions),
+    let long = histories(source: Array(0...KeyVersions.versionsMax), target: [])
+    let cases: [(KeyVersions, KeyPlan.Obstacle)] = [
+      (KeyVersions(key: Self.key, source: Array(whole.source.dropFirst()), target: whole.target), .unlisted),
+      (KeyVersions(key: Self.key, source: whole.source + whole.source, target: whole.target), .unlisted),
+      (KeyVersions(key: Self.key, source: whole.source, target: damaged), .unreadable), (long, .tooManyVersions),
     ]
     for (histories, obstacle) in cases {
       #expect(KeyPlan(histories).obstacle == obstacle)
@@ -97,10 +97,10 @@ import Testing
       return rest.isEmpty ? nil : Array(rest.prefix(pageSize))
     }
     let readers = (
-      HistoryReader<SourceVersion, Never> { page(&source) }, HistoryReader<TargetVersion, Never> { page(&target) }
+      VersionListReader<SourceVersion, Never> { page(&source) }, VersionListReader<TargetVersion, Never> { page(&target) }
     )
     var found: [String] = []
-    while let next = await Histories.next(of: readers.0, and: readers.1) {
+    while let next = await KeyVersions.next(of: readers.0, and: readers.1) {
       found.append("\(String(decoding: next.key, as: UTF8.self))\(next.source.count)\(next.target.count)")
     }
     #expect(found == ["a20", "b12", "c01", "d31", "e02"])

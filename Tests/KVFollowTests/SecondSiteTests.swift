@@ -20,13 +20,13 @@ import Testing
     return version
   }
 
-  private func histories(source: Fingerprint?, _ target: [TargetVersion]) -> Histories {
-    Histories(
+  private func histories(source: Fingerprint?, _ target: [TargetVersion]) -> KeyVersions {
+    KeyVersions(
       key: Self.key, source: source.map { [SourceVersion(key: Self.key, id: nil, $0, isCurrent: true)] } ?? [],
       target: target)
   }
 
-  private func upkeep(_ histories: Histories, missingSince time: Int64? = nil) -> KeyUpkeep {
+  private func upkeep(_ histories: KeyVersions, missingSince time: Int64? = nil) -> KeyUpkeep {
     KeyUpkeep(histories, policy) { versions in time.map { time in versions.map { _ in time } } }
   }
 

@@ -53,7 +53,7 @@ import Testing
     "<IsTruncated>false</IsTruncated><EncodingType>url</EncodingType><Contents><Key>a%</Key>\(entry)</Contents>",
   ])
   func refusesAPageThatMayHideKeys(content: String) {
-    #expect(throws: UnreadableAnswer.self) { try page(content) }
+    #expect(throws: UnreadableResponse.self) { try page(content) }
   }
 
   @Test func putsMarkersAmongTheirValuesIfTheStoreListsThemApart() throws {
@@ -71,7 +71,7 @@ import Testing
   }
 
   @Test func doesNotTakeObjectsForVersions() {
-    #expect(throws: UnreadableAnswer.self) { try page("<IsTruncated>false</IsTruncated>", isOfVersions: true) }
+    #expect(throws: UnreadableResponse.self) { try page("<IsTruncated>false</IsTruncated>", isOfVersions: true) }
   }
 
   @Test(arguments: [
@@ -143,6 +143,6 @@ import Testing
   }
 
   @Test func failsIfVersioningCannotBeUnderstood() {
-    #expect(throws: UnreadableAnswer.self) { try settings([.versioning: "<html/>"]) }
+    #expect(throws: UnreadableResponse.self) { try settings([.versioning: "<html/>"]) }
   }
 }

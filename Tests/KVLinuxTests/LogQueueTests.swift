@@ -18,7 +18,7 @@ import TestSupport
 
   @Test func writesInOrder() throws {
     let reader = Reader()
-    let queue = try LogQueue<String>(write: { reader.write($0, waits: false) }, told: { "dropped \($0)" })
+    let queue = try LogQueue<String>(write: { reader.write($0, waits: false) }, makeDropReport: { "dropped \($0)" })
     for number in 0..<500 { queue.push("\(number)") }
     queue.flush(within: .seconds(30))
     #expect(reader.lines.withLock { $0 } == (0..<500).map(String.init))
@@ -27,7 +27,7 @@ import TestSupport
 
   @Test func aReaderThatStandsStillHoldsNobodyUp() throws {
     let reader = Reader()
-    let queue = try LogQueue<String>(write: { reader.write($0, waits: true) }, told: { "dropped \($0)" })
+    let queue = try LogQueue<String>(write: { reader.write($0, waits: true) }, makeDropReport: { "dropped \($0)" })
     // One is being written at most, and so many wait.
     for number in 0..<3000 { queue.push("\(number)") }
     let dropped = queue.droppedCount
@@ -42,7 +42,7 @@ import TestSupport
 
   @Test func theEndOfTheProcessWaitsForSoLongOnly() throws {
     let reader = Reader()
-    let queue = try LogQueue<String>(write: { reader.write($0, waits: true) }, told: { "dropped \($0)" })
+    let queue = try LogQueue<String>(write: { reader.write($0, waits: true) }, makeDropReport: { "dropped \($0)" })
     queue.push("never read")
     queue.flush(within: .milliseconds(20))
     #expect(reader.lines.withLock { $0 } == [])

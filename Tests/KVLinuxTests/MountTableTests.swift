@@ -40,9 +40,9 @@ import Testing
   @Test func namesTmpfsAndThePoolsOfZFS() {
     let table = MountTable(parsing: Array((Self.text + "\n30 22 0:50 / /mnt/disk5 rw - zfs tank/a rw").utf8))
     #expect(table.disks(matching: ["/mnt/disk*"]).map(table.pool) == [nil, "tank", nil])
-    #expect(table.objection(to: "/mnt/disk5/kvnode")?.contains("ZFS") == true)
-    #expect(table.objection(to: #"/mnt/a b\/c"#)?.contains("tmpfs") == true)
-    #expect(table.objection(to: "/mnt/disk2") == nil)
+    #expect(table.unsuitabilityReason(to: "/mnt/disk5/kvnode")?.contains("ZFS") == true)
+    #expect(table.unsuitabilityReason(to: #"/mnt/a b\/c"#)?.contains("tmpfs") == true)
+    #expect(table.unsuitabilityReason(to: "/mnt/disk2") == nil)
   }
 
   /// LVM on LUKS on a partition, with ext4 and with btrfs; and btrfs on the partition itself.

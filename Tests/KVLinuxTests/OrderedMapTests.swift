@@ -32,8 +32,8 @@ import TestSupport
     let map = try OrderedMap(directory: temporary.path, initialBytes: 1 << 20, tablesMax: 1)
     let (table, value) = (try map.table("t"), [UInt8](repeating: 7, count: 64 << 10))
     for number in UInt8(0)..<100 {
-      try map.change { change throws(SystemError) in try change.put([number], value, in: table) }
+      try map.withWriteTransaction { change throws(SystemError) in try change.put([number], value, in: table) }
     }
-    #expect(try map.look { look throws(SystemError) in try look.value(of: [0], in: table) } == value)
+    #expect(try map.withReadTransaction { look throws(SystemError) in try look.value(of: [0], in: table) } == value)
   }
 }

@@ -31,7 +31,7 @@ struct SystemErrorTests {
     (ENOENT, false), (EIO, false), (ENOSPC, false), (EMFILE, false), (EADDRINUSE, false), (EADDRNOTAVAIL, false),
   ])
   func tellsWhatOnlyAHandCanMend(code: CInt, isForAdministrator: Bool) {
-    #expect(SystemError(call: "call", code: code).isForAdministrator == isForAdministrator)
+    #expect(SystemError(call: "call", code: code).needsAdministrator == isForAdministrator)
   }
 
   @Test func repeatsWhatASignalInterrupted() throws {

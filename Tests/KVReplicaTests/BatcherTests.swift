@@ -9,23 +9,23 @@ import Testing
 
 /// Questions to the same owner go together, and each is answered once.
 @Suite struct BatcherTests {
-  private let route = Batcher<ReadQuestion, ReadAnswer>.Route(to: "node2", from: Wire.executor)
+  private let route = Batcher<ReadRequest, ReadResponse>.Route(to: "node2", from: Wire.executor)
   private let backgroundTasks = BackgroundTasks(on: [Wire.executor])
-  private let batches: Batcher<ReadQuestion, ReadAnswer>
+  private let batches: Batcher<ReadRequest, ReadResponse>
 
-  init() { batches = Batcher(backgroundTasks: backgroundTasks, patience: .seconds(3600)) }
+  init() { batches = Batcher(backgroundTasks: backgroundTasks, timeout: .seconds(3600)) }
 
-  private func question(_ name: String) throws -> ReadQuestion { ReadQuestion(epoch: 1, key: try Key(text: name)) }
+  private func question(_ name: String) throws -> ReadRequest { ReadRequest(epoch: 1, key: try Key(text: name)) }
 
   /// Asks all questions while two messages are under way, and returns what was sent, in order, and what was told of each.
   private func run(
-    _ names: [String], answer: @escaping @Sendable ([ReadQuestion]) -> [ReadAnswer]?
-  ) async throws -> (sent: [[ReadQuestion]], told: [ReadAnswer?]) {
-    let sent = Mutex<[[ReadQuestion]]>([])
+    _ names: [String], answer: @escaping @Sendable ([ReadRequest]) -> [ReadResponse]?
+  ) async throws -> (sent: [[ReadRequest]], told: [ReadResponse?]) {
+    let sent = Mutex<[[ReadRequest]]>([])
     let (opened, gate) = AsyncStream.makeStream(of: Void.self)
-    let (told, teller) = AsyncStream.makeStream(of: (Int, ReadAnswer?).self)
+    let (told, teller) = AsyncStream.makeStream(of: (Int, ReadResponse?).self)
     let isOpen = Mutex(false)
-    let ask: @Sendable ([ReadQuestion]) async -> [ReadAnswer]? = { questions in
+    let ask: @Sendable ([ReadRequest]) async -> [ReadResponse]? = { questions in
       sent.withLock { $0.append(questions) }
       if !isOpen.withLock({ $0 }) { for await _ in opened {} }
       return answer(questions)
@@ -36,7 +36,7 @@ import Testing
     }
     isOpen.withLock { $0 = true }
     gate.finish()
-    var answers = [ReadAnswer?](repeating: nil, count: names.count)
+    var answers = [ReadResponse?](repeating: nil, count: names.count)
     var count = 0
     for await (index, answer) in told {
       answers[index] = answer
@@ -50,13 +50,13 @@ import Testing
   @Test func whatComesMeanwhileGoesTogetherAndTheSameOnlyOnce() async throws {
     let names = (0..<100).map { "key\($0 % 50)" }
     let (sent, told) = try await run(names) { $0.map { .otherLayout(UInt64($0.key.slot.group)) } }
-    let groups = try names.map { ReadAnswer.otherLayout(UInt64(try Key(text: $0).slot.group)) }
+    let groups = try names.map { ReadResponse.otherLayout(UInt64(try Key(text: $0).slot.group)) }
     #expect(told == groups)
     #expect(sent.count <= 4)
-    #expect(sent.allSatisfy { Set($0).count == $0.count && $0.count <= ReadQuestion.countMax })
+    #expect(sent.allSatisfy { Set($0).count == $0.count && $0.count <= ReadRequest.countMax })
   }
 
-  @Test(arguments: [nil, []] as [[ReadAnswer]?]) func allAreToldIfAnswersAreMissing(answers: [ReadAnswer]?) async throws
+  @Test(arguments: [nil, []] as [[ReadResponse]?]) func allAreToldIfAnswersAreMissing(answers: [ReadResponse]?) async throws
   {
     let (_, told) = try await run((0..<10).map { "key\($0)" }) { _ in answers }
     #expect(told == Array(repeating: nil, count: 10))
@@ -66,7 +66,7 @@ import Testing
   @Test func whatIsUnderWayIsAskedAgain() async throws {
     let told = try await withMessages(backgroundTasks, batches) { sent, ask in
       var sent = sent.makeAsyncIterator()
-      var messages: [[ReadQuestion]] = []
+      var messages: [[ReadRequest]] = []
       for _ in 0..<2 {
         ask("hung1")
         if let message = await sent.next() { messages.append(message) }
@@ -80,7 +80,7 @@ import Testing
     async throws
   {
     let told = try await withMessages(
-      backgroundTasks, Batcher<ReadQuestion, ReadAnswer>(backgroundTasks: backgroundTasks, patience: patience)
+      backgroundTasks, Batcher<ReadRequest, ReadResponse>(backgroundTasks: backgroundTasks, timeout: patience)
     ) {
       sent, ask in
       var sent = sent.makeAsyncIterator()
@@ -95,10 +95,10 @@ import Testing
   /// Runs a body that is told of each message as it is sent, and asks by name. Messages wait until it ends; returns of whom
   /// the listeners were told.
   private func withMessages(
-    _ backgroundTasks: BackgroundTasks, _ batches: Batcher<ReadQuestion, ReadAnswer>,
-    _ body: (AsyncStream<[ReadQuestion]>, (String) -> Void) async throws -> Void
+    _ backgroundTasks: BackgroundTasks, _ batches: Batcher<ReadRequest, ReadResponse>,
+    _ body: (AsyncStream<[ReadRequest]>, (String) -> Void) async throws -> Void
   ) async throws -> [String] {
-    let (sent, sender) = AsyncStream.makeStream(of: [ReadQuestion].self)
+    let (sent, sender) = AsyncStream.makeStream(of: [ReadRequest].self)
     let (opened, gate) = AsyncStream.makeStream(of: Void.self)
     let (told, teller) = AsyncStream.makeStream(of: String.self)
     let route = route
@@ -126,8 +126,8 @@ import Testing
   }
 
   @Test(arguments: [1, 2]) func aBatchWithTooFewReadersIsNotSent(readerCount: Int) async throws {
-    let batches = Batcher<ReadQuestion, ReadAnswer>(backgroundTasks: backgroundTasks, readersMin: 2)
-    let (told, teller) = AsyncStream.makeStream(of: ReadAnswer?.self)
+    let batches = Batcher<ReadRequest, ReadResponse>(backgroundTasks: backgroundTasks, readersMin: 2)
+    let (told, teller) = AsyncStream.makeStream(of: ReadResponse?.self)
     for _ in 0..<readerCount { batches.ask(try question("key"), route, by: { _ in [.busy] }, { teller.yield($0) }) }
     let work = Task { await backgroundTasks.run() }
     let answers = await told.prefix(readerCount).reduce(into: []) { $0.append($1) }
@@ -142,6 +142,6 @@ import Testing
         if answer == nil { refused.withLock { $0 += 1 } }
       }
     }
-    #expect(refused.withLock { $0 } == 5000 - Batcher<ReadQuestion, ReadAnswer>.waitingMax)
+    #expect(refused.withLock { $0 } == 5000 - Batcher<ReadRequest, ReadResponse>.waitingMax)
   }
 }

@@ -74,7 +74,7 @@ import Testing
       .switching(groups, proposal: .none)
     let substituted = moved.losing([Member(3)], proposal: .none).substituting(
       Member(3), by: Self.disk(4), proposal: .none)
-    let goingOn = substituted.acceptingWishes(proposal: .none)
+    let goingOn = substituted.clearingRefused(proposal: .none)
     let finished = goingOn.finished(proposal: .none)
     #expect(goingOn.lost.isEmpty)
     #expect(!following(moved, substituted, goingOn, finished, finished).hasOwned(last, Self.disk(2)))

@@ -11,7 +11,7 @@ import Testing
   private let goals = [3, 4, 5].map { SyncedGroup(group: $0, epoch: 7) }
 
   private func take(_ goals: [SyncedGroup], after milliseconds: Int = 0) -> UInt8? {
-    claims.take(from: goals, at: at(milliseconds))?.group
+    claims.claim(from: goals, at: at(milliseconds))?.group
   }
 
   private func at(_ milliseconds: Int) -> Instant { start.advanced(by: .milliseconds(milliseconds)) }

@@ -7,14 +7,14 @@ import Testing
   private let record = JoiningRecord()
 
   @Test func waitsUntilNothingIsLeftThatWasThereThen() {
-    let before = record.beginnings
+    let before = record.beginCount
     record.begin(count: 3)
     // Looked at before they came.
     record.end(since: before)
     #expect(record.waitingCount == 3)
     for _ in 0..<5 { record.countDone() }
     #expect(record.waitingCount == 1)
-    record.end(since: record.beginnings)
+    record.end(since: record.beginCount)
     #expect(record.waitingCount == 0)
     #expect(record.problems.map(\.line) == [])
   }

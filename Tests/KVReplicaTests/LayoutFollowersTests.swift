@@ -32,8 +32,8 @@ import TestSupport
   @Test func aLackOfRoomCountsOnlyForTheCurrentMove() {
     let goals = moves.awaitedGroups(moving)
     moves.follow(moving.switching([3], proposal: .none))
-    for goal in goals { moves.noteLackOfRoom("full", for: goal, roomBytes: 0, began: .now) }
-    #expect(moves.withoutRoom == [goals[1]])
+    for goal in goals { moves.noteLackOfSpace("full", for: goal, roomBytes: 0, began: .now) }
+    #expect(moves.withoutSpace == [goals[1]])
   }
 
   @Test func aGroupWaitsFromItsSwitchToTheEndOfItsSweep() {

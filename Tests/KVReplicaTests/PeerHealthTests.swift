@@ -29,7 +29,7 @@ import Testing
     let peer = disk(of: "other")
     health.watch.failed(peer)
     #expect([peer, peer.disk(2), peer.disk(0)].map(health.state) == [.failing, .healthy, .healthy])
-    health.watch.reacted(peer)
+    health.watch.noteResponse(peer)
     #expect(health.state(of: peer) == .healthy)
   }
 }

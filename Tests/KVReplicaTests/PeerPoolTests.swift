@@ -24,7 +24,7 @@ import TestSupport
       let (near, far) = try await WirePair(ListeningPort()).split()
       connections.put(near.take().stream, Self.address)
       connections.closeExpired()
-      guard connections.take(Self.address) != nil else {
+      guard connections.borrow(Self.address) != nil else {
         Issue.record("the connection is gone")
         return
       }

@@ -14,17 +14,17 @@ import Testing
   private func hello(process: UInt64, boots: UInt64, used: UInt64 = 0) -> Hello {
     Hello(
       name: "b", disk: Self.other, process: process,
-      history: DiskHistory(bootCount: boots, begunAbove: 0, used: used),
-      wish: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
+      progress: DiskProgress(bootCount: boots, begunAbove: 0, used: used),
+      desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
   @Test func remembersHowFarADiskHadCome() {
     let hosts = hosts()
-    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true) == nil)
-    #expect(hosts.take(hello(process: 2, boots: 5), isMember: true)?.bootCount == 5)
+    #expect(hosts.receive(hello(process: 1, boots: 5), isMember: true) == nil)
+    #expect(hosts.receive(hello(process: 2, boots: 5), isMember: true)?.bootCount == 5)
     #expect(hosts.hasForgotten(Self.other))
-    #expect(hosts.putBackNames == ["b"])
-    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true) == nil)
+    #expect(hosts.restoredNames == ["b"])
+    #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true) == nil)
     #expect(!hosts.hasForgotten(Self.other))
   }
 
@@ -32,12 +32,12 @@ import Testing
     let hosts = hosts()
     func isNews(_ hello: Hello) -> Bool {
       let subscription = Event.Subscription(to: [hosts.news])
-      _ = hosts.take(hello, isMember: true)
+      _ = hosts.receive(hello, isMember: true)
       return subscription.cancel()
     }
     var report = hello(process: 1, boots: 5)
     #expect(isNews(report))
-    (report.history, report.valueCount) = (DiskHistory(bootCount: 5, begunAbove: 0, used: 9), 3)
+    (report.progress, report.valueCount) = (DiskProgress(bootCount: 5, begunAbove: 0, used: 9), 3)
     #expect(!isNews(report))
     report.synced = [SyncedGroup(group: 1, epoch: 2)]
     #expect(isNews(report))
@@ -47,25 +47,25 @@ import Testing
 
   @Test func remembersNothingOfStrangersOrOfWhatCannotBe() {
     let hosts = hosts()
-    _ = hosts.take(hello(process: 1, boots: 5), isMember: false)
-    _ = hosts.take(hello(process: 1, boots: 1, used: 1 << 61 + 1), isMember: true)
-    _ = hosts.take(hello(process: 1, boots: 1 << 32 + 1), isMember: true)
+    _ = hosts.receive(hello(process: 1, boots: 5), isMember: false)
+    _ = hosts.receive(hello(process: 1, boots: 1, used: 1 << 61 + 1), isMember: true)
+    _ = hosts.receive(hello(process: 1, boots: 1 << 32 + 1), isMember: true)
     #expect(hosts.remembered.isEmpty)
   }
 
   /// As a copy of its data directory does that was started elsewhere.
   @Test func noOtherProcessSpeaksForADiskWhoseHostAnswers() {
     let hosts = hosts()
-    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
-    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true, by: .call) == nil)
-    #expect(hosts.take(hello(process: 3, boots: 5), isMember: true, by: .call)?.bootCount == 5)
-    #expect(hosts.lately().map(\.process) == [1])
+    _ = hosts.receive(hello(process: 1, boots: 5), isMember: true)
+    #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true, by: .call) == nil)
+    #expect(hosts.receive(hello(process: 3, boots: 5), isMember: true, by: .call)?.bootCount == 5)
+    #expect(hosts.recent().map(\.process) == [1])
     #expect(!hosts.hasForgotten(Self.other))
-    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true, by: .call) == nil)
+    #expect(hosts.receive(hello(process: 1, boots: 5), isMember: true, by: .call) == nil)
     // The host has started anew.
-    #expect(hosts.take(hello(process: 2, boots: 6), isMember: true) == nil)
-    #expect(hosts.lately().map(\.process) == [2])
-    #expect(hosts.take(hello(process: 1, boots: 5), isMember: true, by: .call)?.bootCount == 6)
+    #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true) == nil)
+    #expect(hosts.recent().map(\.process) == [2])
+    #expect(hosts.receive(hello(process: 1, boots: 5), isMember: true, by: .call)?.bootCount == 6)
   }
 
   @Test func isFoundOnceAnotherHostHasCalled() {
@@ -76,7 +76,7 @@ import Testing
     let hosts = hosts()
     // No peer has answered yet, so none is expected to call.
     #expect(hosts.isFound(in: layout))
-    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
+    _ = hosts.receive(hello(process: 1, boots: 5), isMember: true)
     #expect(!hosts.isFound(in: layout))
     #expect(hosts.noteCall(hello(process: 1, boots: 5)))
     #expect(!hosts.noteCall(hello(process: 1, boots: 5)))
@@ -85,8 +85,8 @@ import Testing
 
   @Test func forgetsDisksThatNoLayoutHasAnyMore() {
     let hosts = hosts()
-    _ = hosts.take(hello(process: 1, boots: 5), isMember: true)
+    _ = hosts.receive(hello(process: 1, boots: 5), isMember: true)
     hosts.forgetAll(but: [])
-    #expect(hosts.take(hello(process: 2, boots: 1), isMember: true) == nil)
+    #expect(hosts.receive(hello(process: 2, boots: 1), isMember: true) == nil)
   }
 }

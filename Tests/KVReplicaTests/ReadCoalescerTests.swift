@@ -9,9 +9,9 @@ import Testing
 /// Concurrent reads of a key share one query, and no reader gets the answer to a query sent before it arrived.
 @Suite struct ReadCoalescerTests {
   private let readings = ReadCoalescer()
-  private let question: ReadCoalescer.Question
+  private let question: ReadCoalescer.ReadKey
 
-  init() throws { question = ReadCoalescer.Question(key: try Key(text: "key"), layoutVersion: 1) }
+  init() throws { question = ReadCoalescer.ReadKey(key: try Key(text: "key"), layoutVersion: 1) }
 
   /// Holds the first reader's query until `count` more readers wait, then lets all finish. Returns how many queries
   /// ran, and which one answered each reader: every query reports its own number as the holder.

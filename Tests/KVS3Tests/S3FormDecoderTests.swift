@@ -45,7 +45,7 @@ struct SentForm: Sendable {
     var (outcome, rest) = (Outcome(), body[...])
     do throws(S3Error) {
       for length in pieces {
-        try decoder.take(Array(rest.prefix(length)), to: &outcome.file)
+        try decoder.decode(Array(rest.prefix(length)), to: &outcome.file)
         rest = rest.dropFirst(length)
       }
       try decoder.finish()

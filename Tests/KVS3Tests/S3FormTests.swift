@@ -7,7 +7,7 @@ import Testing
 func form(_ fields: [(String, String)], fileName: String = "a.png", bucket: String = "bbb") throws -> S3Form {
   var (decoder, file) = (try SentForm.decoder(), [UInt8]())
   let sent = SentForm(fields: fields.map { ($0, Array($1.utf8)) }, fileName: fileName)
-  try decoder.take(sent.body, to: &file)
+  try decoder.decode(sent.body, to: &file)
   return try S3Form(decoder, bucket: bucket)
 }
 

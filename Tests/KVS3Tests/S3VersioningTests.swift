@@ -18,8 +18,8 @@ struct S3VersioningTests {
     return try S3VersioningChange(locks: parse("<ObjectLockConfiguration>\(content)</ObjectLockConfiguration>"))
   }
 
-  private static func number(_ counter: UInt64) -> VersionNumber {
-    VersionNumber(Ballot(counter: counter, member: Member(1)))
+  private static func number(_ counter: UInt64) -> VersionID {
+    VersionID(Ballot(counter: counter, member: Member(1)))
   }
 
   @Test(arguments: ["<Mode>COMPLIANCE</Mode><Days>365</Days>", "<Mode>GOVERNANCE</Mode><Years>100</Years>"])
@@ -108,6 +108,6 @@ struct S3VersioningTests {
     let entries: [(UInt8, String?)] = [
       (1, nil), (1, "\(Self.number(9))"), (2, nil), (1, "\(Self.number(3))"), (1, "null"),
     ]
-    #expect(S3Deletions.turns(entries.map { S3DeleteResult(key: [$0], version: $1) }) == [[4, 3, 1, 0], [2]])
+    #expect(S3Deletions.positionsByKey(entries.map { S3DeleteResult(key: [$0], version: $1) }) == [[4, 3, 1, 0], [2]])
   }
 }

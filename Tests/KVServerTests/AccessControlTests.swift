@@ -36,7 +36,7 @@ import TestSupport
     guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
     var client = Client(pair.far.take(), place, CurrentCluster(cluster))
     guard case .request(let asked) = await client.nextRequest() else { return "no request" }
-    if let mark = asked.relayed { return told(access.doubt(about: mark, asked, at: client, cluster)) }
+    if let mark = asked.relayed { return told(access.peerRefusal(about: mark, asked, at: client, cluster)) }
     let caller = access.caller(client, Cluster(configuration))
     do throws(ExchangeError) { try await access.check(asked, from: caller, at: client, Cluster(configuration)) } catch {
       guard case .refused(let failure) = error else { return "\(error)" }
@@ -206,7 +206,7 @@ import TestSupport
     try await Wire.test {
       let streams = try await Loopback.streams()
       let failure = await AccessControl().refusal(
-        ofAdmin: Need(.status), "GET /status", .none, over: streams.near.take(), isOwnHost: isOwnHost,
+        ofAdmin: RequiredPermission(.status), "GET /status", .none, over: streams.near.take(), isOwnHost: isOwnHost,
         Cluster(configuration))
       #expect(failure?.kind == (isOwnHost ? nil : .forbidden))
     }

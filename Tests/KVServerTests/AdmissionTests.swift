@@ -12,9 +12,9 @@ import TestSupport
 
   /// Places that stay taken until the array goes away.
   private final class Taken {
-    let place: Place
+    let place: ConnectionPermit
 
-    init?(_ place: consuming Place?) {
+    init?(_ place: consuming ConnectionPermit?) {
       guard let place else { return nil }
       self.place = place
     }
@@ -22,7 +22,7 @@ import TestSupport
 
   private struct NoPlace: Error {}
 
-  private func enter(_ admission: Admission, _ limits: Admission.Limits) throws -> Place {
+  private func enter(_ admission: Admission, _ limits: Admission.Limits) throws -> ConnectionPermit {
     guard let place = admission.enter(limits) else { throw NoPlace() }
     return place
   }
@@ -104,7 +104,7 @@ import TestSupport
     var next = try enter(admission, limits(1))
     var tooMany = try enter(admission, limits(1))
     var admitted = [idle.settle(asPeer: true), busy.settle(asPeer: true)]
-    idle.rest()
+    idle.markIdle()
     admitted += [next.settle(asPeer: true), tooMany.settle(asPeer: true)]
     #expect(admitted == [true, true, true, false])
     let isStillThere = idle.settle(asPeer: true)
@@ -121,8 +121,8 @@ import TestSupport
     var second = try enter(admission, limits(2))
     var newcomer = try enter(admission, limits(2))
     var tooMany = try enter(admission, limits(2))
-    second.rest(at: time(10))
-    first.rest(at: time(11))
+    second.markIdle(at: time(10))
+    first.markIdle(at: time(11))
     var admitted = [newcomer.settle(asPeer: false, at: time(13)), tooMany.settle(asPeer: true, at: time(13))]
     #expect(admitted == [true, true])
     #expect([first.resume(), second.resume()] == [true, false])
@@ -135,10 +135,10 @@ import TestSupport
     let admission = Admission()
     var busy = try enter(admission, limits(1))
     var newcomer = try enter(admission, limits(1))
-    busy.rest(at: time(10))
+    busy.markIdle(at: time(10))
     let isAdmittedAtOnce = newcomer.settle(asPeer: false, at: time(10.9))
     #expect(!isAdmittedAtOnce && busy.resume())
-    busy.rest(at: time(11))
+    busy.markIdle(at: time(11))
     let isAdmittedLater = newcomer.settle(asPeer: false, at: time(12))
     #expect(isAdmittedLater && !busy.resume())
   }
@@ -150,8 +150,8 @@ import TestSupport
     var third = try enter(admission, limits(2))
     var fourth = try enter(admission, limits(2))
     var fifth = try enter(admission, limits(2))
-    first.rest(at: time(10))
-    second.rest(at: time(11))
+    first.markIdle(at: time(10))
+    second.markIdle(at: time(11))
     var admitted = [third.settle(asPeer: false, at: time(20))]
     _ = consume second
     admitted.append(fourth.settle(asPeer: false, at: time(20)))
@@ -167,13 +167,13 @@ import TestSupport
     var third = try enter(admission, limits(3))
     var fourth = try enter(admission, limits(3))
     var fifth = try enter(admission, limits(3))
-    first.rest(at: time(10))
-    second.rest(at: time(11))
+    first.markIdle(at: time(10))
+    second.markIdle(at: time(11))
     var admitted = [fourth.settle(asPeer: false, at: time(20))]
     // Those that were found idle then are others by now.
-    third.rest(at: time(25))
+    third.markIdle(at: time(25))
     admitted.append(second.settle(asPeer: false))
-    second.rest(at: time(28))
+    second.markIdle(at: time(28))
     admitted.append(fifth.settle(asPeer: false, at: time(30)))
     #expect(admitted == [true, true, true])
     #expect([first.resume(), second.resume(), third.resume()] == [false, true, false])
@@ -184,7 +184,7 @@ import TestSupport
     var guest = try enter(admission, limits(2, peers: 0))
     var newcomer = try enter(admission, limits(2, peers: 0))
     var admitted = [guest.settle(asPeer: true)]
-    guest.rest()
+    guest.markIdle()
     admitted += [guest.settle(asPeer: false), newcomer.settle(asPeer: false)]
     #expect(admitted == [true, true, true])
     #expect(admission.counts == (clients: 2, peers: 0))
@@ -196,7 +196,7 @@ import TestSupport
     var admitted = [guest.settle(asPeer: true)]
     var early = try enter(admission, limits(1, peers: 0))
     admitted.append(early.settle(asPeer: isPeer))
-    guest.rest()
+    guest.markIdle()
     var late = try enter(admission, limits(1, peers: 0))
     admitted += [late.settle(asPeer: isPeer), guest.resume()]
     #expect(admitted == [true, false, true, false])
@@ -234,10 +234,10 @@ import TestSupport
           for _ in 0..<500 {
             guard var place = admission.enter(Admission.Limits(clientsMax: 4, peersMax: 2)) else { continue }
             guard place.settle(asPeer: number % 2 == 0, at: time(10)) else { continue }
-            place.rest(at: time(1))
+            place.markIdle(at: time(1))
             _ = place.resume()
             _ = place.settle(asPeer: number % 2 == 0, at: time(10))
-            place.rest(at: time(1))
+            place.markIdle(at: time(1))
             let counts = admission.counts
             #expect(counts.clients <= 4 && counts.peers <= 2)
           }

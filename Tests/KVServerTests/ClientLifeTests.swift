@@ -4,15 +4,15 @@ import Testing
 @testable import KVServer
 
 @Suite struct ClientLifeTests {
-  private static func http(keepsAlive: Bool = true, headOnly: Bool = false) -> ClientLife.Exchange {
-    ClientLife.Exchange(dialect: .http, keepsAlive: keepsAlive, wantsHeadOnly: headOnly)
+  private static func http(keepsAlive: Bool = true, headOnly: Bool = false) -> ConnectionState.Exchange {
+    ConnectionState.Exchange(dialect: .http, keepsAlive: keepsAlive, wantsHeadOnly: headOnly)
   }
 
   @Test func aClassicConnectionServesOneRequest() {
-    var life = ClientLife()
+    var life = ConnectionState()
     let recognised = life.recognised(.classic)
-    life.asked(ClientLife.Exchange(dialect: .classic))
-    let answer = life.answers(isBodyRead: true, isFollowed: false)
+    life.receivedRequest(ConnectionState.Exchange(dialect: .classic))
+    let answer = life.beginResponse(isBodyRead: true, isFollowed: false)
     let sent = life.sent()
     let (isOpen, ending) = (life.isOpen, life.ending)
     // Until the answer is out, whatever ends the connection resets it.
@@ -23,12 +23,12 @@ import Testing
   }
 
   @Test func anHTTPConnectionGoesOn() {
-    var life = ClientLife()
+    var life = ConnectionState()
     let recognised = [life.recognised(.http), life.recognised(.http)]
     #expect(recognised == [.setResetOnClose(false), nil])
     for _ in 0..<3 {
-      life.asked(Self.http())
-      _ = life.answers(isBodyRead: true, isFollowed: false)
+      life.receivedRequest(Self.http())
+      _ = life.beginResponse(isBodyRead: true, isFollowed: false)
       let (sent, isOpen) = (life.sent(), life.isOpen)
       #expect(sent == nil)
       #expect(isOpen)
@@ -37,32 +37,32 @@ import Testing
 
   /// However the empty lines come, each counts.
   @Test func forgivesTwoEmptyLinesBeforeEachRequest() {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
     for _ in 0..<2 {
       let forgiven = [life.forgivesEmptyLine(), life.forgivesEmptyLine(), life.forgivesEmptyLine()]
       #expect(forgiven == [true, true, false])
-      life.asked(Self.http())
-      _ = life.answers(isBodyRead: true, isFollowed: false)
+      life.receivedRequest(Self.http())
+      _ = life.beginResponse(isBodyRead: true, isFollowed: false)
     }
   }
 
   @Test(arguments: [(true, true, true), (true, false, false), (false, true, false)])
   func goesOnOnlyIfTheClientWantsAndTheBodyWasRead(keepsAlive: Bool, isBodyRead: Bool, isOpen: Bool) {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
-    life.asked(Self.http(keepsAlive: keepsAlive))
-    let answer = life.answers(isBodyRead: isBodyRead, isFollowed: false)
+    life.receivedRequest(Self.http(keepsAlive: keepsAlive))
+    let answer = life.beginResponse(isBodyRead: isBodyRead, isFollowed: false)
     let isOpenThen = life.isOpen
     #expect(answer.keepsAlive == isOpen)
     #expect(isOpenThen == isOpen)
   }
 
   @Test func aValueThatIsNotWholeEndsInAReset() {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
-    life.asked(Self.http())
-    _ = life.answers(isBodyRead: true, isFollowed: true)
+    life.receivedRequest(Self.http())
+    _ = life.beginResponse(isBodyRead: true, isFollowed: true)
     let begun = life.sent()
     life.abandon()
     let (isOpen, ending) = (life.isOpen, life.ending)
@@ -71,10 +71,10 @@ import Testing
   }
 
   @Test func aWholeValueEndsCleanly() {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
-    life.asked(Self.http())
-    _ = life.answers(isBodyRead: true, isFollowed: true)
+    life.receivedRequest(Self.http())
+    _ = life.beginResponse(isBodyRead: true, isFollowed: true)
     let actions = [life.sent(), life.sentValue(), life.sentValue()]
     let isOpen = life.isOpen
     #expect(actions == [.setResetOnClose(true), .setResetOnClose(false), nil])
@@ -82,38 +82,38 @@ import Testing
   }
 
   @Test func aHeadAloneIsFollowedByNothing() {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
-    life.asked(Self.http(headOnly: true))
-    _ = life.answers(isBodyRead: true, isFollowed: true)
+    life.receivedRequest(Self.http(headOnly: true))
+    _ = life.beginResponse(isBodyRead: true, isFollowed: true)
     let (sent, isOpen) = (life.sent(), life.isOpen)
     #expect(sent == nil)
     #expect(isOpen)
   }
 
   @Test func aRefusalCloses() {
-    var life = ClientLife()
+    var life = ConnectionState()
     _ = life.recognised(.http)
-    life.asked(Self.http())
+    life.receivedRequest(Self.http())
     life.closeAfterAnswer()
-    let answer = life.answers(isBodyRead: true, isFollowed: false)
+    let answer = life.beginResponse(isBodyRead: true, isFollowed: false)
     let (isOpen, ending) = (life.isOpen, life.ending)
     #expect(!answer.keepsAlive)
     #expect(!isOpen && ending == .inOrder)
   }
 
   @Test func nonsenseIsAnsweredAndCloses() {
-    var life = ClientLife()
-    life.askedNonsense()
-    let answer = life.answers(isBodyRead: true, isFollowed: false)
+    var life = ConnectionState()
+    life.receivedInvalidRequest()
+    let answer = life.beginResponse(isBodyRead: true, isFollowed: false)
     let isOpen = life.isOpen
-    #expect(answer == ClientLife.Exchange(dialect: .classic))
+    #expect(answer == ConnectionState.Exchange(dialect: .classic))
     #expect(!isOpen)
   }
 
   @Test func whoAskedForNothingTakesNothingForAnAnswer() {
-    var orderly = ClientLife()
-    var broken = ClientLife()
+    var orderly = ConnectionState()
+    var broken = ConnectionState()
     let actions = [orderly.left(inOrder: true), broken.left(inOrder: false)]
     #expect(actions == [.setResetOnClose(false), nil])
     let endings = [orderly.ending, broken.ending]

@@ -32,22 +32,22 @@ import TestSupport
   @Test func aDifferenceIsToldOnceTheOtherHostsHaveBeenAsked() {
     let asking = LayoutProgress(text: "the other hosts are being asked for their lists")
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(node.current.value, silent: ["node2"])
+    node.parts.replica.layouts.recordRound(node.current.value, silent: ["node2"])
     #expect(progress == LayoutProgress(founding: "no answer from node2", cause: .waitingForHost))
     // What was heard before a change of the list says nothing about the new one.
     let before = node.current.value
     _ = node.current.replace(by: Self.configuration(directory, hosts: [1, 2, 3]))
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(before, silent: ["node2"])
+    node.parts.replica.layouts.recordRound(before, silent: ["node2"])
     #expect(progress == asking)
-    node.parts.replica.layouts.asked(node.current.value, silent: ["node2", "node3"])
+    node.parts.replica.layouts.recordRound(node.current.value, silent: ["node2", "node3"])
     #expect(progress == LayoutProgress(founding: "no answer from node2, node3", cause: .waitingForHost))
   }
 
   @Test func aHostOfTheFirstReleaseIsNamedAndNothingIsServedBesideIt() {
     let layouts = node.parts.replica.layouts
     let line = "no layout yet: node2 runs 0.1.0 and must be upgraded; this version does not serve beside 0.1.0"
-    layouts.asked(node.current.value, silent: ["node2"], outdated: ["node2"])
+    layouts.recordRound(node.current.value, silent: ["node2"], outdated: ["node2"])
     #expect(progress?.text == line)
     #expect(progress?.problem?.code == .changeBlocked)
     #expect(layouts.status.reasonNotServing == line)

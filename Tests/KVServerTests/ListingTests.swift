@@ -107,11 +107,11 @@ import TestSupport
     return "member\t\(number)\n\(lines.joined())end\n"
   }
 
-  private static func held(_ byteCount: Int, _ kind: KVCluster.ValueVersion.Kind = .value) -> AcceptedVersion {
-    AcceptedVersion(
+  private static func held(_ byteCount: Int, _ kind: KVCluster.RegisterValue.Kind = .value) -> AcceptedValue {
+    AcceptedValue(
       ballot: Ballot(counter: 7, member: Member(1)),
-      descriptor: ValueVersion(
-        upload: VersionID(member: Member(1), counter: 7), kind: kind, valueBytes: byteCount,
+      registerValue: RegisterValue(
+        blob: BlobID(member: Member(1), counter: 7), kind: kind, valueBytes: byteCount,
         committedAtNanoseconds: 784_111_777_000_000_000, checksum: ValueChecksum(high: 0, low: UInt64(byteCount))),
       hasBytes: true)
   }

@@ -13,7 +13,7 @@ import Testing
     let node = nodes.nodes[0]
     let cluster = node.current.value
     let peer = cluster.configuration.peers[1]
-    await PeerProbe(peers: node.parts.peers, current: node.current, network: Wire.executor).look(at: [peer], cluster)
+    await PeerProbe(peers: node.parts.peers, current: node.current, network: Wire.executor).probe(at: [peer], cluster)
     return peer
   }
 
@@ -29,7 +29,7 @@ import Testing
       let peer = await Self.look(nodes)
       #expect(Self.metrics(nodes).contains("kvnode_peer_up{peer=\"node2\"} 1"))
       #expect(nodes.nodes[0].parts.peers.watch.heardAt(peer) != nil)
-      if nodes.nodes[0].parts.peers.pool.take(peer.address) != nil { Issue.record("the connection was kept") }
+      if nodes.nodes[0].parts.peers.pool.borrow(peer.address) != nil { Issue.record("the connection was kept") }
       try await nodes.untilIdle()
     }
   }

@@ -15,7 +15,7 @@ import TestSupport
     var course: [String] = []
     repeat {
       course.append("\(attempts.owner.name) \(attempts.answerTimeout?.components.seconds ?? 0)")
-    } while course.count < 10 && (try? attempts.goOn(after: silence, .asked)) != nil
+    } while course.count < 10 && (try? attempts.advance(after: silence, .headSent)) != nil
     return course
   }
 
@@ -28,9 +28,9 @@ import TestSupport
     let owners = try ["a", "b", "c"].map { Peer(name: $0, address: try PeerAddress(parsing: "127.0.0.1:1")) }
     var attempts = RelayAttempts(
       ValueRequest(.get, try Key(text: "k")), at: owners[0], or: Array(owners[1...]), Limits())
-    try attempts.goOn(after: Failure(.unavailable, "too few copies"), .answered)
-    try attempts.goOn(after: silence, .connecting)
-    let failure = #expect(throws: Failure.self) { try attempts.goOn(after: silence, .connecting) }
+    try attempts.advance(after: Failure(.unavailable, "too few copies"), .answered)
+    try attempts.advance(after: silence, .connecting)
+    let failure = #expect(throws: Failure.self) { try attempts.advance(after: silence, .connecting) }
     #expect(failure?.message == "too few copies")
   }
 

@@ -35,7 +35,7 @@ import TestSupport
     guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return nil }
     var client = Client(pair.far.take(), place, CurrentCluster(cluster))
     guard case .request(let request) = await client.nextRequest() else { return nil }
-    if let mark = request.relayed { return access.doubt(about: mark, request, at: client, cluster) }
+    if let mark = request.relayed { return access.peerRefusal(about: mark, request, at: client, cluster) }
     let caller = access.caller(client, cluster)
     do throws(ExchangeError) { try await access.check(request, from: caller, at: client, cluster) } catch {
       if case .refused(let failure) = error { return failure }
@@ -91,6 +91,6 @@ import TestSupport
     let peer = try #require(TestNodes.peers([1]).first)
     #expect(PeerError.stream(.timedOut).failure("STATUS", peer).message.contains("did not answer in time"))
     #expect(StoreError.readOnly(reason: "a sync failed").reason.contains("read-only"))
-    for seconds in [1, 600, 60_000] { #expect(MoveEstimate.words(secondsLeft: seconds).hasSuffix(" left")) }
+    for seconds in [1, 600, 60_000] { #expect(MoveEstimate.text(secondsLeft: seconds).hasSuffix(" left")) }
   }
 }

@@ -12,7 +12,7 @@ import TestSupport
   @Test func sendsTheNextCheckOnceTheLastHasComeBack() {
     var liveness = Liveness()
     #expect(liveness.beat(progress: 0) == Liveness.Beat(sendsCheck: true, isBusy: false))
-    liveness.cameBack()
+    liveness.checkReturned()
     #expect(liveness.beat(progress: 0) == Liveness.Beat(sendsCheck: true, isBusy: false))
   }
 
@@ -70,7 +70,7 @@ private func clock(steps: Int, _ beforeStep: @escaping @Sendable (Int) -> Void) 
     let threads = Wire.executor
     let check = SelfCheck(
       store: store, health: health, metrics: Metrics(), lanes: [threads], disk: threads, probe: threads,
-      tell: { verdict in told.verdicts.withLock { $0.append(verdict) } })
+      notifyServiceManager: { verdict in told.verdicts.withLock { $0.append(verdict) } })
     #expect(health.verdict == .unhealthy("starting", .starting))
     try await Wire.test {
       await check.begin()

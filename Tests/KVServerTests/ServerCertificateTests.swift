@@ -26,7 +26,7 @@ import TestSupport
   @Test func withoutAFileNothingIsEncrypted() throws {
     let certificate = try ServerCertificate(TLSSettings(), Self.quiet())
     #expect(certificate.context == nil)
-    #expect(certificate.ends.certificate == nil)
+    #expect(certificate.expiryTimes.certificate == nil)
     #expect(certificate.problems.first?.line == nil)
   }
 
@@ -77,10 +77,10 @@ import TestSupport
     let before = certificate.context
     var configuration = Configuration(nodeName: "node1")
     configuration.tls = settings
-    _ = certificate.take(.loaded(configuration))
+    _ = certificate.adopt(.loaded(configuration))
     #expect(certificate.context === before)
     configuration.tls.minimumVersion = .tls13
-    _ = certificate.take(.loaded(configuration))
+    _ = certificate.adopt(.loaded(configuration))
     #expect(certificate.context !== before)
   }
 
@@ -134,7 +134,7 @@ import TestSupport
     configuration.tls = settings
     configuration.tls.betweenNodes = .required
     configuration.tls.peerAuthoritiesFile = certificates.path("absent")
-    guard case .refused(let reason) = certificate.take(.loaded(configuration)) else {
+    guard case .refused(let reason) = certificate.adopt(.loaded(configuration)) else {
       Issue.record("what cannot be used was taken")
       return
     }
@@ -157,7 +157,7 @@ import TestSupport
         await Task.yield()
         writing = open(path, O_WRONLY | O_NONBLOCK)
       }
-      _ = certificate.take(.loaded(Configuration(nodeName: "node1")))
+      _ = certificate.adopt(.loaded(Configuration(nodeName: "node1")))
       #expect(write(writing, contents, contents.count) == contents.count)
       close(writing)
       try await group.waitForAll()

@@ -25,7 +25,7 @@ import Testing
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
     try votes.withhold()
-    try votes.reach(1)
+    try votes.extendHorizon(1)
     try votes.noteVotes()
     #expect(votes.record.bootCount == 1)
   }
@@ -43,13 +43,13 @@ import Testing
     try votes.noteVotes()
     try votes.noteVotes()
     #expect(votes.record.bootCount == 2)
-    let told = votes.history()
+    let told = votes.progress()
     let killed = try directory.read("data/node")
     for (file, isLater) in [(backup, false), (killed, true)] {
       let other = try TemporaryDirectory()
       _ = try StoreFixture(other)
       try other.write(file, to: "data/node")
-      #expect(try StoreFixture(other).store.votes.history().follows(told) == isLater)
+      #expect(try StoreFixture(other).store.votes.progress().follows(told) == isLater)
     }
   }
 
@@ -60,7 +60,7 @@ import Testing
       let store = try StoreFixture(directory).store
       #expect(store.disk != disk)
       try store.votes.withhold()
-      try store.votes.beginAnew(as: disk)
+      try store.votes.resetIdentity(as: disk)
       #expect(store.disk == disk)
     }
     let later = try StoreFixture(directory).store
@@ -75,16 +75,16 @@ import Testing
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
     let far = Ballot(counter: Instant.wallMicroseconds + (1 << 40), member: Member(1))
-    let remembered = DiskHistory(bootCount: 7, begunAbove: 5, used: far.counter)
-    #expect(!votes.history().follows(remembered))
+    let remembered = DiskProgress(bootCount: 7, begunAbove: 5, used: far.counter)
+    #expect(!votes.progress().follows(remembered))
     try votes.withhold()
     #expect(votes.record.isWithheld)
     try votes.skipBallotsAfterRestore(remembered)
     #expect(votes.begunAbove > far.counter)
     #expect(try votes.ballot(above: .none) > far)
-    #expect(!votes.history().follows(remembered))
+    #expect(!votes.progress().follows(remembered))
     try votes.renew(after: remembered)
-    #expect(votes.history().follows(remembered))
+    #expect(votes.progress().follows(remembered))
     #expect(!votes.record.isWithheld)
   }
 
@@ -157,9 +157,9 @@ import Testing
   @Test func theHorizonIsRaisedOnlyNearIt() throws {
     let votes = try StoreFixture().store.votes
     let record = votes.record
-    try votes.keepAhead()
+    try votes.raiseHorizonIfNear()
     _ = try votes.stamp()
-    try votes.keepAhead()
+    try votes.raiseHorizonIfNear()
     #expect(votes.record == record)
   }
 
@@ -170,7 +170,7 @@ import Testing
     let stored = try await fixture.put(key, [1])
     let after = try fixture.store.votes.stamp()
     #expect(before < stored.ballot && stored.ballot < after)
-    #expect(stored.upload == VersionID(member: stored.ballot.member, counter: stored.ballot.counter))
+    #expect(stored.blob == BlobID(member: stored.ballot.member, counter: stored.ballot.counter))
     guard let value = try fixture.store.files.open(key) else { return #expect(Bool(false), "the value is gone") }
     let recorded = value.attribute
     #expect(recorded == stored)
@@ -188,7 +188,7 @@ import Testing
     let file = try File(writingPath: fixture.directory.path + "/data/values/12/hashme")
     let deletion = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: VersionID(member: Member(1), counter: 2), ballot: Ballot(counter: 3, member: Member(1)), isDeletion: true)
+      blob: BlobID(member: Member(1), counter: 2), ballot: Ballot(counter: 3, member: Member(1)), isDeletion: true)
     try file.setAttribute(ValueAttribute.name, deletion.encoded)
   }
 

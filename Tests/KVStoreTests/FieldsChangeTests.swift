@@ -45,7 +45,7 @@ import TestSupport
     #expect(try File.status(ofPath: path)?.inode == inode)
     #expect(try fixture.get(key) == Array("content".utf8))
     #expect(made.attribute.checksum == before.checksum)
-    #expect(made.attribute.ballot > before.ballot && made.attribute.upload != before.upload)
+    #expect(made.attribute.ballot > before.ballot && made.attribute.blob != before.blob)
     #expect(made.attribute.committedAtNanoseconds > before.committedAtNanoseconds)
     let kept = try #require(try fields())
     #expect(kept == made.fields && kept.contentType == nil && kept.others["Kvnode-Meta-A"] == "b")

@@ -15,7 +15,7 @@ import Testing
   private let path: String
   private let bytes = [UInt8](repeating: 7, count: 100_000)
   private let fields: ValueFields
-  private let descriptor: KVCluster.ValueVersion
+  private let descriptor: KVCluster.RegisterValue
 
   init() async throws {
     key = try Key(text: "hashme")
@@ -24,11 +24,11 @@ import Testing
     fields = try ValueFields(["Kvnode-Meta-A": "b"])
     let stored = try await fixture.put(key, bytes)
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: bytes.count, to: fields)
-    let sealed = try fixture.store.blobs.seal(change, of: key, as: VersionID(member: Member(9), counter: 1))
+    let sealed = try fixture.store.blobs.seal(change, of: key, as: BlobID(member: Member(9), counter: 1))
     descriptor = try #require(sealed?.descriptor)
   }
 
-  private func accept() async throws -> RegisterAnswer? {
+  private func accept() async throws -> RegisterResponse? {
     fixture.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try fixture.store.votes.ballot(above: .none)
     return await Registers(fixture.store.acceptor, fixture.store.groupFiles, fixture.store.records, fixture.store.votes)
@@ -39,7 +39,7 @@ import Testing
   private func presentFields() throws -> ValueFields? { try fixture.store.files.open(key)?.head.fields }
 
   private func uploadedFields() throws -> ValueFields? {
-    try fixture.store.blobs.open(descriptor.upload, of: key)?.head.fields
+    try fixture.store.blobs.open(descriptor.blob, of: key)?.head.fields
   }
 
   @Test func theFileStaysAndChangesOnlyWhenItIsAccepted() async throws {
@@ -69,7 +69,7 @@ import Testing
 
   @Test(arguments: [false, true]) func afterACrashTheFieldsGoWithTheVersion(hasNewVersion: Bool) throws {
     let found = try FieldsUpload.read(
-      FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.dataDirectory.staging)
+      FieldsUpload.name(descriptor.blob, of: key), in: fixture.store.dataDirectory.staging)
     let upload = try #require(found)
     if hasNewVersion { try File(path: path).setAttribute(ValueAttribute.name, upload.attribute.encoded) }
     try upload.complete(in: fixture.store.dataDirectory)
@@ -78,7 +78,7 @@ import Testing
 
   @Test func recoveryDoesNotWriteWhileThePackerExchangesFiles() throws {
     let found = try FieldsUpload.read(
-      FieldsUpload.name(descriptor.upload, of: key), in: fixture.store.dataDirectory.staging)
+      FieldsUpload.name(descriptor.blob, of: key), in: fixture.store.dataDirectory.staging)
     let upload = try #require(found)
     try File(path: path).setAttribute(ValueAttribute.name, upload.attribute.encoded)
     let directory = try Directory(path: fixture.directory.path + "/data/values/12", making: false)

@@ -22,8 +22,8 @@ import Testing
   private var store: Store { fixture.store }
 
   private func ask(
-    _ request: RegisterRequest, fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
-  ) async -> RegisterAnswer? {
+    _ request: RegisterRequest, fetch: (KVCluster.RegisterValue) async -> Bool = { _ in false }
+  ) async -> RegisterResponse? {
     await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
 
@@ -41,12 +41,12 @@ import Testing
     #expect(try await digest() == expected(KeyState(key: key, ballot: stored.ballot, hasBytes: true)))
     // Its ballot alone.
     let next = try store.votes.ballot(above: stored.ballot)
-    #expect(await ask(.accept(next, KVCluster.ValueVersion(stored))) == .done)
+    #expect(await ask(.accept(next, KVCluster.RegisterValue(stored))) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: next, hasBytes: true)))
     #expect(try await store.groupFiles.summary(of: group).deletions == [])
     let last = try store.votes.ballot(above: next)
-    let deletion = KVCluster.ValueVersion(
-      upload: VersionID(member: last.member, counter: last.counter), kind: .deletion, valueBytes: 0,
+    let deletion = KVCluster.RegisterValue(
+      blob: BlobID(member: last.member, counter: last.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
     #expect(await ask(.accept(last, deletion)) == .done)
     #expect(try await digest() == expected(KeyState(key: key, ballot: last, hasBytes: true)))
@@ -99,7 +99,7 @@ import Testing
     #expect(try fixture.directory.files(in: "data/quarantine").count == 1)
   }
 
-  private func seal(_ bytes: [UInt8], as wanted: KVCluster.ValueVersion?) async -> KVCluster.ValueVersion? {
+  private func seal(_ bytes: [UInt8], as wanted: KVCluster.RegisterValue?) async -> KVCluster.RegisterValue? {
     do throws(StoreError) {
       var value = try store.writer.stage(key, byteCount: nil)
       try value.append(bytes)
@@ -114,9 +114,9 @@ import Testing
     let stored = try await fixture.put(key, [1, 2, 3])
     try await quarantine()
     let held = try #require(try await store.records.held(key))
-    #expect(held == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
-    #expect(await ask(.learn(held.ballot, held.descriptor)) == .lacksBytes)
-    #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
+    #expect(held == AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false))
+    #expect(await ask(.learn(held.ballot, held.registerValue)) == .lacksBytes)
+    #expect(await ask(.learn(held.ballot, held.registerValue)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try await store.records.held(key)?.hasBytes == true)
     #expect(try fixture.directory.files(in: "data/quarantine") == [])
@@ -127,9 +127,9 @@ import Testing
     try await quarantine()
     let name = try #require(try fixture.directory.files(in: "data/quarantine").first)
     _ = try Directory(path: fixture.directory.path + "/data/quarantine").removeFile(name)
-    let held = AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false)
+    let held = AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false)
     #expect(try await store.records.held(key) == held)
-    #expect(await ask(.learn(held.ballot, held.descriptor)) { await seal([1, 2, 3], as: $0) != nil } == .done)
+    #expect(await ask(.learn(held.ballot, held.registerValue)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
   }
 

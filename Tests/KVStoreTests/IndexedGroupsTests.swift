@@ -145,7 +145,7 @@ import Testing
     let stored = try await fixture.put(keys[0], [1, 2, 3])
     try cutShort(keys[1])
     try File(writingPath: path(of: keys[0])).write(([9] as [UInt8]).span.bytes, at: 0)
-    try await fixture.store.verifier.verify(stored.upload, of: keys[0])
+    try await fixture.store.verifier.verify(stored.blob, of: keys[0])
     #expect(try await lacking(fixture.store) == [keys[0]])
     #expect(!fixture.store.index.needsBuilding && fixture.store.indexer.groupDueForComparison() == nil)
   }

@@ -43,7 +43,7 @@ import Testing
       let held = try #require(try await store.records.held(key))
       let ballot = try store.votes.ballot(above: held.ballot)
       let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
-        .accept(ballot, held.descriptor), key, isCurrent: { true }, from: nil
+        .accept(ballot, held.registerValue), key, isCurrent: { true }, from: nil
       ) { _ in
         false
       }

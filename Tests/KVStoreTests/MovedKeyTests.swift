@@ -27,7 +27,7 @@ import Testing
   }
 
   private func movedNames(_ directory: String) throws -> [String] {
-    try fixture.directory.files(in: "data/\(directory)").filter { !MovedKey.isOwnFile($0) }
+    try fixture.directory.files(in: "data/\(directory)").filter { !MovedKey.isSidecarFile($0) }
   }
 
   @Test(arguments: [1, 150, Key.bytesMax]) func isKnownOfWhatIsSetAside(length: Int) async throws {

@@ -106,7 +106,7 @@ import TestSupport
     try File(writingPath: path).removeAttribute(ValueAttribute.name)
     #expect(try fixture.get(key) == text(20_000))
     let held = try #require(try await fixture.store.records.held(key))
-    #expect(held.hasBytes && held.descriptor.checksum == stored.checksum && held.descriptor.valueBytes == 20_000)
+    #expect(held.hasBytes && held.registerValue.checksum == stored.checksum && held.registerValue.valueBytes == 20_000)
   }
 
   @Test func aValueThatIsDeletedMeanwhileStaysDeleted() async throws {
@@ -142,7 +142,7 @@ import TestSupport
     #expect(try await run() == PackingSummary(incompressible: 1))
     try await fixture.put(key, text(20_000))
     #expect(try await run(.pack(storedBeforeNanoseconds: 1)) == PackingSummary())
-    #expect(try await run(leaving: .bytes(1 << 60)) == PackingSummary(withoutRoom: 1))
+    #expect(try await run(leaving: .bytes(1 << 60)) == PackingSummary(withoutSpace: 1))
     #expect(link(path, "\(dataPath)/backup") == 0)
     #expect(try await run() == PackingSummary())
   }
@@ -160,7 +160,7 @@ import TestSupport
     let stored = try await fixture.put(key, text(20_000))
     try await run()
     #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.blobs.recall(ValueVersion(stored), of: key))
-    #expect(try fixture.store.blobs.open(stored.upload, of: key)?.bytes(0..<20_000) == text(20_000))
+    #expect(try await fixture.store.blobs.recall(RegisterValue(stored), of: key))
+    #expect(try fixture.store.blobs.open(stored.blob, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 }

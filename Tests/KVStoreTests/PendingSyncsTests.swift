@@ -118,7 +118,7 @@ import Testing
       Issue.record("no vote")
       return
     }
-    #expect(testimony.held?.descriptor.valueBytes == 1)
+    #expect(testimony.held?.registerValue.valueBytes == 1)
   }
 
   @Test func whatTakesNoDiskWaitsForNothing() async throws {

@@ -29,22 +29,22 @@ import Testing
 
   private func ask(
     _ request: RegisterRequest, _ content: SmallContent? = nil, isCurrent: @escaping @Sendable () -> Bool = { true },
-    fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
-  ) async -> RegisterAnswer? {
+    fetch: (KVCluster.RegisterValue) async -> Bool = { _ in false }
+  ) async -> RegisterResponse? {
     await registers.answer(request, key, content, isCurrent: isCurrent, from: Member(9), fetch: fetch)
   }
 
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
-  private func seal(_ bytes: [UInt8]) async throws -> KVCluster.ValueVersion {
+  private func seal(_ bytes: [UInt8]) async throws -> KVCluster.RegisterValue {
     var value = try store.writer.stage(key, byteCount: nil)
     try value.append(bytes)
     return try await value.seal(ValueFields())
   }
 
-  private func deletion(_ ballot: Ballot) -> KVCluster.ValueVersion {
-    KVCluster.ValueVersion(
-      upload: VersionID(member: ballot.member, counter: ballot.counter), kind: .deletion, valueBytes: 0,
+  private func deletion(_ ballot: Ballot) -> KVCluster.RegisterValue {
+    KVCluster.RegisterValue(
+      blob: BlobID(member: ballot.member, counter: ballot.counter), kind: .deletion, valueBytes: 0,
       committedAtNanoseconds: 1, checksum: ValueChecksum(high: 0, low: 0))
   }
 
@@ -68,15 +68,15 @@ import Testing
     open(epoch: 1, isShared: true)
     let descriptor = try await seal([1, 2, 3])
     #expect(await ask(.accept(try ballot(), descriptor)) == .done)
-    let mark = AcceptedVersion(ballot: try ballot(), descriptor: descriptor, hasBytes: false)
+    let mark = AcceptedValue(ballot: try ballot(), registerValue: descriptor, hasBytes: false)
     #expect(await registers.salvage(mark, of: key) { true })
     #expect(
-      try await store.records.held(key) == AcceptedVersion(ballot: mark.ballot, descriptor: descriptor, hasBytes: true))
+      try await store.records.held(key) == AcceptedValue(ballot: mark.ballot, registerValue: descriptor, hasBytes: true))
   }
 
   // MARK: Without the disk
 
-  private func atOnce(_ request: RegisterRequest, isCurrent: Bool = true) async -> RegisterAnswer? {
+  private func atOnce(_ request: RegisterRequest, isCurrent: Bool = true) async -> RegisterResponse? {
     registers.answerAtOnce(request, key, isCurrent: { isCurrent })
   }
 
@@ -95,7 +95,7 @@ import Testing
     #expect(await ask(.read) == atOnce(.read))
     #expect(await atOnce(.read, isCurrent: false) == nil)
     let second = try ballot()
-    let held = AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true)
+    let held = AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true)
     let testimony = AcceptorState(held: held, floor: store.votes.floor(of: UInt8(group)))
     #expect(await atOnce(.prepare(second)) == .promised(testimony))
     // What was promised at once counts.
@@ -126,7 +126,7 @@ import Testing
     #expect(await ask(.accept(ballot, try await seal([1]))) == .done)
     #expect(await ask(.read) != .unable)
     #expect(await atOnce(.read) != .unable)
-    _ = store.syncs.failed(SystemError(call: "fsync", code: EIO))
+    _ = store.syncs.recordFailure(SystemError(call: "fsync", code: EIO))
     #expect(await atOnce(.read) == .unable)
     #expect(registers.readNow(key, isCurrent: { true }) == .unable)
     #expect(await ask(.read) == .unable)
@@ -168,7 +168,7 @@ import Testing
   /// must not vote for what no round has proposed.
   @Test func bytesThatComeTwiceAreAcceptedAtTheBallotOfTheRound() async throws {
     let descriptor = try await seal([1, 2, 3])
-    let name = StoreName.upload(descriptor.upload, of: key)
+    let name = StoreName.blob(descriptor.blob, of: key)
     let attribute = try File(path: fixture.directory.path + "/data/staging/\(name)").attribute(
       ValueAttribute.name, bytesMax: 64)
     let ballot = try ballot()
@@ -213,7 +213,7 @@ import Testing
     #expect(await ask(.accept(ballot, descriptor)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try fixture.stagedNames() == [])
-    let held = AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true)
+    let held = AcceptedValue(ballot: ballot, registerValue: descriptor, hasBytes: true)
     #expect(try await store.records.held(key) == held)
     // The same once more changes nothing, and a lower one is told what is held.
     #expect(await ask(.accept(ballot, descriptor)) == .done)
@@ -225,7 +225,7 @@ import Testing
     var waiting = WaitingUploads()
     let start = Instant.now
     func remove(after seconds: Int) throws -> Int {
-      try store.staging.look(for: &waiting, at: start.advanced(by: .seconds(seconds)))
+      try store.staging.scan(for: &waiting, at: start.advanced(by: .seconds(seconds)))
       return store.staging.removeExpired(waiting, at: start.advanced(by: .seconds(seconds)))
     }
     let descriptor = try await seal([1, 2, 3])
@@ -235,7 +235,7 @@ import Testing
     var times = [timespec(tv_sec: 0, tv_nsec: 0), timespec(tv_sec: 0, tv_nsec: 0)]
     #expect(utimensat(AT_FDCWD, "\(fixture.directory.path)/data/staging/\(name)", &times, 0) == 0)
     #expect(try remove(after: 59) == 0)
-    #expect(try store.blobs.open(descriptor.upload, of: key) != nil)
+    #expect(try store.blobs.open(descriptor.blob, of: key) != nil)
     #expect(try remove(after: 118) == 0)
     #expect(try remove(after: 119) == 1)
     #expect(try fixture.stagedNames() == [])
@@ -253,9 +253,9 @@ import Testing
     #expect(await ask(.accept(try #require(await store.ballot(above: .none)), accepted)) == .done)
     for (seconds, removedCount) in [(0, 0), (59, 0), (60, 1), (7200, 0), (86_400, 1)] {
       let now = start.advanced(by: .seconds(seconds))
-      try store.staging.look(for: &waiting, at: now)
-      if seconds == 59 { #expect(waiting.uploads(seenBefore: now) == [needed.upload, dropped.upload]) }
-      waiting.renew([needed.upload], at: now)
+      try store.staging.scan(for: &waiting, at: now)
+      if seconds == 59 { #expect(waiting.uploads(seenBefore: now) == [needed.blob, dropped.blob]) }
+      waiting.renew([needed.blob], at: now)
       #expect(store.staging.removeExpired(waiting, at: now) == removedCount, "\(seconds)")
       if seconds == 7200 { #expect(try store.blobs.isStaged(needed, key, trustingTwin: false)) }
     }
@@ -269,7 +269,7 @@ import Testing
     #expect(try await store.blobs.findBytes(of: descriptor, key))
     var waiting = WaitingUploads()
     for now in [Instant.now, .after(.seconds(3600))] {
-      try store.staging.look(for: &waiting, at: now)
+      try store.staging.scan(for: &waiting, at: now)
       #expect(store.staging.removeExpired(waiting, at: now) == 0)
     }
   }
@@ -278,8 +278,8 @@ import Testing
     let (first, second) = (try await seal([1]), try await seal([2]))
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, first)) == .done)
-    #expect(await store.blobs.hasAccepted(first.upload, of: key))
-    #expect(await !store.blobs.hasAccepted(second.upload, of: key))
+    #expect(await store.blobs.hasAccepted(first.blob, of: key))
+    #expect(await !store.blobs.hasAccepted(second.blob, of: key))
   }
 
   @Test func fewBytesAreGivenAlong() async throws {
@@ -293,12 +293,12 @@ import Testing
   @Test func bytesThatComeAlongAreWrittenOnceAndAreTheValue() async throws {
     let fields = try #require(ValueFields(contentType: "text/plain"))
     let descriptor = try await seal([1, 2, 3])
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     let (first, second) = (try ballot(), try ballot())
     #expect(await ask(.accept(first, descriptor), SmallContent(bytes: [1, 2, 3], fields: fields)) == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try store.files.open(key)?.head.fields.contentType == "text/plain")
-    #expect(try await store.records.held(key) == AcceptedVersion(ballot: first, descriptor: descriptor, hasBytes: true))
+    #expect(try await store.records.held(key) == AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
     #expect(await ask(.accept(second, descriptor), SmallContent(bytes: [], fields: fields)) == .done)
@@ -318,7 +318,7 @@ import Testing
   /// What a round has not decided about must not get its name, and leaves nothing behind.
   @Test func otherBytesThatComeAlongAreNotTaken() async throws {
     let descriptor = try await seal([1, 2, 3])
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     for bytes: [UInt8] in [[1, 2], [1, 2, 4]] {
       let content = SmallContent(bytes: bytes, fields: ValueFields())
       #expect(await ask(.accept(try ballot(), descriptor), content) == .lacksBytes)
@@ -330,7 +330,7 @@ import Testing
   /// The layout changes at the moment at which the file would get its name.
   @Test func bytesThatComeAlongTooLateAreThrownAway() async throws {
     let descriptor = try await seal([1])
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     let asked = Mutex(0)
     let isCurrent: @Sendable () -> Bool = {
       asked.withLock { count in
@@ -346,11 +346,11 @@ import Testing
 
   @Test func bytesThatAreMissingAreFetched() async throws {
     let descriptor = try await seal([5])
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, descriptor)) == .lacksBytes)
     #expect(try await store.records.held(key) == nil)
-    let fetch: (KVCluster.ValueVersion) async -> Bool = { wanted in
+    let fetch: (KVCluster.RegisterValue) async -> Bool = { wanted in
       do throws(StoreError) {
         var value = try store.writer.stage(key, byteCount: nil)
         try value.append([5])
@@ -368,7 +368,7 @@ import Testing
   /// Bytes from elsewhere that are not those that were decided on must not get their name.
   @Test func otherBytesAreNotTakenForThem() async throws {
     let descriptor = try await seal([5])
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     var value = try store.writer.stage(key, byteCount: nil)
     try value.append([6])
     do throws(StoreError) {
@@ -384,7 +384,7 @@ import Testing
     let stored = try await fixture.put(key, [9])
     let inode = try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode
     let ballot = try ballot()
-    #expect(await ask(.accept(ballot, KVCluster.ValueVersion(stored))) == .done)
+    #expect(await ask(.accept(ballot, KVCluster.RegisterValue(stored))) == .done)
     #expect(try await store.records.held(key)?.ballot == ballot)
     #expect(try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode == inode)
   }
@@ -425,7 +425,7 @@ import Testing
     try fixture.directory.write([1, 2], to: "data/values/12/hashme")
     let held = try #require(try await store.records.held(key))
     #expect(held.hasBytes)
-    #expect(held.descriptor.checksum == Checksum.of([1, 2] as [UInt8]))
+    #expect(held.registerValue.checksum == Checksum.of([1, 2] as [UInt8]))
     #expect(try await store.records.held(key) == held)
   }
 
@@ -434,7 +434,7 @@ import Testing
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(
       try await store.records.held(key)
-        == AcceptedVersion(ballot: stored.ballot, descriptor: ValueVersion(stored), hasBytes: false))
+        == AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false))
   }
 
   // MARK: Groups
@@ -464,7 +464,7 @@ import Testing
     let first = try await fixture.put(key, [1])
     let (registers, group) = (registers, group)
     let (page, last) = try await #require(
-      registers.turns.withTurn(of: key) {
+      registers.keyLocks.withLock(of: key) {
         let page = Task { try await registers.held(of: group, behind: nil, limit: 3) { _ in true }.page }
         // Long enough for a page that does not wait.
         for _ in 0..<100 { await Task.yield() }
@@ -476,7 +476,7 @@ import Testing
 
   @Test func noPageIsToldAfterASyncHasFailed() async throws {
     try await fixture.put(key, [1])
-    _ = store.syncs.failed(SystemError(call: "fsync", code: EIO))
+    _ = store.syncs.recordFailure(SystemError(call: "fsync", code: EIO))
     await #expect(throws: StoreError.self) {
       _ = try await registers.held(of: group, behind: nil, limit: 3) { _ in true }
     }
@@ -506,7 +506,7 @@ import Testing
   /// Only what was decided comes back, and only whole.
   @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
     let stored = try await fixture.put(key, [1, 2])
-    let descriptor = ValueVersion(stored)
+    let descriptor = RegisterValue(stored)
     #expect(try await !store.blobs.recall(descriptor, of: key))
     #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let other = try Key(text: "other")
@@ -524,7 +524,7 @@ import Testing
   }
 
   @Test func whatHasRottenAsideIsNotTakenBack() async throws {
-    let descriptor = ValueVersion(try await fixture.put(key, [1, 2]))
+    let descriptor = RegisterValue(try await fixture.put(key, [1, 2]))
     #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let name = try #require(try fixture.directory.files(in: "data/aside").first)
     let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")
@@ -557,19 +557,19 @@ import Testing
   @Test func thoseWhoLookDoSoTogetherAndNotWhileSomethingIsDone() async throws {
     let turns = KeyLocks()
     let key = key
-    #expect(turns.withLook(at: key) { turns.withLook(at: key) { true } } == .some(true))
-    #expect(await turns.withTurn(of: key) { turns.withLook(at: key) { true } } == .some(nil))
+    #expect(turns.withReadLock(at: key) { turns.withReadLock(at: key) { true } } == .some(true))
+    #expect(await turns.withLock(of: key) { turns.withReadLock(at: key) { true } } == .some(nil))
     // A writer that waits for readers goes ahead of new readers.
     let (reached, teller) = AsyncStream.makeStream(of: Void.self)
-    turns.withLook(at: key) {
+    turns.withReadLock(at: key) {
       Task(executorPreference: Wire.executor) {
-        await turns.withTurn(of: key) {}
+        await turns.withLock(of: key) {}
         teller.finish()
       }
-      while turns.withLook(at: key, { true }) != nil {}
+      while turns.withReadLock(at: key, { true }) != nil {}
     }
     for await _ in reached {}
-    #expect(turns.withLook(at: key) { true } == true)
+    #expect(turns.withReadLock(at: key) { true } == true)
   }
 
   @Test func requestsAboutOneKeyTakeTurns() async throws {
@@ -579,7 +579,7 @@ import Testing
       let inside = Counter()
       for _ in 0..<100 {
         group.addTask {
-          await turns.withTurn(of: key) {
+          await turns.withLock(of: key) {
             let count = inside.enter()
             await Task.yield()
             inside.leave()

@@ -153,7 +153,7 @@ import TestSupport
     let file = try File(writingPath: "\(dataDirectory)/values/12/hashme")
     let recorded = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: VersionID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
+      blob: BlobID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
     try file.setAttribute(ValueAttribute.name, recorded.encoded)
     #expect(try await scrub(repairs: true).0.quarantined == 1)
     #expect(try await isDamaged(key))
@@ -197,7 +197,7 @@ import TestSupport
     try await put(key, [])
     let recorded = ValueAttribute(
       valueBytes: 0, committedAtNanoseconds: 1, checksum: ValueChecksum(high: 1, low: 2),
-      upload: VersionID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
+      blob: BlobID(member: Member(0), counter: 1), ballot: Ballot(counter: 1, member: Member(0)))
     try File(writingPath: "\(dataDirectory)/values/12/hashme").setAttribute(ValueAttribute.name, recorded.encoded)
     _ = try await scrub(repairs: true)
     let moved = try directory.files(in: "data/quarantine")
@@ -236,7 +236,7 @@ import TestSupport
     let old = try File(path: "\(dataDirectory)/values/12/hashme")
     try await put(key, [2])
     let quarantine = Quarantine(directory: try Directory(path: "\(dataDirectory)/quarantine"))
-    #expect(try quarantine.take("hashme", of: key, in: values, old) == nil)
+    #expect(try quarantine.moveIn("hashme", of: key, in: values, old) == nil)
     #expect(try directory.read("data/values/12/hashme") == [2])
     #expect(try directory.files(in: "data/quarantine") == [])
   }
@@ -257,12 +257,12 @@ import TestSupport
     let held = try #require(try await store.records.held(key))
     let later = try store.votes.ballot(above: held.ballot)
     let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
-      .accept(later, held.descriptor), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
+      .accept(later, held.registerValue), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
     #expect(answer == .done)
     close(lock)
     try await check.value
     #expect(
-      try await store.records.held(key) == AcceptedVersion(ballot: later, descriptor: held.descriptor, hasBytes: false))
+      try await store.records.held(key) == AcceptedValue(ballot: later, registerValue: held.registerValue, hasBytes: false))
   }
 
   /// A check beside a key that is stored anew all the time, now and then damaged: only what is damaged goes away.

@@ -106,7 +106,7 @@ import TestSupport
       if isClosed {
         try store.close()
       } else {
-        try store.votes.reach(store.votes.record.horizon + 1)
+        try store.votes.extendHorizon(store.votes.record.horizon + 1)
         try store.votes.rememberProgress()
       }
     }

@@ -43,12 +43,12 @@ import TestSupport
     let reserve = Reserve(data, features, ValueCache(), minimumFree: .bytes(100))
     var space = try data.values.space()
     (space.freeBytes, space.totalInodes, space.freeInodes) = (250, 1600, 99)
-    #expect(reserve.room(in: space) == 150)
+    #expect(reserve.availableBytes(in: space) == 150)
     features.hasCopies = true
-    #expect(reserve.room(in: space) == 0)
+    #expect(reserve.availableBytes(in: space) == 0)
     features.hasCopies = false
     try features.allowVersions()
-    #expect(reserve.room(in: space) == 0)
+    #expect(reserve.availableBytes(in: space) == 0)
   }
 
   @Test(arguments: [false, true]) func aFileThatIsCopiedInLosesOnlyAmongCopies(hasCopies: Bool) async throws {
@@ -57,7 +57,7 @@ import TestSupport
     let key = try Key(text: "by-hand")
     try await copyIn(key)
     let held = try #require(try await records.held(key))
-    #expect(held.descriptor.checksum == Checksum.of(key.bytes))
+    #expect(held.registerValue.checksum == Checksum.of(key.bytes))
     #expect((held.ballot.counter < Instant.wallMicroseconds / 2) == hasCopies)
   }
 

@@ -67,11 +67,11 @@ import TestSupport
     let absent = WriteCondition(try Preconditions(["If-None-Match": "*"], now: now), for: .put, repeating: token)
     let first = try await put([1], repeating: token, if: absent, fixture)
     #expect(first.created == true)
-    #expect(first.attribute.request == token)
+    #expect(first.attribute.requestToken == token)
     try await fixture.store.writer.check(absent, key)
     let second = try await put([1], repeating: token, if: absent, fixture)
     #expect(second == StagedValue.Commit(attribute: first.attribute, created: nil))
-    await #expect(throws: StoreError.repeatedOtherwise) { try await put([2], repeating: token, fixture) }
+    await #expect(throws: StoreError.idempotencyConflict) { try await put([2], repeating: token, fixture) }
     #expect(try fixture.get(key) == [1])
     #expect(try fixture.stagedNames() == [])
     // Once another value is in between it is stored again, if its condition holds.
@@ -149,7 +149,7 @@ import TestSupport
     var staged = try fixture.store.writer.stage(key, byteCount: nil)
     try staged.append([2])
     let failure = SystemError(call: "fsync", code: EIO)
-    #expect(fixture.store.syncs.failed(failure) == failure)
+    #expect(fixture.store.syncs.recordFailure(failure) == failure)
     #expect(fixture.store.syncs.failedReason == "fsync: Input/output error")
     let readOnly = StoreError.readOnly(reason: "fsync: Input/output error")
     #expect(throws: readOnly) { _ = try fixture.store.writer.stage(key, byteCount: nil) }
@@ -168,7 +168,7 @@ import TestSupport
   @Test func theFirstReasonForBeingReadOnlyIsKept() async throws {
     let fixture = try StoreFixture()
     for code in [EIO, ENOSPC] {
-      _ = fixture.store.syncs.failed(SystemError(call: "fsync", code: code))
+      _ = fixture.store.syncs.recordFailure(SystemError(call: "fsync", code: code))
     }
     #expect(fixture.store.syncs.failedReason == "fsync: Input/output error")
   }

@@ -11,38 +11,38 @@ import Testing
   private let fixture: StoreFixture
   private let key: Key
   private let old: Key
-  private let version: KVCluster.ValueVersion
+  private let version: KVCluster.RegisterValue
 
   init() async throws {
     (fixture, key) = (try StoreFixture(), try Key(text: "hashme"))
     let stored = try await fixture.put(key, [1, 2, 3])
-    let record = VersionRecord(number: VersionNumber(stored.ballot), storedAtMilliseconds: 1)
+    let record = VersionRecord(number: VersionID(stored.ballot), storedAtMilliseconds: 1)
     old = try #require(key.oldVersion(record.number))
-    version = KVCluster.ValueVersion(
-      upload: stored.upload, kind: .value, valueBytes: 3, committedAtNanoseconds: 1, checksum: stored.checksum,
+    version = KVCluster.RegisterValue(
+      blob: stored.blob, kind: .value, valueBytes: 3, committedAtNanoseconds: 1, checksum: stored.checksum,
       versionRecord: record)
     try await accept(version, for: key)
   }
 
   private var store: Store { fixture.store }
 
-  private func ask(_ request: RegisterRequest, _ key: Key) async -> RegisterAnswer? {
+  private func ask(_ request: RegisterRequest, _ key: Key) async -> RegisterResponse? {
     await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
       request, key, isCurrent: { true }, from: nil, fetch: { _ in false })
   }
 
   @discardableResult
-  private func accept(_ version: KVCluster.ValueVersion, for key: Key) async throws -> Ballot {
+  private func accept(_ version: KVCluster.RegisterValue, for key: Key) async throws -> Ballot {
     let ballot = try store.votes.ballot(above: .none)
     #expect(await ask(.accept(ballot, version), key) == .done)
     return ballot
   }
 
-  private func marker() -> KVCluster.ValueVersion {
-    var record = VersionRecord(number: VersionNumber(Ballot(counter: 9, member: Member(1))), storedAtMilliseconds: 2)
+  private func marker() -> KVCluster.RegisterValue {
+    var record = VersionRecord(number: VersionID(Ballot(counter: 9, member: Member(1))), storedAtMilliseconds: 2)
     record.isMarker = true
-    return KVCluster.ValueVersion(
-      upload: VersionID(member: Member(1), counter: 9), kind: .deletion, valueBytes: 0, committedAtNanoseconds: 2,
+    return KVCluster.RegisterValue(
+      blob: BlobID(member: Member(1), counter: 9), kind: .deletion, valueBytes: 0, committedAtNanoseconds: 2,
       checksum: ValueChecksum(high: 0, low: 0), versionRecord: record)
   }
 
@@ -71,7 +71,7 @@ import Testing
     let ballot = try await accept(marker(), for: key)
     #expect(await ask(.purge(ballot), key) == .done)
     try await store.groupFiles.forgetDeletions(of: key.slot.group) { true }
-    #expect(try await store.records.held(key)?.descriptor == marker())
+    #expect(try await store.records.held(key)?.registerValue == marker())
     #expect(try await store.groupFiles.summary(of: key.slot.group).deletions.isEmpty)
   }
 

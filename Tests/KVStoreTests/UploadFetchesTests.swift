@@ -22,14 +22,14 @@ import Testing
   private var store: Store { fixture.store }
 
   private func ask(
-    _ request: RegisterRequest, fetch: (KVCluster.ValueVersion) async -> Bool = { _ in false }
-  ) async -> RegisterAnswer? {
+    _ request: RegisterRequest, fetch: (KVCluster.RegisterValue) async -> Bool = { _ in false }
+  ) async -> RegisterResponse? {
     await registers.answer(request, key, isCurrent: { true }, from: Member(9), fetch: fetch)
   }
 
   private func ballot() throws -> Ballot { try store.votes.ballot(above: .none) }
 
-  private func seal(_ byte: UInt8, expected: KVCluster.ValueVersion? = nil) async throws -> KVCluster.ValueVersion {
+  private func seal(_ byte: UInt8, expected: KVCluster.RegisterValue? = nil) async throws -> KVCluster.RegisterValue {
     var value = try store.writer.stage(key, byteCount: nil)
     try value.append([byte])
     guard let expected else { return try await value.seal(ValueFields()) }
@@ -37,13 +37,13 @@ import Testing
   }
 
   /// What is to be accepted and lies on another disk.
-  private func missing(_ byte: UInt8) async throws -> KVCluster.ValueVersion {
+  private func missing(_ byte: UInt8) async throws -> KVCluster.RegisterValue {
     let descriptor = try await seal(byte)
-    await store.blobs.dropUpload(descriptor.upload, of: key)
+    await store.blobs.dropUpload(descriptor.blob, of: key)
     return descriptor
   }
 
-  private func bring(_ byte: UInt8, _ wanted: KVCluster.ValueVersion) async -> Bool {
+  private func bring(_ byte: UInt8, _ wanted: KVCluster.RegisterValue) async -> Bool {
     (try? await seal(byte, expected: wanted)) != nil
   }
 
@@ -52,7 +52,7 @@ import Testing
     let (first, second, third) = (try ballot(), try ballot(), try ballot())
     #expect(await ask(.accept(first, before)) == .done)
     let answer = await ask(.accept(second, large)) { wanted in
-      let held = AcceptedVersion(ballot: first, descriptor: before, hasBytes: true)
+      let held = AcceptedValue(ballot: first, registerValue: before, hasBytes: true)
       #expect(
         registers.readNow(key) { true } == .holds(AcceptorState(held: held, floor: store.votes.floor(of: 0x12))))
       #expect(await ask(.accept(third, small)) == .done)
@@ -69,12 +69,12 @@ import Testing
     let ballots = [try ballot(), try ballot(), try ballot()]
     let fetchCount = Mutex(0)
     let (arrived, opener) = AsyncStream.makeStream(of: Void.self)
-    let fetch: @Sendable (KVCluster.ValueVersion) async -> Bool = { wanted in
+    let fetch: @Sendable (KVCluster.RegisterValue) async -> Bool = { wanted in
       fetchCount.withLock { $0 += 1 }
       for await _ in arrived { break }
       return await bring(2, wanted)
     }
-    let answers = await withTaskGroup(of: RegisterAnswer?.self) { group in
+    let answers = await withTaskGroup(of: RegisterResponse?.self) { group in
       for ballot in ballots { group.addTask { await ask(.accept(ballot, descriptor), fetch: fetch) } }
       while registers.fetches.requestCount(for: descriptor, of: key) < ballots.count { await Task.yield() }
       opener.finish()
@@ -92,12 +92,12 @@ import Testing
     let ballot = try ballot()
     let fetchCount = Mutex(0)
     let (failed, opener) = AsyncStream.makeStream(of: Void.self)
-    let fetch: @Sendable (KVCluster.ValueVersion) async -> Bool = { _ in
+    let fetch: @Sendable (KVCluster.RegisterValue) async -> Bool = { _ in
       fetchCount.withLock { $0 += 1 }
       for await _ in failed { break }
       return false
     }
-    let answers = await withTaskGroup(of: RegisterAnswer?.self) { group in
+    let answers = await withTaskGroup(of: RegisterResponse?.self) { group in
       for _ in 0..<3 { group.addTask { await ask(.accept(ballot, descriptor), fetch: fetch) } }
       while registers.fetches.requestCount(for: descriptor, of: key) < 3 { await Task.yield() }
       opener.finish()
@@ -112,7 +112,7 @@ import Testing
   @Test func onlySoManyUploadsAreFetchedAtATime() async throws {
     let descriptor = try await missing(2)
     let ballot = try ballot()
-    func nest(_ count: Int) async throws -> RegisterAnswer? {
+    func nest(_ count: Int) async throws -> RegisterResponse? {
       guard count > 0 else { return await ask(.accept(ballot, descriptor)) { await bring(2, $0) } }
       let other = try await missing(UInt8(count + 2))
       return await registers.fetches.answer(

@@ -201,7 +201,7 @@ import Testing
     Self.breakMap(of: store)
     #expect(store.index.failure != nil && store.index.lastingFailure == nil)
     // The build cannot end while the test has the turn of a group.
-    let building = await store.index.comparisons.withTurn(of: 0) {
+    let building = await store.index.comparisons.withLock(of: 0) {
       let building = Task { try await Self.build(store) }
       while store.index.failure != nil, !Task.isCancelled { await Task.yield() }
       Self.breakMap(of: store)

@@ -75,7 +75,7 @@ import TestSupport
       run.result = .failure(error)
     }
     run.tapped = tapped
-    run.failedCount = sinks.count { $0.isLeftOut }
+    run.failedCount = sinks.count { $0.isDropped }
     for sink in sinks {
       let stream = sink.release()
       try? stream.shutdownSending()

@@ -23,6 +23,6 @@ struct LagTests {
     var lag = Lag()
     lag.waited(.seconds(held) / 2)
     lag.waited(.seconds(held) / 2)
-    #expect(lag.isTooMuch(of: mebibytes << 20, in: .seconds(elapsed), lagMax: Self.lagMax) == isTooMuch)
+    #expect(lag.isTooSlow(of: mebibytes << 20, in: .seconds(elapsed), lagMax: Self.lagMax) == isTooMuch)
   }
 }

@@ -33,7 +33,7 @@ import TestSupport
       try await far.send(Array(repeating: 0, count: byteCount))
       try await withThrowingDiscardingTaskGroup { group in
         group.addTask(executorPreference: executor) {
-          await pair.near.take().closeInOrder()
+          await pair.near.take().closeGracefully()
           closing.isOver.store(true, ordering: .relaxed)
         }
         #expect(try await !far.fill(bytesMax: 1))

@@ -9,7 +9,7 @@ import TestSupport
   @Test func lendsAPipeAgain() {
     let pool = PipePool()
     for _ in 0..<3 {
-      guard let pipe = pool.take() else {
+      guard let pipe = pool.borrow() else {
         Issue.record("no pipe")
         return
       }
@@ -34,7 +34,7 @@ import TestSupport
       let pair = try await WirePair(ListeningPort())
       try await pair.near.send("secret")
       try await pair.far.stream.wait(.readable)
-      guard var pipe = pool.take() else {
+      guard var pipe = pool.borrow() else {
         Issue.record("no pipe")
         return
       }
@@ -59,7 +59,7 @@ import TestSupport
           splices += 1
           try await pair.near.send([UInt8](repeating: 0, count: 64 << 10))
           try await pair.far.stream.wait(.readable)
-          let moved = try outbox.take(
+          let moved = try outbox.splice(
             from: pair.far.stream, bytesMax: .max, framing: { [UInt8]("\($0):".utf8) })
           try outbox.flush(on: blocked.near.stream)
           #expect(moved != .wouldBlock && moved != .end)
@@ -76,7 +76,7 @@ import TestSupport
       let pool = PipePool()
       let pair = try await WirePair(ListeningPort())
       var outbox = Outbox(pipes: pool)
-      let moved = try outbox.take(from: pair.far.stream, bytesMax: 100, framing: { _ in [] })
+      let moved = try outbox.splice(from: pair.far.stream, bytesMax: 100, framing: { _ in [] })
       #expect(moved == .wouldBlock)
       let isEmpty = outbox.isEmpty
       #expect(isEmpty)

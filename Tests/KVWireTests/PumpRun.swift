@@ -79,13 +79,13 @@ struct PumpRun: Sendable {
     case .complete:
       #expect(body.isComplete)
       let rest = framing == .untilEnd ? [] : try await source.receiveAll().bytes
-      await sink.stream.closeInOrder()
+      await sink.stream.closeGracefully()
       return .complete(rest: rest)
-    case .sinkSpoke:
+    case .sinkResponded:
       let answer = answerBytes == 0 ? [] : try await sink.receive(answerBytes)
       sink.reset()
       return .sinkSpoke(answer: answer)
-    case .crawled:
+    case .sourceTooSlow:
       sink.reset()
       return .failed("source crawled")
     }
@@ -96,7 +96,7 @@ struct PumpRun: Sendable {
     case .source(.stream(.timedOut)): "source timed out"
     case .source(.stream(.stopped)): "stopped"
     case .source(.stream): "source failed"
-    case .source(.brokenOff): "source broke off"
+    case .source(.truncated): "source broke off"
     case .source(.malformed): "source malformed"
     case .sink(.timedOut): "sink timed out"
     case .sink: "sink failed"

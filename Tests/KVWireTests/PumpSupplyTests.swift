@@ -19,7 +19,7 @@ import Testing
         try? await sink.stream.wait(.readable)
         return .end
       }
-      let pump = Pump(pipes: nil, framesChunks: false, heedsSink: true, size: nil)
+      let pump = Pump(pipes: nil, framesChunks: false, watchesSinkResponse: true, size: nil)
       let end = try await pump.run(&body, from: &source.stream, to: sink.stream)
       #expect(end == .complete(byteCount: 3))
     }

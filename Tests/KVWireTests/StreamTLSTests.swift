@@ -164,7 +164,7 @@ import TestSupport
       async let sending: Void = {
         let stream = sender.take()
         for _ in 0..<8 { try await stream.send(sent) }
-        _ = await stream.announceEnd(by: nil)
+        _ = await stream.sendCloseNotify(by: nil)
       }()
       var received: [UInt8] = []
       while try await near.fill(bytesMax: 5000) { received += near.takeUnread(.max) }
@@ -176,7 +176,7 @@ import TestSupport
   private func send(_ bytes: [UInt8], over stream: Handoff<KVWire.Stream>) async throws {
     let stream = stream.take()
     try await stream.send(bytes)
-    await stream.announceEndAtOnce()
+    await stream.trySendCloseNotify()
   }
 
   @Test func anEndThatNobodyAnnouncesIsAFailure() async throws {

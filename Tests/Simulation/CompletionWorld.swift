@@ -54,7 +54,7 @@ final class CompletionWorld {
 
   private func store(_ checksum: ValueChecksum) {
     versionCount += 1
-    let version = VersionID(member: Member(1), counter: versionCount)
+    let version = BlobID(member: Member(1), counter: versionCount)
     value = ValueState(checksum: checksum, modifiedAt: HTTPDate(secondsSince1970: 0), version: version)
   }
 
@@ -71,7 +71,7 @@ final class CompletionWorld {
     soon { [self] in
       var (completion, known) = (completion, known)
       switch completion.step {
-      case .look: completion.found(finding())
+      case .readKey: completion.found(finding())
       case .save(let next):
         if attempts == known { attempts = next }
         known = attempts

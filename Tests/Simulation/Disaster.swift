@@ -10,7 +10,7 @@ import KVCore
 final class Disaster {
   private unowned let world: World
   /// Carries an order about the layout out at a host.
-  private let carryOut: (LayoutOrder, Host) -> Void
+  private let carryOut: (AdministratorCommand, Host) -> Void
   /// The hosts that will be listed.
   private let listed: () -> [String]
   private var victims: [Int] = []
@@ -22,7 +22,7 @@ final class Disaster {
   /// Whether the hosts are gone, and not all is whole again.
   var isUnderWay: Bool { !victims.isEmpty && !world.isWhole }
 
-  init(_ world: World, listed: @escaping () -> [String], carryOut: @escaping (LayoutOrder, Host) -> Void) {
+  init(_ world: World, listed: @escaping () -> [String], carryOut: @escaping (AdministratorCommand, Host) -> Void) {
     self.world = world
     self.listed = listed
     self.carryOut = carryOut
@@ -84,7 +84,7 @@ final class Disaster {
       let held = host.disk.seen.files[key]
       // Who stands in for others begins with nothing.
       let isOwner = newer.layout.lists.contains { $0.owners(of: world.slots[key]).contains(member) }
-      let value = isOwner && held?.descriptor.kind == .value ? held?.descriptor.valueBytes : nil
+      let value = isOwner && held?.registerValue.kind == .value ? held?.registerValue.valueBytes : nil
       if !left.contains(value) { left.append(value) }
       world.history[place].kind = .loss(to: left)
       world.history[place].ended = world.now
@@ -107,7 +107,7 @@ final class Disaster {
       hasGivenUp = true
     } catch {
       // Enough may be left by now, where a change has come to its end without them.
-      if error.isOutlived { return comeBack() }
+      if error.isUnnecessary { return comeBack() }
     }
     world.after(world.network.random.ticks(40...80)) { [self] in giveUp() }
   }
@@ -126,8 +126,8 @@ final class Disaster {
   private func goBack() {
     let host = world.hosts.filter { $0.isUp }.max { $0.known?.version ?? 0 < $1.known?.version ?? 0 }
     if let host, let known = host.known?.layout, let hello = host.planning?.lastHello {
-      let plan = LayoutPlan(known: known, own: hello, heard: [], digest: { $0 })
-      if plan.isImpassable(known), let order = try? LayoutOrder.callingOff(known) { carryOut(order, host) }
+      let plan = LayoutPlan(known: known, own: hello, heartbeats: [], digest: { $0 })
+      if plan.isImpassable(known), let order = try? AdministratorCommand.callingOff(known) { carryOut(order, host) }
     }
     world.after(world.network.random.ticks(60...120)) { [self] in goBack() }
   }

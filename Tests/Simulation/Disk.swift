@@ -16,14 +16,14 @@ struct Disk {
       }
     }
 
-    case file(Int, AcceptedVersion?)
+    case file(Int, AcceptedValue?)
     case floor(Int, Ballot)
     case horizon(UInt64)
     case layout(LayoutAcceptor.Record)
   }
 
   struct Contents {
-    var files: [AcceptedVersion?]
+    var files: [AcceptedValue?]
     var floors: [Ballot]
     var horizon: UInt64 = 0
     var layout = LayoutAcceptor.Record()
@@ -34,7 +34,7 @@ struct Disk {
     }
 
     mutating func damage(_ key: Int, keepingVote keepsVote: Bool) {
-      guard files[key]?.descriptor.kind == .value else { return }
+      guard files[key]?.registerValue.kind == .value else { return }
       if keepsVote { files[key]?.hasBytes = false } else { files[key] = nil }
     }
 
@@ -92,7 +92,7 @@ struct Disk {
 
   /// The files are what a backup has of them. The horizon and the votes about the layout are renewed before the disk is used,
   /// as the layout's register alone shows (RestoredDisks).
-  mutating func putBack(_ files: [AcceptedVersion?]) {
+  mutating func putBack(_ files: [AcceptedValue?]) {
     syncAll()
     seen.files = files
     durable.files = files

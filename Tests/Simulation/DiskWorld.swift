@@ -97,7 +97,7 @@ final class DiskWorld {
 
   private func plan(of own: Voter) -> LayoutPlan {
     let others = living.filter { $0 !== own }.map(hello)
-    return LayoutPlan(known: own.acceptor.record.known, own: hello(of: own), heard: others) {
+    return LayoutPlan(known: own.acceptor.record.known, own: hello(of: own), heartbeats: others) {
       $0 + [UInt8](repeating: 1, count: 16)
     }
   }
@@ -107,7 +107,7 @@ final class DiskWorld {
     let known = voter.acceptor.record.known
     var hello = Hello(
       name: MemberName.of("\(voter.host)", disk: voter.number), disk: voter.id, cluster: known?.cluster,
-      version: known?.version ?? 0, wish: wish,
+      version: known?.version ?? 0, desired: wish,
       synced: (known?.groups ?? []).enumerated().map { SyncedGroup(group: UInt8($0), epoch: $1.epoch) })
     hello.space = DiskSpace(mebibytes: voter.mebibytes)
     let own = voter.number == 0 ? voters.filter { $0.host == voter.host } : []

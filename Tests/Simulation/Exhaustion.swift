@@ -23,7 +23,7 @@ struct Exhaustion {
   private struct Moment {
     var acceptors: [Acceptor]
     var horizons: [UInt64] = [0, 0, 0]
-    var held: [AcceptedVersion?]
+    var held: [AcceptedValue?]
     var rounds: [Round]
     var results: [ClientOperation.Result?] = [nil, nil]
     var inFlight: Set<InFlight> = []
@@ -89,9 +89,9 @@ struct Exhaustion {
   }
 
   /// What a proposer writes: its bytes are with all owners.
-  private func descriptor(_ proposer: Int) -> ValueVersion {
-    ValueVersion(
-      upload: VersionID(member: Member(UInt16(proposer + 1)), counter: 1), kind: .value, valueBytes: proposer + 1,
+  private func descriptor(_ proposer: Int) -> RegisterValue {
+    RegisterValue(
+      blob: BlobID(member: Member(UInt16(proposer + 1)), counter: 1), kind: .value, valueBytes: proposer + 1,
       committedAtNanoseconds: 0, checksum: ValueChecksum(high: 0, low: 0))
   }
 
@@ -127,7 +127,7 @@ struct Exhaustion {
   }
 
   /// What an owner does, all of which is durable at once, and what it answers.
-  private func deliver(_ flight: InFlight, _ moment: inout Moment) -> RegisterAnswer? {
+  private func deliver(_ flight: InFlight, _ moment: inout Moment) -> RegisterResponse? {
     let testimony = AcceptorState(held: moment.held[flight.owner], floor: .none)
     for effect in moment.acceptors[flight.owner].step(flight.request, key, group: 0, testimony, isStaged: true) {
       switch effect {
@@ -166,7 +166,7 @@ struct Exhaustion {
 
   private func result(of outcome: Round.Outcome, _ proposer: Int) -> ClientOperation.Result {
     switch outcome {
-    case .chosen(let held): kinds[proposer].isGet ? .found(held?.descriptor.valueBytes) : .done
+    case .chosen(let held): kinds[proposer].isGet ? .found(held?.registerValue.valueBytes) : .done
     case .refused: .refused
     case .notWritten: .nothing
     case .unknown, .moved: .unknown
@@ -197,6 +197,6 @@ struct Exhaustion {
   /// What a round among the other two owners makes certain: what is accepted highest.
   private func read(_ moment: Moment, without absent: Int) -> Int? {
     let held = (0..<3).filter { $0 != absent }.compactMap { moment.held[$0] }
-    return held.max { $0.ballot < $1.ballot }?.descriptor.valueBytes
+    return held.max { $0.ballot < $1.ballot }?.registerValue.valueBytes
   }
 }

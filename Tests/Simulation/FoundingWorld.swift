@@ -12,7 +12,7 @@ final class FoundingWorld {
     /// Whether the host has values.
     case counted(round: Int, Bool, from: Int)
     case accept(round: Int, Layout)
-    case answer(round: Int, LayoutAnswer, from: DiskID)
+    case answer(round: Int, LayoutResponse, from: DiskID)
     case learn(Layout)
   }
 
@@ -168,7 +168,7 @@ final class FoundingWorld {
     }
   }
 
-  private func answer(_ answer: LayoutAnswer, to round: Int, from host: Int) {
+  private func answer(_ answer: LayoutResponse, to round: Int, from host: Int) {
     bag.append((proposers[round].host, .answer(round: round, answer, from: disks[host])))
   }
 

@@ -50,14 +50,14 @@ final class GroupSync {
     }?.start()
   }
 
-  private func take(_ held: AcceptedVersion?, _ key: Int, tries: Int = 2, _ then: @escaping () -> Void) {
+  private func take(_ held: AcceptedValue?, _ key: Int, tries: Int = 2, _ then: @escaping () -> Void) {
     guard let held else { return then() }
-    host.handle(.learn(held.ballot, held.descriptor), key, from: known) { [self] reply in
+    host.handle(.learn(held.ballot, held.registerValue), key, from: known) { [self] reply in
       switch reply {
       case .answer(.done, _): then()
       case .answer(.lacksBytes, _) where tries > 0:
         var isFetched = false
-        Fetch(world, key, held.descriptor.upload, to: host.index, askedBy: host) { [self] in
+        Fetch(world, key, held.registerValue.blob, to: host.index, askedBy: host) { [self] in
           if !isFetched { take(held, key, tries: tries - 1, then) }
           isFetched = true
         }.start()

@@ -3,7 +3,7 @@ import KVCore
 
 /// What comes back from an owner.
 enum Reply {
-  case answer(RegisterAnswer, member: Member)
+  case answer(RegisterResponse, member: Member)
   /// The owner goes by a newer layout.
   case layout(DecidedLayout)
 }
@@ -17,7 +17,7 @@ final class Host {
   /// Whether it is gone with its disk.
   private(set) var isGone = false
   private(set) var boot = 0
-  private(set) var staged: Set<VersionID> = []
+  private(set) var staged: Set<BlobID> = []
   /// Whether a failed sync has left the disk in doubt, so that it must be mounted anew.
   private(set) var needsReboot = false
   private(set) var layoutAcceptor = LayoutAcceptor(.init(), horizon: 0)
@@ -31,7 +31,7 @@ final class Host {
     let member: Member?
   }
   /// Those who read each key here.
-  var readers: [JointQuestion<(SimulatedClient.ReadersTurn) -> Void>] = []
+  var readers: [CoalescedRead<(SimulatedClient.ReadersTurn) -> Void>] = []
   private var isBusy: [Bool]
   private var waiting: [[Asked]]
   private let skew: Double
@@ -63,7 +63,7 @@ final class Host {
     boot += 1
     staged = []
     for key in isBusy.indices { (isBusy[key], waiting[key]) = (false, []) }
-    readers = world.keys.map { _ in JointQuestion(rules: options.rules) }
+    readers = world.keys.map { _ in CoalescedRead(rules: options.rules) }
     if options.rules.contains(.syncsAtStart) { disk.syncAll() }
     acceptor = Acceptor(
       horizon: disk.seen.horizon, rules: options.rules, promisesMax: options.promisesMax, horizonStep: 10)
@@ -135,12 +135,12 @@ final class Host {
     member = layout?.layout.member(of: disk.id)
   }
 
-  func prepareLayout(_ ballot: Ballot) -> LayoutAnswer {
+  func prepareLayout(_ ballot: Ballot) -> LayoutResponse {
     raiseHorizon(to: ballot.counter)
     return layoutAcceptor.prepare(ballot)
   }
 
-  func acceptLayout(_ ballot: Ballot, _ layout: Layout) -> LayoutAnswer? {
+  func acceptLayout(_ ballot: Ballot, _ layout: Layout) -> LayoutResponse? {
     guard known.map({ $0.layout.cluster == layout.cluster }) ?? true else { return nil }
     raiseHorizon(to: ballot.counter)
     let answer = layoutAcceptor.accept(ballot, layout)
@@ -157,9 +157,9 @@ final class Host {
 
   // MARK: Ballots and uploads
 
-  func newUpload() -> VersionID {
+  func newUpload() -> BlobID {
     uploadCounter += 1
-    return VersionID(member: Member(UInt16(index)), counter: UInt64(boot) << 32 | uploadCounter)
+    return BlobID(member: Member(UInt16(index)), counter: UInt64(boot) << 32 | uploadCounter)
   }
 
   /// A ballot of this host's own, once its horizon is high enough.
@@ -172,12 +172,12 @@ final class Host {
 
   // MARK: Bytes
 
-  func stage(_ upload: VersionID) { staged.insert(upload) }
+  func stage(_ upload: BlobID) { staged.insert(upload) }
 
-  func hasBytes(_ upload: VersionID, of key: Int) -> Bool {
+  func hasBytes(_ upload: BlobID, of key: Int) -> Bool {
     if staged.contains(upload) { return true }
     guard let held = disk.seen.files[key] else { return false }
-    return held.descriptor.upload == upload && held.hasBytes
+    return held.registerValue.blob == upload && held.hasBytes
   }
 
   // MARK: Requests
@@ -262,7 +262,7 @@ final class Host {
 
   private func isStaged(_ request: RegisterRequest) -> Bool {
     switch request {
-    case .accept(_, let descriptor), .learn(_, let descriptor): staged.contains(descriptor.upload)
+    case .accept(_, let descriptor), .learn(_, let descriptor): staged.contains(descriptor.blob)
     default: false
     }
   }
@@ -270,7 +270,7 @@ final class Host {
   /// The effects in order, each durable before the next. Ends without an answer where a sync fails.
   private func perform(
     _ effects: ArraySlice<Acceptor.Effect>, _ key: Int?,
-    _ answer: @escaping (RegisterAnswer?) -> Void
+    _ answer: @escaping (RegisterResponse?) -> Void
   ) {
     guard let effect = effects.first else { return answer(nil) }
     let write: Disk.Write
@@ -284,7 +284,7 @@ final class Host {
     case (.remove, let key?): write = .file(key, nil)
     case (.store(var held, from: let source), let key?):
       // What was in place may have been damaged since.
-      if source == .place, held.descriptor.kind == .value, world.options.rules.contains(.acceptsOnlyBytes) {
+      if source == .place, held.registerValue.kind == .value, world.options.rules.contains(.acceptsOnlyBytes) {
         held.hasBytes = disk.seen.files[key]?.hasBytes ?? false
       }
       write = .file(key, held)
@@ -302,7 +302,7 @@ final class Host {
     }
   }
 
-  private func failSync(_ answer: (RegisterAnswer?) -> Void) {
+  private func failSync(_ answer: (RegisterResponse?) -> Void) {
     needsReboot = true
     acceptor.syncFailed()
     world.count(.failedSyncs)

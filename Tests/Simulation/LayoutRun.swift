@@ -33,7 +33,7 @@ final class LayoutRun {
     }
   }
 
-  private func ask(_ members: [LayoutMember], _ body: @escaping (Host) -> LayoutAnswer?) {
+  private func ask(_ members: [LayoutMember], _ body: @escaping (Host) -> LayoutResponse?) {
     host.ask(members.compactMap { Int($0.name) }, body) { [self] in perform(round.step($0)) }
   }
 }
@@ -74,7 +74,7 @@ final class FoundingRun {
     }
   }
 
-  private func ask(_ body: @escaping (Host) -> LayoutAnswer?) {
+  private func ask(_ body: @escaping (Host) -> LayoutResponse?) {
     host.ask(targets, body) { [self] in perform(round.step($0)) }
   }
 }
@@ -82,7 +82,7 @@ final class FoundingRun {
 extension Host {
   /// Asks hosts about the layout. Their answers reach the process that has asked.
   fileprivate func ask(
-    _ targets: [Int], _ body: @escaping (Host) -> LayoutAnswer?, take: @escaping (LayoutRound.Event) -> Void
+    _ targets: [Int], _ body: @escaping (Host) -> LayoutResponse?, take: @escaping (LayoutRound.Event) -> Void
   ) {
     let (world, boot) = (world, boot)
     for target in targets {

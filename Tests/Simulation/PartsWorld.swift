@@ -174,12 +174,12 @@ final class PartsWorld {
   }
 
   private func inquire(_ inquiry: PartInquiry, about upload: UploadHandle, then: @escaping (PartInquiry) -> Void) {
-    guard let question = inquiry.question else { return then(inquiry) }
+    guard let question = inquiry.nextRead else { return then(inquiry) }
     soon { [self] in
       var inquiry = inquiry
       let names = Set(list?.parts.map(\.name) ?? [])
       let reply: PartInquiry.Reply = question == .record ? .record(records[upload]?.record) : .key(names)
-      inquiry.take(fails(0.2) ? .unknown : reply)
+      inquiry.record(fails(0.2) ? .unknown : reply)
       soon { [self] in inquire(inquiry, about: upload, then: then) }
     }
   }

@@ -175,7 +175,7 @@ final class PlanDriver: Government {
     world.after(world.network.random.ticks(6...16)) { [self] in
       // What was called off is not wished any more.
       if let refused = host.known?.layout.refused, refused == target, let known = host.known?.layout {
-        target = known.current.wish
+        target = known.current.desired
       }
       if world.isCalm { host.planning?.wish = target }
       if host.isUp {
@@ -221,7 +221,7 @@ final class PlanDriver: Government {
     let stranded = held.count { wish.names[placement.owner(of: world.slots[$0])] != name }
     return Hello(
       name: name, disk: host.disk.id, process: UInt64(host.boot), cluster: known?.cluster, version: known?.version ?? 0,
-      wish: wish, valueCount: UInt64(held.count), strandedCount: UInt64(stranded),
+      desired: wish, valueCount: UInt64(held.count), strandedCount: UInt64(stranded),
       synced: (host.planning?.synced ?? []).filter { known?.groups[Int($0.group)].epoch == $0.epoch }
         .sorted { $0.group < $1.group })
   }
@@ -255,7 +255,7 @@ final class PlanDriver: Government {
 
   private func plan(_ host: Host) -> LayoutPlan {
     LayoutPlan(
-      known: host.known?.layout, own: hello(host), heard: host.planning?.hellos(at: world.now) ?? [],
+      known: host.known?.layout, own: hello(host), heartbeats: host.planning?.hellos(at: world.now) ?? [],
       movingMax: Slot.groupCount, digest: { $0 })
   }
 
@@ -281,7 +281,7 @@ final class PlanDriver: Government {
   }
 
   /// Has those who are left decide what an administrator orders, whether or not it is the host's turn.
-  private func carryOut(_ order: LayoutOrder, at host: Host) {
+  private func carryOut(_ order: AdministratorCommand, at host: Host) {
     guard let known = host.known?.layout else { return }
     begin(host) { [self] ballot in
       let rules = rules

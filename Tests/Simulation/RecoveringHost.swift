@@ -23,7 +23,7 @@ struct RecoveringHost {
   private var acceptor = LayoutAcceptor(.init(), horizon: 0)
   private var begunAbove: UInt64 = 0
   /// What others remember of the disk, if that is later than the disk.
-  private var doubt: DiskHistory?
+  private var doubt: DiskProgress?
   var lostVotes = LostVotes()
   /// What the hosts have reported last.
   private(set) var heard: [String: Hello] = [:]
@@ -37,11 +37,11 @@ struct RecoveringHost {
   var hellos: [Hello] { heard.values + [hello] }
 
   var hello: Hello {
-    let history = DiskHistory(
+    let history = DiskProgress(
       bootCount: disk.bootCount, begunAbove: begunAbove, used: disk.horizon, accepted: disk.record.accepted.counter)
     return Hello(
-      name: name, disk: disk.id, process: process, history: history, cluster: disk.record.known?.cluster,
-      wish: DesiredMembers(hosts: [], copies: 3, rule: .ranges))
+      name: name, disk: disk.id, process: process, progress: history, cluster: disk.record.known?.cluster,
+      desired: DesiredMembers(hosts: [], copies: 3, rule: .ranges))
   }
 
   mutating func start(as process: UInt64) {
@@ -49,24 +49,24 @@ struct RecoveringHost {
     disk.bootCount += 1
     begunAbove = disk.horizon
     acceptor = LayoutAcceptor(disk.record, horizon: disk.horizon, rules: rules)
-    doubt = disk.isWithheld ? DiskHistory.none : nil
+    doubt = disk.isWithheld ? DiskProgress.none : nil
     (lostVotes, heard, olderDisks, round) = (LostVotes(rules: rules), [:], [], nil)
   }
 
   /// Takes another host's hello. Returns what is remembered of its disk, if that has gone back since.
-  mutating func take(_ hello: Hello) -> DiskHistory? {
+  mutating func take(_ hello: Hello) -> DiskProgress? {
     heard[hello.name] = hello
     var remembered = disk.remembered[hello.disk] ?? RememberedDisk(hello)
-    guard remembered.take(hello) else {
+    guard remembered.update(hello) else {
       olderDisks.insert(hello.disk)
-      return remembered.history
+      return remembered.progress
     }
     olderDisks.remove(hello.disk)
     disk.remembered[hello.disk] = remembered
     return nil
   }
 
-  mutating func noteRestored(_ remembered: DiskHistory) {
+  mutating func noteRestored(_ remembered: DiskProgress) {
     doubt = doubt?.joined(with: remembered) ?? remembered
     disk.isWithheld = true
   }

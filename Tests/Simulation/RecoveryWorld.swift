@@ -9,8 +9,8 @@ import SimulationSupport
 /// and it must be possible to decide the next layout.
 final class RecoveryWorld {
   private enum Message {
-    case ask(RenewalQuestion)
-    case answer(Ballot, LayoutAnswer, from: DiskID, isRestored: Bool)
+    case ask(RenewalRequest)
+    case answer(Ballot, LayoutResponse, from: DiskID, isRestored: Bool)
   }
 
   private static let slots = [0x1000, 0x5000, 0x9000, 0xd000].map { Slot(number: $0) }
@@ -83,11 +83,11 @@ final class RecoveryWorld {
   private func decide(among voters: [Int]) -> Bool {
     guard let known = hosts[voters[0]].disk.record.known else { return false }
     let ballot = Ballot(counter: tick(), member: Member(1))
-    var round = LayoutRound(at: ballot, from: known, rules: rules) { $0.acceptingWishes(proposal: $1) }
+    var round = LayoutRound(at: ballot, from: known, rules: rules) { $0.clearingRefused(proposal: $1) }
     var effects = round.start()
     while let effect = effects.popLast() {
       for voter in voters {
-        let answer: LayoutAnswer
+        let answer: LayoutResponse
         switch effect {
         case .prepare: answer = hosts[voter].vote(at: ballot) { $0.prepare(ballot) }
         case .accept(let layout, _): answer = hosts[voter].vote(at: ballot) { $0.accept(ballot, layout) }
@@ -181,7 +181,7 @@ final class RecoveryWorld {
     for effect in effects {
       switch effect {
       case .prepare(let members):
-        let question = RenewalQuestion(
+        let question = RenewalRequest(
           ballot: ballot, disk: hosts[host].disk.id, givenUp: hosts[host].lostVotes.givenUp)
         for other in members.compactMap({ Int($0.name) }) where !hosts[other].isGone {
           greet(other, from: host)
@@ -198,7 +198,7 @@ final class RecoveryWorld {
     switch message {
     case .ask(let question):
       let (ballot, isRestored) = (question.ballot, hosts[host].isRestored)
-      guard !isRestored || hosts[host].lostVotes.take(question) else { return }
+      guard !isRestored || hosts[host].lostVotes.record(question) else { return }
       let answer = hosts[host].vote(at: ballot) { $0.prepare(ballot) }
       bag.append((host, source, .answer(ballot, answer, from: hosts[host].disk.id, isRestored: isRestored)))
     case .answer(let ballot, let answer, let disk, let isRestored):

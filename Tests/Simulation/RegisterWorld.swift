@@ -10,7 +10,7 @@ final class RegisterWorld {
   enum Message {
     case prepare(round: Int, Ballot)
     case accept(round: Int, Ballot, Layout)
-    case answer(round: Int, LayoutAnswer, from: DiskID)
+    case answer(round: Int, LayoutResponse, from: DiskID)
     case learn(Layout)
     case restore(RestoreMessage)
   }
@@ -274,7 +274,7 @@ final class RegisterWorld {
     }
   }
 
-  private func answer(_ round: Int, _ answer: LayoutAnswer, from host: Int) {
+  private func answer(_ round: Int, _ answer: LayoutResponse, from host: Int) {
     bag.append((host, proposers[round].host, .answer(round: round, answer, from: disks[host])))
   }
 

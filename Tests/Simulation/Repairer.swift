@@ -17,7 +17,7 @@ struct Repairer {
       switch outcome {
       case .chosen(let held?, _, let behind): teach(held, key, to: behind, under: run.known)
       case .unsettled:
-        if !world.options.rules.contains(.teachesOnlyChosen), let held = run.reading.highest {
+        if !world.options.rules.contains(.repairsOnlyChosen), let held = run.reading.highest {
           return teach(held, key, to: run.reading.asked, under: run.known)
         }
         settle(key)
@@ -29,7 +29,7 @@ struct Repairer {
   func purge(_ key: Int) {
     guard host.isUp else { return }
     ReadingRun(host, key, waitsForAll: true) { _, run in
-      guard let ballot = run.reading.deletionOfAll, let layout = dated(run.known) else { return }
+      guard let ballot = run.reading.purgeableBallot, let layout = dated(run.known) else { return }
       guard world.options.rules.contains(.promisesBeforePurge) else {
         return forget(ballot, key, run.reading.asked, layout)
       }
@@ -66,21 +66,21 @@ struct Repairer {
 
   /// What is said of a key holds under the layout by which the owners were asked, not under the one that is known by now.
   private func dated(_ asked: DecidedLayout) -> DecidedLayout? {
-    world.options.rules.contains(.datesLessons) ? asked : host.known
+    world.options.rules.contains(.fencesRepairs) ? asked : host.known
   }
 
   private func settle(_ key: Int) { RoundRun(host, key, .certainty) { _, _ in }?.start() }
 
   /// Who lacks the bytes fetches them; who has forgotten so much that it cannot tell needs a round.
   private func teach(
-    _ held: AcceptedVersion, _ key: Int, to behind: [Member], under known: DecidedLayout, tries: Int = 2
+    _ held: AcceptedValue, _ key: Int, to behind: [Member], under known: DecidedLayout, tries: Int = 2
   ) {
     guard let layout = dated(known), tries > 0 else { return }
-    let lesson = Inquiry(host, boot: nil, .learn(held.ballot, held.descriptor), key, layout) { reply, member in
+    let lesson = Inquiry(host, boot: nil, .learn(held.ballot, held.registerValue), key, layout) { reply, member in
       switch reply {
       case .answer(.lacksBytes, _):
         guard let target = layout.hostIndex(of: member) else { return }
-        Fetch(world, key, held.descriptor.upload, to: target, askedBy: host) {
+        Fetch(world, key, held.registerValue.blob, to: target, askedBy: host) {
           teach(held, key, to: [member], under: known, tries: tries - 1)
         }.start()
       case .answer(.outbid, _): settle(key)

@@ -109,5 +109,5 @@ extension RegisterWorld {
 /// What is said about the votes of a disk that was put back.
 enum RestoreMessage {
   case ask(renewal: Int, Ballot)
-  case tell(renewal: Int, LayoutAnswer, from: DiskID)
+  case tell(renewal: Int, LayoutResponse, from: DiskID)
 }

@@ -9,10 +9,10 @@ final class RoundRun {
   private let boot: Int
   private var round: Round
   /// What is to be written.
-  private let upload: VersionID?
+  private let upload: BlobID?
   private var phase = 0
   /// What the owners are being asked to accept.
-  private var acceptance: (inquiry: Inquiry, order: AcceptOrder)?
+  private var acceptance: (inquiry: Inquiry, order: AcceptSequence)?
   private let finish: (Round.Outcome, _ mayBeWritten: Bool) -> Void
 
   init?(
@@ -25,7 +25,7 @@ final class RoundRun {
     self.known = known
     self.finish = finish
     boot = host.boot
-    upload = purpose.write?.upload
+    upload = purpose.write?.blob
     round = Round(purpose, known.views[key], mayBeWritten: mayBeWritten, rules: host.world.options.rules)
   }
 
@@ -59,10 +59,10 @@ final class RoundRun {
     let inquiry = Inquiry(host, boot: boot, request, key, known) { [self] in take($0, request, $1) }
     let waiting = phase
     var members = members
-    if case .accept(_, let descriptor) = request, descriptor.upload == upload, members.count > 1,
+    if case .accept(_, let descriptor) = request, descriptor.blob == upload, members.count > 1,
       host.world.options.asksNextFirst
     {
-      let order = AcceptOrder(members, by: round.view)
+      let order = AcceptSequence(members, by: round.view)
       acceptance = (inquiry, order)
       members = order.first
     }
@@ -100,12 +100,12 @@ final class RoundRun {
     }
   }
 
-  private func goOn(after answer: RegisterAnswer, to request: RegisterRequest, _ asked: Member, _ member: Member) {
+  private func goOn(after answer: RegisterResponse, to request: RegisterRequest, _ asked: Member, _ member: Member) {
     guard let inquiry = acceptance?.inquiry, inquiry.request == request else { return }
-    switch acceptance?.order.take(answer, asked: asked, member: member) {
+    switch acceptance?.order.record(answer, asked: asked, member: member) {
     case .wait?, nil: return
     case .ask(let others)?: for other in others { host.world.ask(inquiry, other) }
-    case .spare(let others)?:
+    case .skip(let others)?:
       for other in others {
         step(.answer(.outbid(highest: .none, accepted: .none), to: request, asked: other, member: other))
       }
@@ -113,7 +113,7 @@ final class RoundRun {
   }
 
   /// Has an owner fetch the bytes that it lacks from any host that has them.
-  private func supply(_ upload: VersionID, _ member: Member) {
+  private func supply(_ upload: BlobID, _ member: Member) {
     guard let target = known.hostIndex(of: member) else { return }
     Fetch(host.world, key, upload, to: target, askedBy: host) { [self] in alive { step(.supplied(member)) } }.start()
   }
@@ -123,12 +123,12 @@ final class RoundRun {
 struct Fetch {
   let world: World
   let key: Int
-  let upload: VersionID
+  let upload: BlobID
   let target: Int
   let asker: Host
   let done: () -> Void
 
-  init(_ world: World, _ key: Int, _ upload: VersionID, to target: Int, askedBy asker: Host, done: @escaping () -> Void)
+  init(_ world: World, _ key: Int, _ upload: BlobID, to target: Int, askedBy asker: Host, done: @escaping () -> Void)
   {
     self.world = world
     self.key = key
@@ -159,20 +159,20 @@ final class ReadingRun {
   private let key: Int
   /// What all answers go by.
   let known: DecidedLayout
-  private(set) var reading: Reading
-  private var finish: ((Reading.Outcome?, ReadingRun) -> Void)?
+  private(set) var reading: QuorumRead
+  private var finish: ((QuorumRead.Outcome?, ReadingRun) -> Void)?
 
   /// `finish` gets nil where the owners are others by now.
   init?(
     _ host: Host, _ key: Int, _ view: View? = nil, waitsForAll: Bool = false,
-    finish: @escaping (Reading.Outcome?, ReadingRun) -> Void
+    finish: @escaping (QuorumRead.Outcome?, ReadingRun) -> Void
   ) {
     guard let known = host.known else { return nil }
     self.host = host
     self.key = key
     self.known = known
     self.finish = finish
-    reading = Reading(view ?? known.views[key], waitsForAll: waitsForAll, rules: host.world.options.rules)
+    reading = QuorumRead(view ?? known.views[key], waitsForAll: waitsForAll, rules: host.world.options.rules)
   }
 
   func start() {
@@ -186,14 +186,14 @@ final class ReadingRun {
     guard finish != nil else { return }
     switch reply {
     case .answer(let answer, let member):
-      if let outcome = reading.take(answer, asked: asked, member: member) { end(outcome) }
+      if let outcome = reading.record(answer, asked: asked, member: member) { end(outcome) }
     case .layout(let newer):
       host.adopt(newer)
       end(nil)
     }
   }
 
-  private func end(_ outcome: Reading.Outcome?) {
+  private func end(_ outcome: QuorumRead.Outcome?) {
     finish?(outcome, self)
     finish = nil
   }

@@ -98,7 +98,7 @@ struct SimulatedClient {
   /// What is decided about a key, as far as a host has found that out.
   enum Decision {
     case none
-    case chosen(AcceptedVersion?)
+    case chosen(AcceptedValue?)
   }
 
   /// What happens to a reader that waits for other readers of the same key.
@@ -120,7 +120,7 @@ struct SimulatedClient {
         take(decision)
       }
     }
-    if host.readers[key].take() { turn(.asks) } else { host.readers[key].wait(turn) }
+    if host.readers[key].tryToLead() { turn(.asks) } else { host.readers[key].wait(turn) }
   }
 
   private func decide(_ key: Int, at host: Host, _ take: @escaping (Decision) -> Void) {
@@ -144,15 +144,15 @@ struct SimulatedClient {
 
   /// What is decided is an answer only with its bytes.
   private func deliver(
-    _ held: AcceptedVersion?, _ key: Int, at host: Host, _ again: @escaping () -> Void,
+    _ held: AcceptedValue?, _ key: Int, at host: Host, _ again: @escaping () -> Void,
     _ end: @escaping (ClientOperation.Result) -> Void
   ) {
-    guard let held, held.descriptor.kind == .value else { return end(.found(nil)) }
-    let upload = held.descriptor.upload
+    guard let held, held.registerValue.kind == .value else { return end(.found(nil)) }
+    let upload = held.registerValue.blob
     var isOver = false
     Fetch(world, key, upload, to: host.index, askedBy: host) {
       isOver = true
-      end(.found(held.descriptor.valueBytes))
+      end(.found(held.registerValue.valueBytes))
     }.start()
     world.after(30, at: host) { if !isOver { again() } }
   }
@@ -188,11 +188,11 @@ struct SimulatedClient {
   }
 
   private func write(
-    _ operation: ClientOperation, _ key: Int, _ kind: ValueVersion.Kind, _ upload: VersionID? = nil, at host: Host,
+    _ operation: ClientOperation, _ key: Int, _ kind: RegisterValue.Kind, _ upload: BlobID? = nil, at host: Host,
     mayBeWritten: Bool = false, moves: Int = 5, _ end: @escaping (ClientOperation.Result) -> Void
   ) {
-    let descriptor = ValueVersion(
-      upload: upload ?? host.newUpload(), kind: kind, valueBytes: operation.value, committedAtNanoseconds: 0,
+    let descriptor = RegisterValue(
+      blob: upload ?? host.newUpload(), kind: kind, valueBytes: operation.value, committedAtNanoseconds: 0,
       checksum: ValueChecksum(high: 0, low: 0),
       request: world.options.repeatsMax > 0 && kind == .value ? RequestToken(number: UInt64(operation.value)) : nil)
     order(operation, key, descriptor, at: host, to: owners(of: key, host), mayBeWritten: mayBeWritten) {
@@ -205,7 +205,7 @@ struct SimulatedClient {
       case .moved where moves == 0: end(mayBeWritten ? .unknown : .nothing)
       case .moved:
         write(
-          operation, key, kind, descriptor.upload, at: host, mayBeWritten: mayBeWritten, moves: moves - 1, end)
+          operation, key, kind, descriptor.blob, at: host, mayBeWritten: mayBeWritten, moves: moves - 1, end)
       }
     }
   }
@@ -219,7 +219,7 @@ struct SimulatedClient {
 
   /// Has the first owner that answers run the round. If an owner does not answer, the outcome there is unknown.
   private func order(
-    _ operation: ClientOperation, _ key: Int, _ descriptor: ValueVersion, at host: Host, to owners: [Int],
+    _ operation: ClientOperation, _ key: Int, _ descriptor: RegisterValue, at host: Host, to owners: [Int],
     mayBeWritten: Bool, _ end: @escaping (Round.Outcome, Bool) -> Void
   ) {
     guard let target = owners.first else { return end(mayBeWritten ? .unknown : .notWritten, mayBeWritten) }

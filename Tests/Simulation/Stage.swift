@@ -19,7 +19,7 @@ final class Stage {
   var heldCount: Int { held.count }
 
   /// What a host's disk has accepted for the key.
-  func kind(at host: Int) -> ValueVersion.Kind? { hosts[host].disk.seen.files[0]?.descriptor.kind }
+  func kind(at host: Int) -> RegisterValue.Kind? { hosts[host].disk.seen.files[0]?.registerValue.kind }
 
   func reach(_ situation: String, if isReached: Bool) {
     if isReached { return world.count(.casesReached) }

@@ -29,7 +29,7 @@ final class World {
   var onAdoption: ((Host, DecidedLayout) -> Void)?
   private var clientsLeft = 0
   /// What a backup has of the disk of each host.
-  private var backups: [Int: (disk: DiskID, files: [AcceptedVersion?])] = [:]
+  private var backups: [Int: (disk: DiskID, files: [AcceptedValue?])] = [:]
   /// When the last fault was over.
   private var calmSince = Double.infinity
   private var lastRepair = 0.0
@@ -95,12 +95,12 @@ final class World {
   private func beginWithoutLayout() {
     if options.isOld {
       for key in keys.indices {
-        let upload = VersionID(member: Member(0), counter: UInt64(key + 1))
-        let descriptor = ValueVersion(
-          upload: upload, kind: .value, valueBytes: key + 1, committedAtNanoseconds: 0,
+        let upload = BlobID(member: Member(0), counter: UInt64(key + 1))
+        let descriptor = RegisterValue(
+          blob: upload, kind: .value, valueBytes: key + 1, committedAtNanoseconds: 0,
           checksum: ValueChecksum(high: 0, low: 0))
         let ballot = Ballot(counter: 1, member: Member(0))
-        hosts[0].disk.writeSynced(.file(key, AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: true)))
+        hosts[0].disk.writeSynced(.file(key, AcceptedValue(ballot: ballot, registerValue: descriptor, hasBytes: true)))
         var operation = ClientOperation(key: key, kind: .put, value: key + 1, begun: -2)
         (operation.ended, operation.result) = (-1, .done)
         history.append(operation)
@@ -227,7 +227,7 @@ final class World {
 
   /// The disk is put back to what the backup has. The bytes that it has wait there for what is decided, so that they need not
   /// come from others.
-  private func restoreDisk(of host: Host, _ files: [AcceptedVersion?]) {
+  private func restoreDisk(of host: Host, _ files: [AcceptedValue?]) {
     count(.restoredDisks)
     host.stop(cutsPower: false)
     guard options.rules.contains(.forgetsBackups) else {
@@ -236,8 +236,8 @@ final class World {
     }
     host.replaceDisk(newDisk())
     host.start()
-    for case let held? in files where held.hasBytes && held.descriptor.kind == .value {
-      host.stage(held.descriptor.upload)
+    for case let held? in files where held.hasBytes && held.registerValue.kind == .value {
+      host.stage(held.registerValue.blob)
     }
   }
 
@@ -272,12 +272,12 @@ final class World {
     if isFull(layout) { isWhole = true }
     guard isWhole, ([layoutDriver.copies] + layout.lists.map(\.copies)).allSatisfy({ $0 >= 3 }) else { return }
     let host = network.random.pick(hosts)
-    guard let held = host.disk.durable.files[key], held == host.disk.seen.files[key], held.descriptor.kind == .value,
+    guard let held = host.disk.durable.files[key], held == host.disk.seen.files[key], held.registerValue.kind == .value,
       held.hasBytes
     else { return }
     let copies = hosts.filter { other in
       guard other !== host, let copy = other.disk.durable.files[key] else { return false }
-      return copy.descriptor.upload == held.descriptor.upload && copy.hasBytes
+      return copy.registerValue.blob == held.registerValue.blob && copy.hasBytes
     }
     let holders = Set(copies.compactMap { layout.member(of: $0.disk.id) })
     guard layout.lists.allSatisfy({ View.isMajority(holders, of: $0.owners(of: slots[key])) }) else { return }
@@ -322,7 +322,7 @@ final class World {
   /// What is most likely to be a key's value.
   func newest(_ key: Int) -> Int? {
     let held = hosts.compactMap { $0.disk.seen.files[key] }.max { $0.ballot < $1.ballot }
-    return held?.descriptor.kind == .value ? held?.descriptor.valueBytes : nil
+    return held?.registerValue.kind == .value ? held?.registerValue.valueBytes : nil
   }
 
   private func startClients() {
@@ -386,9 +386,9 @@ final class World {
     guard let known = hosts[0].known else { return "no layout" }
     let owners = known.views[key].owners.compactMap(known.hostIndex)
     let values = owners.map { owner in
-      hosts[owner].disk.seen.files[key].flatMap { $0.descriptor.kind == .value ? $0 : nil }
+      hosts[owner].disk.seen.files[key].flatMap { $0.registerValue.kind == .value ? $0 : nil }
     }
-    if Set(values.map { $0?.descriptor.upload }).count > 1 {
+    if Set(values.map { $0?.registerValue.blob }).count > 1 {
       let held = owners.map { hosts[$0].testimony(key) }
       return "the owners of key \(keys[key]) differ at the end: \(held.map(\.words))"
     }
@@ -441,6 +441,6 @@ extension AcceptorState {
     let floor = "floor \(floor.counter).\(floor.member.number)"
     guard let held else { return "nothing, \(floor)" }
     return
-      "\(held.descriptor.kind) \(held.descriptor.valueBytes) at \(held.ballot.counter).\(held.ballot.member.number), \(floor)"
+      "\(held.registerValue.kind) \(held.registerValue.valueBytes) at \(held.ballot.counter).\(held.ballot.member.number), \(floor)"
   }
 }

@@ -10,7 +10,7 @@ struct DiskChoice {
   private static let growthPart = 10
 
   private let plan: LayoutPlan
-  private let wish: DesiredMembers
+  private let desired: DesiredMembers
   private let layout: Layout?
   private var chosen: [HostDisks] = []
   /// The reason why a disk cannot join or leave, if any. Other changes proceed regardless.
@@ -20,22 +20,22 @@ struct DiskChoice {
   var hosts: [HostDisks]? { chosen.allSatisfy(\.disks.isEmpty) ? nil : chosen }
 
   /// Makes the choice, or throws the obstacle that prevents it. `layout` is nil before the first layout is decided.
-  init(_ plan: LayoutPlan, _ wish: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
-    (self.plan, self.wish, self.layout) = (plan, wish, layout)
-    let isAnyListed = plan.all.contains { ($0.diskNumber > 0 || !$0.leaving.isEmpty) && wish.names.contains($0.host) }
+  init(_ plan: LayoutPlan, _ desired: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
+    (self.plan, self.desired, self.layout) = (plan, desired, layout)
+    let isAnyListed = plan.all.contains { ($0.diskNumber > 0 || !$0.leaving.isEmpty) && desired.names.contains($0.host) }
     guard layout?.current.hasDisks == true || isAnyListed else { return }
     let earlier = plan.all.filter { $0.space == nil }.map(\.name).sorted()
-    if earlier.contains(where: { layout?.current.hasDisks != true || wish.names.contains($0) }) {
+    if earlier.contains(where: { layout?.current.hasDisks != true || desired.names.contains($0) }) {
       let text = "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.listing(earlier))"
       guard layout?.current.hasDisks == false else { throw .init(text: text) }
       hindrance = text
       return
     }
-    let present = Dictionary(zip(layout?.current.wish.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in first
+    let present = Dictionary(zip(layout?.current.desired.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in first
     }
-    for name in wish.names { chosen.append(try reported(by: name, present[name])) }
-    guard storingCount >= wish.copies else {
-      throw .init(text: "Replicas=\(wish.copies) needs as many disks, and the hosts have \(storingCount)")
+    for name in desired.names { chosen.append(try reported(by: name, present[name])) }
+    guard storingCount >= desired.copies else {
+      throw .init(text: "Replicas=\(desired.copies) needs as many disks, and the hosts have \(storingCount)")
     }
     guard chosen.reduce(0, { $0 + $1.sizes.count }) <= Layout.membersMax else {
       throw .init(text: "hosts and disks together are more than \(Layout.membersMax)")
@@ -50,11 +50,11 @@ struct DiskChoice {
   /// Throws if a majority of the next owners would need a read-only disk, because such a change could never finish.
   private func checkWritable(_ layout: Layout) throws(LayoutPlan.Obstacle) {
     let readOnly = plan.readOnlyDisks(of: layout)
-    guard !readOnly.isEmpty, chosen != layout.current.hostDisks || wish != layout.current.wish else { return }
+    guard !readOnly.isEmpty, chosen != layout.current.hostDisks || desired != layout.current.desired else { return }
     let staying = layout.current.members.filter { $0.diskNumber > 0 && !isReplaced($0) }
     let names = staying.filter { readOnly.contains($0.member) }.map(\.name)
     let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
-    guard !names.isEmpty, !idle.areMinority(of: wish.copies, on: chosen) else { return }
+    guard !names.isEmpty, !idle.areMinority(of: desired.copies, on: chosen) else { return }
     let remedy = Layout.adviceToRemove(disk: names[0])
     throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: \(remedy)")
   }
@@ -62,10 +62,10 @@ struct DiskChoice {
   /// Throws if removing hosts or adding copies would overfill a disk. Other changes of the hosts add capacity, so they
   /// may begin while disks are full.
   private func checkRoomForHosts(_ layout: Layout) throws(LayoutPlan.Obstacle) {
-    let present = layout.current.wish
+    let present = layout.current.desired
     // Removing a lost host needs no free space if it held the only copies.
-    let isShrinking = wish.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
-    guard isShrinking || wish.copies > present.copies, let reason = lackOfRoom(layout) else { return }
+    let isShrinking = desired.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
+    guard isShrinking || desired.copies > present.copies, let reason = spaceShortage(layout) else { return }
     throw .init(text: "\(reason); or put the earlier list back on the hosts", cause: .moveBlocked)
   }
 
@@ -111,7 +111,7 @@ struct DiskChoice {
       let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
       // Removing a lost disk needs no free space if it held the only copies.
       let (before, needsRoom) = (chosen, !isLost || layout.hasCopies)
-      guard let reason = hasSources ? drop(member) ?? (needsRoom ? lackOfRoom(layout) : nil) : Self.fewCopies else {
+      guard let reason = hasSources ? drop(member) ?? (needsRoom ? spaceShortage(layout) : nil) : Self.fewCopies else {
         continue
       }
       (chosen, hindrance) = (before, "\(member.name) cannot leave: \(reason)")
@@ -121,12 +121,12 @@ struct DiskChoice {
   /// Gives up one of the disks that have failed for `DiskGrace=`. Only one is given up at a time, because the others
   /// may recover before its values have moved.
   private mutating func giveUpOverdue(_ layout: Layout) {
-    guard layout.current.copies > 1, wish == layout.current.wish, chosen == layout.current.hostDisks else { return }
+    guard layout.current.copies > 1, desired == layout.current.desired, chosen == layout.current.hostDisks else { return }
     for member in layout.current.members where plan.isOverdue(member) {
       let before = chosen
       let isSafe = keepsMajorities(without: member, layout)
       let reason =
-        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? lackOfRoom(layout) : Self.fewCopies
+        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? spaceShortage(layout) : Self.fewCopies
       hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
       if reason == nil { return }
       chosen = before
@@ -157,35 +157,35 @@ struct DiskChoice {
 
   /// Removes the disk from `chosen` and returns nil, or returns the reason why it must stay.
   private mutating func drop(_ member: LayoutMember) -> String? {
-    guard let host = wish.names.firstIndex(of: member.host) else { return nil }
+    guard let host = desired.names.firstIndex(of: member.host) else { return nil }
     guard chosen[host].storingCount > 1 else { return "its host has no other disk" }
-    guard storingCount > wish.copies else { return "Replicas=\(wish.copies) needs as many disks" }
+    guard storingCount > desired.copies else { return "Replicas=\(desired.copies) needs as many disks" }
     chosen[host].remove(member.diskNumber)
     return nil
   }
 
   /// Returns a message that names a disk that would be full after the change, or nil. The estimate is based on what the
   /// disks hold now.
-  private func lackOfRoom(_ layout: Layout) -> String? {
-    func loads(_ wish: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
-      let names = zip(wish.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
-      return zip(names, wish.shares(on: hosts)).compactMap { name, share in
+  private func spaceShortage(_ layout: Layout) -> String? {
+    func loads(_ desiredList: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
+      let names = zip(desiredList.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
+      return zip(names, desiredList.shares(on: hosts)).compactMap { name, share in
         plan.hello(name)?.space.map { (name, $0, share) }
       }
     }
     guard let before = layout.current.hostDisks else { return nil }
     // Skip replacement disks, which have their predecessor's name but none of its values.
-    let now = loads(layout.current.wish, before).filter {
+    let now = loads(layout.current.desired, before).filter {
       $0.share > 0 && plan.hello($0.name).flatMap { layout.member(of: $0.disk) } != nil
     }
     let allBytes = now.reduce(0) { $0 + Double($1.space.usedBytes) } / now.reduce(0) { $0 + $1.share }
     let shares = Dictionary(now.map { ($0.name, $0.share) }) { first, _ in first }
     // Exclude the other failed disks too, since their share will later move to the remaining ones.
     var rest = chosen
-    for (index, name) in wish.names.enumerated() {
+    for (index, name) in desired.names.enumerated() {
       for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
     }
-    return loads(wish, rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.roomBytes) }
+    return loads(desired, rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.freeBytes) }
       .map { "\($0.name) has no free space for its values: delete values, grow the file system, or add a disk" }
   }
 }
@@ -198,8 +198,8 @@ extension LayoutPlan {
   }
 
   /// Returns whether the running change only adds or removes disks, and their hosts have since requested the opposite.
-  func areDisksTakenBack(_ layout: Layout) -> Bool {
-    guard let next = layout.next, !layout.leadsAway else { return false }
+  func isDiskChangeReverted(_ layout: Layout) -> Bool {
+    guard let next = layout.next, !layout.leavesLostMember else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
     let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }

@@ -28,7 +28,7 @@ struct DiskPlacement: Sendable {
       candidates[candidates.count - 1].append(
         Candidate(seed: seed, mebibytes: size.mebibytes, weight: UInt64(size.weight), index: UInt16(index)))
     }
-    zones = MemberZones(members.filter { $0.diskNumber == 0 }.map(\.drawing)).numbers
+    zones = MemberZones(members.filter { $0.diskNumber == 0 }.map(\.rendezvousMember)).numbers
     (memberCount, self.copies) = (members.count, copies)
   }
 

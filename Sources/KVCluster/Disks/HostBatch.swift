@@ -1,19 +1,19 @@
 import KVCore
 
 /// One request in a batch that is addressed to several disks of one host. Every such request is idempotent.
-package struct DiskQuestion: Hashable, Sendable {
+package struct BatchedDiskRequest: Hashable, Sendable {
   /// The operation that the disk is to perform.
   package enum Vote: Equatable, Sendable {
-    case read(ReadQuestion)
-    case register(RegisterQuestion)
+    case read(ReadRequest)
+    case register(KeyRequest)
     case prepareLayout(Ballot)
     case acceptLayout(Ballot, Layout)
 
     /// The equivalent request as a message of its own.
-    package var alone: NodeQuestion {
+    package var unbatched: PeerRequest {
       switch self {
-      case .read(let question): .reads([question])
-      case .register(let question): .register(question)
+      case .read(let request): .reads([request])
+      case .register(let request): .register(request)
       case .prepareLayout(let ballot): .prepareLayout(ballot)
       case .acceptLayout(let ballot, let layout): .acceptLayout(ballot, layout)
       }
@@ -27,20 +27,20 @@ package struct DiskQuestion: Hashable, Sendable {
 
   package func hash(into hasher: inout Hasher) {
     switch vote {
-    case .read(let question): hasher.combine(question.key)
-    case .register(let question): hasher.combine(question.key)
+    case .read(let request): hasher.combine(request.key)
+    case .register(let request): hasher.combine(request.key)
     case .prepareLayout, .acceptLayout: hasher.combine(diskNumber)
     }
   }
 
   /// Encodes a batch. A request that equals the previous one is written as a 0, so a layout is sent only once for all
   /// disks.
-  static func write(_ questions: [DiskQuestion], to writer: inout ByteWriter) {
+  static func write(_ requests: [BatchedDiskRequest], to writer: inout ByteWriter) {
     var last: Vote?
-    writer.write(questions) { writer, question in
-      writer.write(UInt8(question.diskNumber))
-      if exchange(&last, with: question.vote) == question.vote { return writer.write(UInt8(0)) }
-      switch question.vote {
+    writer.write(requests) { writer, request in
+      writer.write(UInt8(request.diskNumber))
+      if exchange(&last, with: request.vote) == request.vote { return writer.write(UInt8(0)) }
+      switch request.vote {
       case .read(let read):
         writer.write(UInt8(1))
         read.write(to: &writer)
@@ -58,33 +58,33 @@ package struct DiskQuestion: Hashable, Sendable {
     }
   }
 
-  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [DiskQuestion] {
+  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [BatchedDiskRequest] {
     var last: Vote?
-    return try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in
+    return try reader.list(max: ReadRequest.countMax) { reader throws(ByteReader.Malformed) in
       let number = Int(try reader.byte())
       guard number <= MemberName.diskNumbers.upperBound else { throw ByteReader.Malformed("the disk \(number)") }
       let vote: Vote =
         switch (try reader.byte(), last) {
         case (0, let last?): last
-        case (1, _): .read(try ReadQuestion(reading: &reader))
-        case (2, _): .register(try RegisterQuestion(reading: &reader))
+        case (1, _): .read(try ReadRequest(reading: &reader))
+        case (2, _): .register(try KeyRequest(reading: &reader))
         case (3, _): .prepareLayout(try reader.ballot())
         case (4, _): .acceptLayout(try reader.ballot(), try Layout(reading: &reader))
         case (let other, _): throw ByteReader.Malformed("the vote \(other)")
         }
       last = vote
-      return DiskQuestion(vote, ofDisk: number)
+      return BatchedDiskRequest(vote, ofDisk: number)
     }
   }
 }
 
 /// One disk's response to a `DiskQuestion`.
-package struct DiskAnswer: Hashable, Sendable {
+package struct BatchedDiskResponse: Hashable, Sendable {
   package enum Vote: Hashable, Sendable {
     /// The disk is out of service, or cannot vote.
     case absent
-    case key(ReadAnswer)
-    case layout(LayoutAnswer, DiskID)
+    case key(ReadResponse)
+    case layout(LayoutResponse, DiskID)
 
     /// The disk took too long to hold up the rest of the batch. The request must be sent again on its own.
     package static let late = Vote.key(.busy)
@@ -102,11 +102,11 @@ package struct DiskAnswer: Hashable, Sendable {
 
   /// Encodes a batch. Disks usually report the same layout, so a layout response that equals the previous one is
   /// omitted.
-  static func write(_ answers: [DiskAnswer], to writer: inout ByteWriter) {
-    var last: LayoutAnswer?
+  static func write(_ answers: [BatchedDiskResponse], to writer: inout ByteWriter) {
+    var last: LayoutResponse?
     writer.write(answers) { writer, answer in
       writer.write(answer.microseconds)
-      let hasRoom = writer.bytes.count < NodeAnswer.writtenBytesMax - 2 * Layout.writtenBytesMax
+      let hasRoom = writer.bytes.count < PeerResponse.writtenBytesMax - 2 * Layout.writtenBytesMax
       switch hasRoom ? answer.vote : .late {
       case .absent: writer.write(UInt8(0))
       case .key(let vote):
@@ -120,17 +120,17 @@ package struct DiskAnswer: Hashable, Sendable {
     }
   }
 
-  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [DiskAnswer] {
-    var last: LayoutAnswer?
-    return try reader.list(max: ReadQuestion.countMax) { reader throws(ByteReader.Malformed) in
+  static func list(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> [BatchedDiskResponse] {
+    var last: LayoutResponse?
+    return try reader.list(max: ReadRequest.countMax) { reader throws(ByteReader.Malformed) in
       let microseconds = try reader.integer32()
       switch try reader.byte() {
-      case 0: return DiskAnswer(.absent, microseconds: microseconds)
-      case 1: return DiskAnswer(.key(try ReadAnswer(reading: &reader)), microseconds: microseconds)
+      case 0: return BatchedDiskResponse(.absent, microseconds: microseconds)
+      case 1: return BatchedDiskResponse(.key(try ReadResponse(reading: &reader)), microseconds: microseconds)
       case 2:
-        last = try reader.optional(LayoutAnswer.init(reading:)) ?? last
+        last = try reader.optional(LayoutResponse.init(reading:)) ?? last
         guard let last else { throw ByteReader.Malformed("a repeated vote before the first") }
-        return DiskAnswer(.layout(last, try reader.disk()), microseconds: microseconds)
+        return BatchedDiskResponse(.layout(last, try reader.disk()), microseconds: microseconds)
       case let other: throw ByteReader.Malformed("the vote \(other)")
       }
     }

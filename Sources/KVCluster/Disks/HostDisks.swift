@@ -36,9 +36,9 @@ package struct HostDisks: Hashable, Sendable {
 extension DesiredMembers {
   /// Returns the hosts as input for rendezvous hashing. Unless the list specifies weights, a host's weight is
   /// proportional to the total size of its disks.
-  package func drawing(on hosts: [HostDisks]?, _ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
-    guard let hosts, self.hosts.allSatisfy({ $0.weight == 1 }) else { return drawing(digest) }
-    return zip(drawing(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.weighing($1) }
+  package func rendezvousMembers(on hosts: [HostDisks]?, _ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
+    guard let hosts, self.hosts.allSatisfy({ $0.weight == 1 }) else { return rendezvousMembers(digest) }
+    return zip(rendezvousMembers(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.weighing($1) }
   }
 
   /// Returns, for each member, the fraction of all values of which it should hold a copy. The order is each host's data
@@ -49,7 +49,7 @@ extension DesiredMembers {
     }
     guard hosts.count < copies else {
       let shares =
-        rule == .ranges ? hosts.map { _ in Double(copies) / Double(hosts.count) } : parts(drawing(on: hosts) { $0 })
+        rule == .ranges ? hosts.map { _ in Double(copies) / Double(hosts.count) } : parts(rendezvousMembers(on: hosts) { $0 })
       return zip(hosts, shares).flatMap { host, share in
         host.sizes.map { share * Double($0) / Double(host.totalMebibytes) }
       }
@@ -82,7 +82,7 @@ extension MemberList {
         first.sibling($0.number, member: number($0.id), disk: $0.id, LayoutMember.Size(mebibytes: $0.mebibytes))
       }
     }
-    let shares = DesiredMembers(hosts: wish.hosts, copies: copies, rule: rule).shares(on: hosts)
+    let shares = DesiredMembers(hosts: desired.hosts, copies: copies, rule: rule).shares(on: hosts)
     let weights = DiskPlacement(all, copies: copies).fittedWeights(toShares: shares, hostTable: hostTable())
     for index in all.indices { all[index].size?.weight = weights[index] }
     return MemberList(all, copies: copies, rule: rule)

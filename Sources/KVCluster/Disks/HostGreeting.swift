@@ -6,16 +6,16 @@ package struct DiskSpace: Hashable, Sendable {
   package let mebibytes: Int
   /// The space that the disk's values occupy. `roomBytes` is the free space for further values.
   package let usedBytes: Int
-  package let roomBytes: Int
+  package let freeBytes: Int
 
-  package init(mebibytes: Int, usedBytes: Int = 0, roomBytes: Int = 0) {
+  package init(mebibytes: Int, usedBytes: Int = 0, freeBytes: Int = 0) {
     self.mebibytes = min(max(mebibytes, 1), Int(UInt32.max))
-    (self.usedBytes, self.roomBytes) = (max(usedBytes, 0), max(roomBytes, 0))
+    (self.usedBytes, self.freeBytes) = (max(usedBytes, 0), max(freeBytes, 0))
   }
 }
 
 /// A heartbeat: the state of a host and of all its working disks, in one message.
-package struct HostGreeting: Hashable, Sendable {
+package struct HostHeartbeat: Hashable, Sendable {
   private static let levelMark = "level-"
 
   package let level: ProtocolLevel
@@ -31,8 +31,8 @@ package struct HostGreeting: Hashable, Sendable {
 
   package var all: [Hello] { [host] + disks }
 
-  package func isNews(after last: HostGreeting) -> Bool {
-    disks.count != last.disks.count || zip(all, last.all).contains { $0.isNews(after: $1) }
+  package func hasChanged(after last: HostHeartbeat) -> Bool {
+    disks.count != last.disks.count || zip(all, last.all).contains { $0.hasChanged(after: $1) }
   }
 
   func write(to writer: inout ByteWriter) {
@@ -41,7 +41,7 @@ package struct HostGreeting: Hashable, Sendable {
     writer.write(disks) { writer, disk in
       // Omit the fields that the host's own entry already carries for all disks.
       var disk = disk
-      (disk.wish, disk.addresses) = (DesiredMembers(hosts: [], copies: 1, rule: .ranges), [])
+      (disk.desired, disk.addresses) = (DesiredMembers(hosts: [], copies: 1, rule: .ranges), [])
       Self.write(disk, to: &writer)
     }
     writer.write(settings) { $1.write(to: &$0) }
@@ -55,7 +55,7 @@ package struct HostGreeting: Hashable, Sendable {
     (host.leaving, host.overdue) = (try Self.numbers(reading: &reader), try Self.numbers(reading: &reader))
     let disks = try reader.list(max: MemberName.diskNumbers.count) { reader throws(ByteReader.Malformed) in
       var disk = try Hello(reading: &reader)
-      (disk.space, disk.wish) = (try Self.space(reading: &reader), host.wish)
+      (disk.space, disk.desired) = (try Self.space(reading: &reader), host.desired)
       return disk
     }
     guard host.diskNumber == 0, disks.allSatisfy({ $0.diskNumber > 0 && $0.host == host.name }) else {
@@ -63,7 +63,7 @@ package struct HostGreeting: Hashable, Sendable {
     }
     self.init(
       host, disks: disks, settings: try reader.optional(SettingsNote.init(reading:)),
-      level: number.map(ProtocolLevel.init) ?? .withUnnumberedGreeting)
+      level: number.map(ProtocolLevel.init) ?? .withUnnumberedHeartbeat)
   }
 
   private static func write(_ hello: Hello, to writer: inout ByteWriter, words: [String] = []) {
@@ -71,14 +71,14 @@ package struct HostGreeting: Hashable, Sendable {
     writer.write(hello.space) { writer, space in
       writer.write(UInt32(space.mebibytes))
       writer.write(UInt64(space.usedBytes))
-      writer.write(UInt64(space.roomBytes))
+      writer.write(UInt64(space.freeBytes))
     }
   }
 
   private static func space(reading reader: inout ByteReader) throws(ByteReader.Malformed) -> DiskSpace? {
     try reader.optional { reader throws(ByteReader.Malformed) in
       DiskSpace(
-        mebibytes: Int(try reader.integer32()), usedBytes: Int(try reader.count()), roomBytes: Int(try reader.count()))
+        mebibytes: Int(try reader.integer32()), usedBytes: Int(try reader.count()), freeBytes: Int(try reader.count()))
     }
   }
 

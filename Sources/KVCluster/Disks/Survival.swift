@@ -29,7 +29,7 @@ extension MemberList {
   private var copiesPerZoneMax: Int {
     let hosts = hosts
     guard hosts.contains(where: { $0.zone != nil }) else { return copies }
-    let sizes = Dictionary(grouping: MemberZones(hosts.map(\.drawing)).numbers) { $0 }.values.map(\.count)
+    let sizes = Dictionary(grouping: MemberZones(hosts.map(\.rendezvousMember)).numbers) { $0 }.values.map(\.count)
     return Self.turnCount(of: sizes, toGive: min(copies, hosts.count)) * copiesPerHostMax
   }
 

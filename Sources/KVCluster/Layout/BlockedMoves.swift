@@ -15,7 +15,7 @@ struct BlockedMoves {
   init(_ layout: Layout, _ hellos: [Hello]) {
     var waiting: [Member: [Int]] = [:]
     for hello in hellos {
-      let groups = hello.withoutRoom.filter(layout.isHeldUp)
+      let groups = hello.groupsWithoutSpace.filter(layout.isHeldUp)
       if !groups.isEmpty, let member = layout.member(of: hello.disk) { waiting[member] = groups.map { Int($0.group) } }
     }
     (self.layout, self.waiting) = (layout, waiting)

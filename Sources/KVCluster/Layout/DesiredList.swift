@@ -9,15 +9,15 @@ extension LayoutPlan {
   }
 
   /// The distinct member lists that the hosts' configurations ask for, the most common first.
-  var wishes: [DesiredMembers] {
-    Dictionary(grouping: all.filter { $0.diskNumber == 0 }.map(\.wish)) { $0 }.values.sorted { $0.count > $1.count }
+  var desiredLists: [DesiredMembers] {
+    Dictionary(grouping: all.filter { $0.diskNumber == 0 }.map(\.desired)) { $0 }.values.sorted { $0.count > $1.count }
       .compactMap(\.first)
   }
 
   /// The hosts and disks of a prospective member list. A draft is much cheaper than the list itself, which needs fitted
   /// weights.
   struct Draft {
-    let wish: DesiredMembers
+    let desired: DesiredMembers
     /// The data directory of each host.
     let directories: [DiskID]
     let choice: DiskChoice
@@ -25,43 +25,43 @@ extension LayoutPlan {
     var disks: [DiskID] { directories + (choice.hosts ?? []).flatMap(\.disks).map(\.id) }
 
     func describes(_ list: MemberList) -> Bool {
-      wish == list.wish && directories == list.hosts.map(\.disk) && choice.hosts == list.hostDisks
+      desired == list.desired && directories == list.hosts.map(\.disk) && choice.hosts == list.hostDisks
     }
   }
 
   /// Returns the draft for a desired member list. Throws unless a majority of the current members, and of the desired
   /// hosts, is configured with that list.
-  func draft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
-    if let reason = replaced(layout) { throw Obstacle(text: reason) }
+  func draft(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
+    if let reason = replacedDiskProblem(layout) { throw Obstacle(text: reason) }
     let hosts = layout.current.hosts
     let lost = hosts.first { member in
-      isGivenUp(member, layout) && wish.names.contains(member.name)
+      isGivenUp(member, layout) && desired.names.contains(member.name)
         && !(layout.hasCopies && hello(member.name).map { $0.disk != member.disk } ?? false)
     }
     if let lost { throw Obstacle(text: Self.givenUp(lost.name)) }
-    if wish == layout.current.wish {
+    if desired == layout.current.desired {
       let draft = try draftOfPresentHosts(layout)
       if draft.describes(layout.current) { return draft }
     }
     try checkVotes(layout)
-    let wishing = Set(all.filter { $0.wish == wish }.map(\.disk))
+    let wishing = Set(all.filter { $0.desired == desired }.map(\.disk))
     guard layout.current.isMajority(wishing, without: layout.lost) else {
       throw Obstacle(
         text: "most of \(Self.listing(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
     }
-    let draft = try checkedDraft(of: wish, layout)
-    guard View.isMajority(wishing, of: try directories(of: wish, layout)) else {
-      throw Obstacle(text: "most of \(Self.listing(wish.names)) must list the same hosts", cause: .waitingForLists)
+    let draft = try checkedDraft(of: desired, layout)
+    guard View.isMajority(wishing, of: try directories(of: desired, layout)) else {
+      throw Obstacle(text: "most of \(Self.listing(desired.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
   }
 
   /// Returns the draft for a desired member list, regardless of how many hosts are configured with it.
-  func checkedDraft(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
-    let directories = try directories(of: wish, layout)
+  func checkedDraft(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
+    let directories = try directories(of: desired, layout)
     let draft: Draft
     do throws(Obstacle) {
-      draft = Draft(wish: wish, directories: directories, choice: try DiskChoice(self, wish, layout))
+      draft = Draft(desired: desired, directories: directories, choice: try DiskChoice(self, desired, layout))
     } catch {
       // A change that waits for free space must not delay the rebuild of a disk.
       guard error.cause == .moveBlocked, !layout.current.hosts.contains(where: { isGivenUp($0, layout) }),
@@ -69,7 +69,7 @@ extension LayoutPlan {
       else { throw error }
       draft = present
     }
-    try checkTwins(draft)
+    try checkDuplicateDisks(draft)
     guard draft.disks.count <= Int(UInt16.max - layout.lastMember.number) else {
       throw Obstacle(text: "no numbers are left for new disks")
     }
@@ -81,8 +81,8 @@ extension LayoutPlan {
   private func draftOfPresentHosts(_ layout: Layout) throws(Obstacle) -> Draft {
     let list = layout.current
     return Draft(
-      wish: list.wish, directories: list.hosts.map { hello($0.name)?.disk ?? $0.disk },
-      choice: try DiskChoice(self, list.wish, layout))
+      desired: list.desired, directories: list.hosts.map { hello($0.name)?.disk ?? $0.disk },
+      choice: try DiskChoice(self, list.desired, layout))
   }
 
   /// Throws if the responding disks are not a quorum for a layout. A host may respond and still have no vote, if most
@@ -98,13 +98,13 @@ extension LayoutPlan {
         + (all.contains(where: \.isReadOnly) ? "; a read-only disk must be mounted for writing" : ""))
   }
 
-  func checkTwins(_ draft: Draft) throws(Obstacle) {
+  func checkDuplicateDisks(_ draft: Draft) throws(Obstacle) {
     guard Set(draft.disks).count < draft.disks.count else { return }
-    throw Obstacle(text: twins(hellos(of: draft.wish.names)) ?? "two hosts have one disk")
+    throw Obstacle(text: duplicateDiskProblem(hellos(of: draft.desired.names)) ?? "two hosts have one disk")
   }
 
-  private func directories(of wish: DesiredMembers, _ layout: Layout) throws(Obstacle) -> [DiskID] {
-    try wish.names.map { name throws(Obstacle) in try disk(of: name, layout) }
+  private func directories(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> [DiskID] {
+    try desired.names.map { name throws(Obstacle) in try disk(of: name, layout) }
   }
 
   /// Returns the id of a desired host's data directory.
@@ -127,7 +127,7 @@ extension LayoutPlan {
 
   /// Returns an error message if values have a single copy and a member reports a different disk than the layout names,
   /// since its values are then missing. Otherwise returns nil.
-  func replaced(_ layout: Layout) -> String? {
+  func replacedDiskProblem(_ layout: Layout) -> String? {
     for member in layout.current.members where member.storesValues && !isGivenUp(member, layout) {
       guard let hello = hello(member.name), hello.disk != member.disk, layout.current.copies == 1 else { continue }
       return "\(member.name) has another disk than before; mount that, or give up what was on it "
@@ -146,8 +146,8 @@ extension LayoutPlan {
       return Member(last)
     }
     let list = MemberList(
-      draft.wish, numbers: draft.directories.map(number), disks: draft.directories, weighing: draft.choice.hosts,
+      draft.desired, numbers: draft.directories.map(number), disks: draft.directories, weighing: draft.choice.hosts,
       digest: digest)
-    return draft.choice.hosts.map { list.adding($0, copies: draft.wish.copies, number: number) } ?? list
+    return draft.choice.hosts.map { list.adding($0, copies: draft.desired.copies, number: number) } ?? list
   }
 }

@@ -26,7 +26,7 @@ package struct DesiredMembers: Hashable, Sendable {
   package var names: [String] { hosts.map(\.name) }
 
   /// Returns the hosts as input for rendezvous hashing, with their configured weights. `digest` must compute MD5.
-  package func drawing(_ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
+  package func rendezvousMembers(_ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
     hosts.map { host in
       RendezvousMember(
         name: host.name, seed: RendezvousMember.seed(digest: digest(Array(host.name.utf8))), weight: host.weight,
@@ -48,7 +48,7 @@ package struct DesiredHost: Hashable, Sendable {
 
 extension MemberList {
   /// The configuration that asks for this list.
-  package var wish: DesiredMembers {
+  package var desired: DesiredMembers {
     DesiredMembers(
       hosts: hosts.map { DesiredHost(name: $0.name, weight: $0.weight, zone: $0.zone) }, copies: copies, rule: rule)
   }
@@ -56,22 +56,22 @@ extension MemberList {
   /// Creates the desired list with one member for each host's data directory. `hosts` is used only to derive weights.
   /// `digest` must compute MD5, which seeds the rendezvous hashing.
   package init(
-    _ wish: DesiredMembers, numbers: [Member], disks: [DiskID], weighing hosts: [HostDisks]? = nil,
+    _ desired: DesiredMembers, numbers: [Member], disks: [DiskID], weighing hosts: [HostDisks]? = nil,
     digest: ([UInt8]) -> [UInt8]
   ) {
-    var draws = wish.hosts.map { _ in LayoutMember.Draw.none }
-    if wish.rule == .rendezvous {
-      let drawing = wish.drawing(on: hosts, digest)
-      let weights = EffectiveWeights.fitted(to: drawing, copies: wish.copies)
+    var draws = desired.hosts.map { _ in LayoutMember.Draw.none }
+    if desired.rule == .rendezvous {
+      let drawing = desired.rendezvousMembers(on: hosts, digest)
+      let weights = EffectiveWeights.fitted(to: drawing, copies: desired.copies)
       draws = zip(drawing, weights).map { LayoutMember.Draw(seed: $0.seed, weight: $1) }
     }
-    let members = wish.hosts.indices.map { index in
-      let host = wish.hosts[index]
+    let members = desired.hosts.indices.map { index in
+      let host = desired.hosts[index]
       return LayoutMember(
         member: numbers[index], name: host.name, disk: disks[index], weight: host.weight, zone: host.zone,
         draw: draws[index])
     }
-    self.init(members, copies: wish.copies, rule: wish.rule)
+    self.init(members, copies: desired.copies, rule: desired.rule)
   }
 
   /// The number of slots of which each member is the first owner, in the order of the list.

@@ -2,7 +2,7 @@ import KVCore
 
 /// Counters that show how far a disk's voting had progressed when its host sent a heartbeat. They never decrease, so a
 /// disk that was restored from a snapshot or backup is recognised by counters below those that other hosts remember.
-package struct DiskHistory: Hashable, Sendable {
+package struct DiskProgress: Hashable, Sendable {
   /// Incremented when a node starts on the disk, and every few seconds while the disk votes, so that an earlier copy of
   /// the disk can be recognised.
   package let bootCount: UInt64
@@ -18,14 +18,14 @@ package struct DiskHistory: Hashable, Sendable {
   }
 
   /// The counters of a disk that has never been used.
-  package static let none = DiskHistory(bootCount: 0, begunAbove: 0, used: 0)
+  package static let none = DiskProgress(bootCount: 0, begunAbove: 0, used: 0)
 
   /// The counters of a disk that could not record its start. They fail `isPossible`, so other hosts neither remember
   /// them nor mistake them for a restore.
-  package static let unrecorded = DiskHistory(bootCount: 1 << 33, begunAbove: 0, used: 0)
+  package static let unrecorded = DiskProgress(bootCount: 1 << 33, begunAbove: 0, used: 0)
 
   /// Returns whether these counters can belong to a process that started after the one that reported `earlier`.
-  package func follows(_ earlier: DiskHistory) -> Bool {
+  package func follows(_ earlier: DiskProgress) -> Bool {
     bootCount > earlier.bootCount && begunAbove >= earlier.used && accepted >= earlier.accepted
   }
 
@@ -33,8 +33,8 @@ package struct DiskHistory: Hashable, Sendable {
   package var isPossible: Bool { bootCount <= 1 << 32 && max(begunAbove, used, accepted) <= 1 << 61 }
 
   /// Returns the maximum of each counter.
-  package func joined(with other: DiskHistory) -> DiskHistory {
-    DiskHistory(
+  package func joined(with other: DiskProgress) -> DiskProgress {
+    DiskProgress(
       bootCount: max(bootCount, other.bootCount), begunAbove: max(begunAbove, other.begunAbove),
       used: max(used, other.used), accepted: max(accepted, other.accepted))
   }
@@ -45,21 +45,21 @@ package struct DiskHistory: Hashable, Sendable {
 package struct RememberedDisk: Hashable, Sendable {
   package let disk: DiskID
   package private(set) var process: UInt64
-  package private(set) var history: DiskHistory
+  package private(set) var progress: DiskProgress
 
-  package init(_ hello: Hello) { (disk, process, history) = (hello.disk, hello.process, hello.history) }
+  package init(_ hello: Hello) { (disk, process, progress) = (hello.disk, hello.process, hello.progress) }
 
   /// Updates the remembered counters from a heartbeat. Returns false, and changes nothing, if a different process
   /// reports counters that do not follow them.
-  package mutating func take(_ hello: Hello) -> Bool {
-    guard hello.process == process || hello.history.follows(history) else { return false }
-    history = hello.process == process ? history.joined(with: hello.history) : hello.history
+  package mutating func update(_ hello: Hello) -> Bool {
+    guard hello.process == process || hello.progress.follows(progress) else { return false }
+    progress = hello.process == process ? progress.joined(with: hello.progress) : hello.progress
     process = hello.process
     return true
   }
 }
 
-extension DiskHistory {
+extension DiskProgress {
   package func write(to writer: inout ByteWriter) {
     writer.write(bootCount)
     writer.write(begunAbove)
@@ -79,12 +79,12 @@ extension RememberedDisk {
   package func write(to writer: inout ByteWriter) {
     writer.write(disk)
     writer.write(process)
-    history.write(to: &writer)
+    progress.write(to: &writer)
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     disk = try reader.disk()
     process = try reader.integer64()
-    history = try DiskHistory(reading: &reader)
+    progress = try DiskProgress(reading: &reader)
   }
 }

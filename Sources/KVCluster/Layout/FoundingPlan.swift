@@ -5,8 +5,8 @@ extension LayoutPlan {
   /// Returns the first member list if this host is the one to propose it and there is no obstacle. Reuses `earlier` if
   /// that is still correct, because weighing a thousand disks takes longer than a round may last.
   package func founding(reusing earlier: MemberList? = nil) -> MemberList? {
-    guard known == nil, own.wish.names.first == own.name, foundingObstacle == nil else { return nil }
-    let hellos = own.wish.names.compactMap(hello)
+    guard known == nil, own.desired.names.first == own.name, foundingObstacle == nil else { return nil }
+    let hellos = own.desired.names.compactMap(hello)
     // If a single host has stored values that the list assigns to others, it founds the cluster alone, and the values
     // move from there.
     let holders = hellos.filter { $0.valueCount != 0 }
@@ -26,35 +26,35 @@ extension LayoutPlan {
   /// Returns the draft of the first list for hosts that have no values.
   private func foundingDraft() throws(Obstacle) -> Draft {
     let draft = Draft(
-      wish: own.wish, directories: own.wish.names.compactMap(hello).map(\.disk),
-      choice: try DiskChoice(self, own.wish, nil))
-    try checkTwins(draft)
+      desired: own.desired, directories: own.desired.names.compactMap(hello).map(\.disk),
+      choice: try DiskChoice(self, own.desired, nil))
+    try checkDuplicateDisks(draft)
     return draft
   }
 
   /// The disks that must agree to the first layout.
-  package var foundingHosts: [Hello] { hellos(of: own.wish.names) }
+  package var foundingHosts: [Hello] { hellos(of: own.desired.names) }
 
   /// The reason why the first layout cannot be decided yet, if any. All listed hosts must respond and have the same
   /// list, because a host that appears to be new may be the one that has the values.
   var foundingObstacle: Obstacle? {
-    guard own.wish.names.contains(own.name) else { return Obstacle(text: "\(own.name) is not in its own list") }
+    guard own.desired.names.contains(own.name) else { return Obstacle(text: "\(own.name) is not in its own list") }
     // An unlisted host may be the last member of a cluster whose listed hosts have all lost their disks.
-    if let member = all.first(where: { $0.cluster != nil && !own.wish.names.contains($0.host) }) {
+    if let member = all.first(where: { $0.cluster != nil && !own.desired.names.contains($0.host) }) {
       return Obstacle(text: "\(member.name), which is not listed, has hosts of this list in its cluster")
     }
-    let missing = own.wish.names.filter { hello($0) == nil }
+    let missing = own.desired.names.filter { hello($0) == nil }
     if !missing.isEmpty { return Obstacle(text: "no answer from \(Self.listing(missing))", cause: .waitingForHost) }
-    let hellos = own.wish.names.compactMap(hello)
+    let hellos = own.desired.names.compactMap(hello)
     if let member = foundingHosts.first(where: { $0.cluster != nil }) {
       return Obstacle(text: "\(member.name) belongs to a cluster already")
     }
-    let others = hellos.filter { $0.wish != own.wish }.map(\.name)
+    let others = hellos.filter { $0.desired != own.desired }.map(\.name)
     if !others.isEmpty {
       return Obstacle(
         text: "\(Self.listing(others)) \(others.count == 1 ? "lists" : "list") other hosts", cause: .waitingForLists)
     }
-    if let twin = twins(hellos) { return Obstacle(text: twin) }
+    if let twin = duplicateDiskProblem(hellos) { return Obstacle(text: twin) }
     let counting = hellos.filter { $0.valueCount == nil }.map(\.name)
     guard counting.isEmpty else { return Obstacle(text: "\(Self.listing(counting)) still counting values") }
     do throws(Obstacle) { if hellos.allSatisfy({ $0.valueCount == 0 }) { _ = try foundingDraft() } } catch {
@@ -64,7 +64,7 @@ extension LayoutPlan {
   }
 
   /// Returns an error message if two hosts report the same disk id, which means that a data directory was copied.
-  func twins(_ hellos: [Hello]) -> String? {
+  func duplicateDiskProblem(_ hellos: [Hello]) -> String? {
     var owners: [DiskID: String] = [:]
     for hello in hellos {
       if let other = owners.updateValue(hello.name, forKey: hello.disk) {

@@ -89,7 +89,7 @@ package struct GroupChange: Sendable {
   }
 
   static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
-    layout.hasCopies && !layout.leadsIntoLoss
+    layout.hasCopies && !layout.targetsLostMember
       ? View(epoch: 0, owners: next, lost: layout.lost).isQuorum(synced) : View.isMajority(synced, of: next)
   }
 

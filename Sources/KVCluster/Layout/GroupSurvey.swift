@@ -30,15 +30,15 @@ package struct GroupSurvey: Sendable {
   /// The action that the driver must perform next.
   package enum Step: Hashable, Sendable {
     /// Request the next page of keys from each of these owners.
-    case ask([Question])
-    case take([Finding])
+    case ask([Request])
+    case apply([Finding])
     /// Too few owners of some slot respond. The listed members are the ones that do not.
     case stuck([Member])
     case finished
   }
 
   /// A request to one owner for the page of keys that follows `behind`.
-  package struct Question: Hashable, Sendable {
+  package struct Request: Hashable, Sendable {
     package let source: Member
     package let behind: Key?
 
@@ -46,7 +46,7 @@ package struct GroupSurvey: Sendable {
   }
 
   /// The position in one owner's listing.
-  private struct Telling {
+  private struct ListingProgress {
     var page: ArraySlice<HeldKey> = []
     /// The last key that the owner has listed. The owner has no unlisted keys up to this one.
     var last: Key?
@@ -64,7 +64,7 @@ package struct GroupSurvey: Sendable {
   /// comparison.
   private let views: [View?]
   /// The listings of the owners that respond, sorted by member number.
-  private var tellings: [(member: Member, telling: Telling)]
+  private var cursors: [(member: Member, telling: ListingProgress)]
   private var silent: [Member] = []
 
   /// Creates a survey of the keys that `member` needs from a moving group. Disks that were given up are not asked.
@@ -73,47 +73,47 @@ package struct GroupSurvey: Sendable {
     let change = GroupChange(of: group, layout)
     views = Slot.all(inGroup: group).map { change.sources(of: $0, for: member) }
     let asked = Set(views.lazy.compactMap(\.?.owners).joined())
-    tellings = asked.subtracting(layout.lost).sorted().map { ($0, Telling()) }
+    cursors = asked.subtracting(layout.lost).sorted().map { ($0, ListingProgress()) }
     silent = asked.intersection(layout.lost).sorted()
   }
 
   /// Returns the next action for the driver.
   package mutating func next() -> Step {
     guard isAnswered else { return .stuck(silent) }
-    let questions = tellings.filter(\.telling.wantsPage).map {
-      Question(source: $0.member, behind: $0.telling.last)
+    let requests = cursors.filter(\.telling.wantsPage).map {
+      Request(source: $0.member, behind: $0.telling.last)
     }
-    if !questions.isEmpty { return .ask(questions) }
+    if !requests.isEmpty { return .ask(requests) }
     var findings: [Finding] = []
-    while findings.count < Self.findingsMax, !tellings.contains(where: \.telling.wantsPage), let key = firstKey {
+    while findings.count < Self.findingsMax, !cursors.contains(where: \.telling.wantsPage), let key = firstKey {
       if let finding = takeFirst(key) { findings.append(finding) }
     }
-    if !findings.isEmpty { return .take(findings) }
-    return tellings.contains(where: \.telling.wantsPage) ? next() : .finished
+    if !findings.isEmpty { return .apply(findings) }
+    return cursors.contains(where: \.telling.wantsPage) ? next() : .finished
   }
 
   /// Records the next page of keys from `source`.
-  package mutating func take(_ page: [HeldKey], isLast: Bool, from source: Member) {
+  package mutating func record(_ page: [HeldKey], isLast: Bool, from source: Member) {
     // An empty page that is not the last makes no progress, so treat the owner as unresponsive.
-    guard isLast || !page.isEmpty else { return fall(silent: source) }
-    guard let index = tellings.firstIndex(where: { $0.member == source }) else { return }
-    tellings[index].telling = Telling(
-      page: page[...], last: page.last?.key ?? tellings[index].telling.last, isLast: isLast)
+    guard isLast || !page.isEmpty else { return markUnresponsive(silent: source) }
+    guard let index = cursors.firstIndex(where: { $0.member == source }) else { return }
+    cursors[index].telling = ListingProgress(
+      page: page[...], last: page.last?.key ?? cursors[index].telling.last, isLast: isLast)
   }
 
   /// Records that `source` does not respond. The survey continues if the other owners form a quorum.
-  package mutating func fall(silent source: Member) {
-    tellings.removeAll { $0.member == source }
+  package mutating func markUnresponsive(silent source: Member) {
+    cursors.removeAll { $0.member == source }
     silent.append(source)
   }
 
   /// Whether a quorum of each slot's owners responds.
   private var isAnswered: Bool {
-    silent.isEmpty || views.allSatisfy { view in view.map { $0.isQuorum(tellings.map(\.member)) } ?? true }
+    silent.isEmpty || views.allSatisfy { view in view.map { $0.isQuorum(cursors.map(\.member)) } ?? true }
   }
 
   private var firstKey: Key? {
-    tellings.compactMap(\.telling.page.first?.key).min { $0.bytes.lexicographicallyPrecedes($1.bytes) }
+    cursors.compactMap(\.telling.page.first?.key).min { $0.bytes.lexicographicallyPrecedes($1.bytes) }
   }
 
   /// Removes `key`, the smallest remaining key, from all listings and returns its finding. Copies on members that do
@@ -121,19 +121,19 @@ package struct GroupSurvey: Sendable {
   private mutating func takeFirst(_ key: Key) -> Finding? {
     let slot = slot(key)
     let view = slot.group == group ? views[slot.place] : nil
-    var reading = view.map { Reading($0) }
+    var reading = view.map { QuorumRead($0) }
     var held: [Member: HeldKey] = [:]
-    for index in tellings.indices {
-      let member = tellings[index].member
-      if tellings[index].telling.page.first?.key == key { held[member] = tellings[index].telling.page.removeFirst() }
+    for index in cursors.indices {
+      let member = cursors[index].member
+      if cursors[index].telling.page.first?.key == key { held[member] = cursors[index].telling.page.removeFirst() }
     }
     guard let view else { return nil }
     let unreadable = Set(view.voters.filter { held[$0]?.isUnreadable == true })
     // Floors are irrelevant here, because only a proposer needs them.
-    for member in view.voters where !unreadable.contains(member) && tellings.contains(where: { $0.member == member }) {
-      let own = held[member].map { AcceptedVersion(ballot: $0.ballot, descriptor: $0.descriptor, hasBytes: true) }
+    for member in view.voters where !unreadable.contains(member) && cursors.contains(where: { $0.member == member }) {
+      let own = held[member].map { AcceptedValue(ballot: $0.ballot, registerValue: $0.registerValue, hasBytes: true) }
       guard
-        let outcome = reading?.take(.holds(AcceptorState(held: own, floor: .none)), asked: member, member: member)
+        let outcome = reading?.record(.holds(AcceptorState(held: own, floor: .none)), asked: member, member: member)
       else { continue }
       return finding(outcome, key)
     }
@@ -141,11 +141,11 @@ package struct GroupSurvey: Sendable {
     return reading.flatMap { finding($0.end(), key) }
   }
 
-  private func finding(_ outcome: Reading.Outcome, _ key: Key) -> Finding? {
+  private func finding(_ outcome: QuorumRead.Outcome, _ key: Key) -> Finding? {
     switch outcome {
     case .chosen(nil, _, _): nil
     case .chosen(let held?, let holders, _):
-      .decided(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor), holders: holders)
+      .decided(HeldKey(key: key, ballot: held.ballot, registerValue: held.registerValue), holders: holders)
     case .unsettled, .unavailable: .unsettled(key)
     }
   }

@@ -49,19 +49,19 @@ package struct Hello: Hashable, Sendable {
   /// A random number that distinguishes the sending process from any other on the same disk, or on a copy of it.
   package let process: UInt64
   /// The disk's voting counters, by which peers detect a restore.
-  package var history: DiskHistory
+  package var progress: DiskProgress
   /// The cluster that the disk belongs to; nil until it has joined one.
   package var cluster: ClusterID?
   /// The version of the layout that the disk uses; 0 for none.
   package var version: UInt64
-  package var wish: DesiredMembers
+  package var desired: DesiredMembers
   /// The number of values on the disk; nil while they are being counted.
   package var valueCount: UInt64?
   /// The number of values on the disk that the desired list assigns to other members.
   package var strandedCount: UInt64
   package var synced: [SyncedGroup]
   /// The groups of the disk's `RoomShortage`. None of them is among `synced`.
-  package var withoutRoom: [SyncedGroup] = []
+  package var groupsWithoutSpace: [SyncedGroup] = []
   /// Whether the disk has no leftover values that it must still check with their new owners.
   package var isSwept: Bool
   /// The addresses of the layout's hosts. They are needed because a joining host's configuration may not list the hosts
@@ -76,35 +76,35 @@ package struct Hello: Hashable, Sendable {
   /// Whether the disk's last write failed for a reason other than lack of space. Such a disk cannot propose a layout.
   package var isUnwritable = false
   /// Whether the disk is open only as a source of values. Such a disk cannot even record its start.
-  package var isReadOnly: Bool { isUnwritable && history == .unrecorded }
+  package var isReadOnly: Bool { isUnwritable && progress == .unrecorded }
 
   package var host: String { MemberName.host(of: name) }
   package var diskNumber: Int { MemberName.disk(of: name) }
 
   package init(
-    name: String, disk: DiskID, process: UInt64 = 0, history: DiskHistory = .none, cluster: ClusterID? = nil,
-    version: UInt64 = 0, wish: DesiredMembers, valueCount: UInt64? = 0, strandedCount: UInt64 = 0,
+    name: String, disk: DiskID, process: UInt64 = 0, progress: DiskProgress = .none, cluster: ClusterID? = nil,
+    version: UInt64 = 0, desired: DesiredMembers, valueCount: UInt64? = 0, strandedCount: UInt64 = 0,
     synced: [SyncedGroup] = [],
     isSwept: Bool = true, addresses: [HostAddress] = []
   ) {
-    (self.name, self.disk, self.process, self.history) = (name, disk, process, history)
+    (self.name, self.disk, self.process, self.progress) = (name, disk, process, progress)
     (self.cluster, self.version) = (cluster, version)
-    (self.wish, self.valueCount, self.strandedCount, self.synced) = (wish, valueCount, strandedCount, synced)
+    (self.desired, self.valueCount, self.strandedCount, self.synced) = (desired, valueCount, strandedCount, synced)
     (self.isSwept, self.addresses) = (isSwept, addresses)
   }
 
   /// Returns whether the state differs from `last`, ignoring the fields that change with every write: the voting
   /// counters, the value count and the space.
-  package func isNews(after last: Hello) -> Bool {
+  package func hasChanged(after last: Hello) -> Bool {
     var hello = self
-    (hello.history, hello.valueCount, hello.space) = (last.history, last.valueCount, last.space)
+    (hello.progress, hello.valueCount, hello.space) = (last.progress, last.valueCount, last.space)
     return hello != last
   }
 
   /// Set in the epoch to encode a `withoutRoom` group in the list of synced groups. Earlier releases ignore such an
   /// entry, since no group has that epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
-  private static let unwritableWord = "disk-unwritable"
+  private static let unwritableFlag = "disk-unwritable"
 
   /// Encodes the state. `words` are flags in a field where protocol level 2 expects host names; later levels skip the
   /// flags that they do not know.
@@ -112,20 +112,20 @@ package struct Hello: Hashable, Sendable {
     writer.write(name)
     writer.write(disk)
     writer.write(process)
-    history.write(to: &writer)
+    progress.write(to: &writer)
     writer.write(cluster) { $0.write($1) }
     writer.write(version)
-    wish.write(to: &writer)
+    desired.write(to: &writer)
     writer.write(valueCount) { $0.write($1) }
     writer.write(strandedCount)
-    let marked = withoutRoom.map { SyncedGroup(group: $0.group, epoch: $0.epoch | Self.withoutRoomBit) }
+    let marked = groupsWithoutSpace.map { SyncedGroup(group: $0.group, epoch: $0.epoch | Self.withoutRoomBit) }
     writer.write(synced + marked) { writer, synced in
       writer.write(synced.group)
       writer.write(synced.epoch)
     }
     writer.write(isSwept)
     HostAddress.write(addresses, to: &writer)
-    writer.write(words + (isUnwritable ? [Self.unwritableWord] : [])) { $0.write($1) }
+    writer.write(words + (isUnwritable ? [Self.unwritableFlag] : [])) { $0.write($1) }
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -137,10 +137,10 @@ package struct Hello: Hashable, Sendable {
     name = try reader.memberName()
     disk = try reader.disk()
     process = try reader.integer64()
-    history = try DiskHistory(reading: &reader)
+    progress = try DiskProgress(reading: &reader)
     cluster = try reader.optional { reader throws(ByteReader.Malformed) in try reader.cluster() }
     version = try reader.count()
-    wish = try DesiredMembers(reading: &reader)
+    desired = try DesiredMembers(reading: &reader)
     valueCount = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
     strandedCount = try reader.integer64()
     let groups = try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in
@@ -148,11 +148,11 @@ package struct Hello: Hashable, Sendable {
       return SyncedGroup(group: group, epoch: try reader.integer64())
     }
     synced = groups.filter { $0.epoch < Self.withoutRoomBit }
-    withoutRoom = groups.filter { $0.epoch >= Self.withoutRoomBit }
+    groupsWithoutSpace = groups.filter { $0.epoch >= Self.withoutRoomBit }
       .map { SyncedGroup(group: $0.group, epoch: $0.epoch - Self.withoutRoomBit) }
     isSwept = try reader.bool()
     addresses = try HostAddress.read(&reader)
     words = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }
-    isUnwritable = words.contains(Self.unwritableWord)
+    isUnwritable = words.contains(Self.unwritableFlag)
   }
 }

@@ -133,11 +133,11 @@ extension Layout {
 
   /// Reverses the running change by swapping the current and next lists, so that the groups move back one by one.
   /// Moving groups are set back. The desired members passed as `refusing` do not begin another change.
-  package func reversing(refusing wish: DesiredMembers? = nil, proposal: Ballot) -> Layout {
+  package func reversing(refusing desired: DesiredMembers? = nil, proposal: Ballot) -> Layout {
     guard let next else { preconditionFailure("there is a change to go back on") }
     let moving = groups.indices.filter { groups[$0].phase == .moving }
     var following = cancelling(moving, proposal: proposal)
-    (following.current, following.next, following.refused) = (next, current, wish)
+    (following.current, following.next, following.refused) = (next, current, desired)
     following.updateMembers()
     for group in groups.indices where !isAtSupersededGoal(group) {
       following.groups[group].phase = following.groups[group].phase == .old ? .new : .old
@@ -146,7 +146,7 @@ extension Layout {
   }
 
   /// Clears `refused`, so that the cancelled change may be requested again.
-  package func acceptingWishes(proposal: Ballot) -> Layout {
+  package func clearingRefused(proposal: Ballot) -> Layout {
     var following = following(proposal)
     following.refused = nil
     return following

@@ -1,37 +1,37 @@
 import KVCore
 
 /// An administrator's command about the layout, for decisions that the configuration files cannot express.
-package enum LayoutOrder: Hashable, Sendable {
+package enum AdministratorCommand: Hashable, Sendable {
   /// Reverse the change to these desired members, and do not begin it again.
   case callOff(DesiredMembers)
   /// Give up these members permanently.
   case giveUp(Set<Member>)
 
   /// The reason why a command is refused.
-  package struct Void: Error, Equatable, CustomStringConvertible {
+  package struct Refusal: Error, Equatable, CustomStringConvertible {
     package let description: String
 
     /// Whether the command is refused as unnecessary, because the other members can continue without those to be given
     /// up.
-    package fileprivate(set) var isOutlived = false
+    package fileprivate(set) var isUnnecessary = false
 
     package init(_ description: String) { self.description = description }
   }
 
   /// Returns the command that cancels the running change, or throws if it cannot be cancelled.
-  package static func callingOff(_ layout: Layout) throws(Void) -> LayoutOrder {
-    guard let next = layout.next else { throw Void("no change is under way") }
+  package static func callingOff(_ layout: Layout) throws(Refusal) -> AdministratorCommand {
+    guard let next = layout.next else { throw Refusal("no change is under way") }
     // A reversal may itself be reversed if it leads to a member that was given up, since no values can move there.
-    guard layout.current.wish != layout.refused || layout.leadsIntoLoss else {
-      throw Void("the change is being gone back on already")
+    guard layout.current.desired != layout.refused || layout.targetsLostMember else {
+      throw Refusal("the change is being gone back on already")
     }
-    guard !layout.leadsAway else { throw Void("a host was given up that the list has to which this would go back") }
-    guard next.wish != layout.current.wish else {
+    guard !layout.leavesLostMember else { throw Refusal("a host was given up that the list has to which this would go back") }
+    guard next.desired != layout.current.desired else {
       let hint =
         layout.lists.contains(where: \.hasDisks) ? "; kvctl disk add and kvctl disk remove undo each other" : ""
-      throw Void("a disk that is replaced cannot be called off\(hint)")
+      throw Refusal("a disk that is replaced cannot be called off\(hint)")
     }
-    return .callOff(next.wish)
+    return .callOff(next.desired)
   }
 
   /// Returns the command that gives up the named hosts or disks. Their data is lost, so the command is refused for any
@@ -41,30 +41,30 @@ package enum LayoutOrder: Hashable, Sendable {
   /// surviving.
   package static func givingUp(
     _ names: [String], of layout: Layout, heard: [Hello], own: Hello, isRestored: Bool = false
-  ) throws(Void) -> LayoutOrder {
+  ) throws(Refusal) -> AdministratorCommand {
     var lost: Set<Member> = []
     for name in names {
       let disks = layout.members(meantBy: name, answering: ([own] + heard).map(\.name))
-      guard !disks.isEmpty else { throw Void("\(name) is not in the layout") }
+      guard !disks.isEmpty else { throw Refusal("\(name) is not in the layout") }
       let silent = disks.filter { disk in
         own.disk != disk.disk && !heard.contains { $0.disk == disk.disk && !$0.isReadOnly }
       }
       guard !silent.isEmpty else {
         let wait = "try again \(LayoutReport.signOfLifeSeconds) seconds after it has gone out of service"
-        throw Void("\(name) has been heard of lately: \(MemberName.disk(of: name) > 0 ? wait : "stop it first")")
+        throw Refusal("\(name) has been heard of lately: \(MemberName.disk(of: name) > 0 ? wait : "stop it first")")
       }
       lost.formUnion(silent.map(\.member))
     }
     let gone = layout.lost.union(lost)
     guard layout.lists.allSatisfy({ list in list.members.contains { $0.storesValues && !gone.contains($0.member) } })
     else {
-      throw Void("nobody would be left")
+      throw Refusal("nobody would be left")
     }
     // Refuse if it is not necessary, because giving up members can lose writes that some of the remaining owners have
     // missed.
-    guard isRestored || !layout.outlives(gone) else {
-      var refusal = Void(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
-      refusal.isOutlived = true
+    guard isRestored || !layout.canContinueWithout(gone) else {
+      var refusal = Refusal(layout.adviceAgainstLoss(of: gone, reported: ([own] + heard).map(\.disk)))
+      refusal.isUnnecessary = true
       throw refusal
     }
     return .giveUp(lost)
@@ -73,8 +73,8 @@ package enum LayoutOrder: Hashable, Sendable {
   /// Returns the layout that carries out the command; nil if it has already been carried out or no longer applies.
   package func following(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
     switch self {
-    case .callOff(let wish):
-      layout.next?.wish == wish ? layout.reversing(refusing: wish, proposal: ballot) : nil
+    case .callOff(let desired):
+      layout.next?.desired == desired ? layout.reversing(refusing: desired, proposal: ballot) : nil
     case .giveUp(let members):
       losing(members.intersection(layout.members.map(\.member)).subtracting(layout.lost), layout, ballot, rules)
     }
@@ -108,7 +108,7 @@ extension Layout {
   /// without them. Giving up only some of them would be refused.
   package func forceCommand(reported: [DiskID]) -> String? {
     let absent = members.filter { !lost.contains($0.member) && !reported.contains($0.disk) }
-    guard !absent.isEmpty, !outlives(lost.union(absent.map(\.member))) else { return nil }
+    guard !absent.isEmpty, !canContinueWithout(lost.union(absent.map(\.member))) else { return nil }
     return Self.forceCommand(givingUp: absent.map(\.name))
   }
 

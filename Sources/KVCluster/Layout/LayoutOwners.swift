@@ -51,10 +51,10 @@ extension Layout {
   }
 
   /// Whether the next list has a member that was given up, and the current list has none.
-  package var leadsIntoLoss: Bool { hasLost(next) && !hasLost(current) }
+  package var targetsLostMember: Bool { hasLost(next) && !hasLost(current) }
 
   /// Whether the current list has a member that was given up, and the next list has none.
-  package var leadsAway: Bool { hasLost(current) && !hasLost(next) }
+  package var leavesLostMember: Bool { hasLost(current) && !hasLost(next) }
 
   private func hasLost(_ list: MemberList?) -> Bool {
     list?.members.contains { lost.contains($0.member) } ?? false

@@ -24,8 +24,8 @@ extension LayoutPlan {
       waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.stoppingNames.isEmpty }.map(
         \.disk))
     guard !wanted.isEmpty || !unwanted.isEmpty, case let outcome = layout.outcome,
-      replaced(layout) ?? replaced(outcome) == nil,
-      let draft = try? checkedDraft(of: next.wish, outcome),
+      replacedDiskProblem(layout) ?? replacedDiskProblem(outcome) == nil,
+      let draft = try? checkedDraft(of: next.desired, outcome),
       !wanted.isDisjoint(with: draft.disks) || !unwanted.isSubset(of: draft.disks)
     else { return nil }
     return draft
@@ -43,7 +43,7 @@ extension LayoutPlan {
 
   private func waitingDisks(outside next: MemberList, _ layout: Layout) -> [Hello] {
     let known = Set((next.members + layout.members.filter { isGivenUp($0, layout) }).map(\.disk))
-    return hellos(of: next.wish.names).filter { !known.contains($0.disk) && $0.cluster == layout.cluster }
+    return hellos(of: next.desired.names).filter { !known.contains($0.disk) && $0.cluster == layout.cluster }
   }
 
   /// Returns whether the disk replaces a member and must be rebuilt. With one copy there is nothing to rebuild, and

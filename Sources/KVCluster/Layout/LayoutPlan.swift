@@ -12,7 +12,7 @@ package struct LayoutPlan: Sendable {
   let known: Layout?
   let own: Hello
   /// The latest heartbeats by member name, without this member's own.
-  private let heard: [String: Hello]
+  private let heartbeats: [String: Hello]
   /// The disks that have been silent for so long that moves no longer wait for them to receive their copies. If nil,
   /// this applies to every disk without a recent heartbeat.
   private let gone: Set<DiskID>?
@@ -23,7 +23,7 @@ package struct LayoutPlan: Sendable {
 
   /// `digest` must compute MD5 (RFC 1321), which seeds the rendezvous hashing.
   package init(
-    known: Layout?, own: Hello, heard: [Hello], gone: Set<DiskID>? = nil,
+    known: Layout?, own: Hello, heartbeats: [Hello], gone: Set<DiskID>? = nil,
     movingMax: Int = Self.movingMax, digest: @escaping @Sendable ([UInt8]) -> [UInt8]
   ) {
     self.gone = gone
@@ -32,15 +32,15 @@ package struct LayoutPlan: Sendable {
     self.own = own
     self.digest = digest
     // If two disks report the same name, prefer the one that is a member.
-    self.heard = Dictionary(heard.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) { first, second in
+    self.heartbeats = Dictionary(heartbeats.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) { first, second in
       known?.member(of: second.disk) == nil ? first : second
     }
   }
 
   /// The latest heartbeats of all disks, including this one.
-  var all: [Hello] { [own] + heard.values }
+  var all: [Hello] { [own] + heartbeats.values }
 
-  func hello(_ name: String) -> Hello? { name == own.name ? own : heard[name] }
+  func hello(_ name: String) -> Hello? { name == own.name ? own : heartbeats[name] }
 
   /// Returns the heartbeats of all disks of `hosts`, ordered by host and then by disk number.
   func hellos(of hosts: [String]) -> [Hello] {
@@ -85,7 +85,7 @@ package struct LayoutPlan: Sendable {
     if !moving.contains(where: { leavesLost($0, layout) }), let (member, disk) = substitute(layout) {
       return layout.substituting(member, by: disk, proposal: ballot)
     }
-    if isTakenBack(layout) { return layout.reversing(proposal: ballot) }
+    if isChangeReverted(layout) { return layout.reversing(proposal: ballot) }
     let blocked = BlockedMoves(layout, all)
     if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
     if let goal = newGoal(for: layout, blocked) { return layout.redirecting(to: goal, proposal: ballot) }
@@ -143,25 +143,25 @@ package struct LayoutPlan: Sendable {
 
   /// Returns the layout that begins a new change or clears `refused`; nil if neither is due. No change may be running.
   private func beginning(_ layout: Layout, _ ballot: Ballot) -> Layout? {
-    for wish in wishes where wish != layout.refused {
-      guard let draft = try? draft(of: wish, layout), !draft.describes(layout.current) else { continue }
+    for desired in desiredLists where desired != layout.refused {
+      guard let draft = try? draft(of: desired, layout), !draft.describes(layout.current) else { continue }
       let list = list(of: draft, after: layout)
       if list != layout.current { return layout.changing(to: list, proposal: ballot) }
     }
     guard let refused = layout.refused else { return nil }
-    let others = Set(all.filter { $0.wish != refused }.map(\.disk))
-    return layout.current.isMajority(others, without: layout.lost) ? layout.acceptingWishes(proposal: ballot) : nil
+    let others = Set(all.filter { $0.desired != refused }.map(\.disk))
+    return layout.current.isMajority(others, without: layout.lost) ? layout.clearingRefused(proposal: ballot) : nil
   }
 
   /// Returns whether a majority of both lists is again configured with the list from which the change began. That is
   /// the majority needed to begin a change, so the reversal is not itself reversed.
-  func isTakenBack(_ layout: Layout) -> Bool {
-    let present = layout.current.wish
-    guard present != layout.next?.wish else { return areDisksTakenBack(layout) }
-    guard present != layout.refused || layout.leadsIntoLoss, !layout.leadsAway else {
+  func isChangeReverted(_ layout: Layout) -> Bool {
+    let present = layout.current.desired
+    guard present != layout.next?.desired else { return isDiskChangeReverted(layout) }
+    guard present != layout.refused || layout.targetsLostMember, !layout.leavesLostMember else {
       return false
     }
-    let wishing = Set(all.filter { $0.wish == present }.map(\.disk))
+    let wishing = Set(all.filter { $0.desired == present }.map(\.disk))
     return layout.isQuorum(wishing)
   }
 

@@ -31,21 +31,21 @@ extension LayoutPlan {
   /// The progress of the running change, or what a change is waiting for; nil if the layout matches the configuration.
   package var progress: LayoutProgress? {
     guard let known else {
-      if own.wish.names.isEmpty { return nil }
+      if own.desired.names.isEmpty { return nil }
       guard let obstacle = foundingObstacle else {
         return LayoutProgress(text: "the first layout is being decided")
       }
       return LayoutProgress(founding: obstacle.text, cause: obstacle.cause)
     }
-    if known.next != nil, let reason = replaced(known) { return LayoutProgress(text: reason, cause: .changeBlocked) }
+    if known.next != nil, let reason = replacedDiskProblem(known) { return LayoutProgress(text: reason, cause: .changeBlocked) }
     guard let next = known.next else {
-      if own.wish == known.refused {
+      if own.desired == known.refused {
         return LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked)
       }
       do throws(Obstacle) {
-        return try draft(of: own.wish, known).choice.hindrance.map { LayoutProgress(text: $0, cause: .changeBlocked) }
+        return try draft(of: own.desired, known).choice.hindrance.map { LayoutProgress(text: $0, cause: .changeBlocked) }
       } catch {
-        let isAboutDisks = own.wish == known.current.wish && all.contains { $0.diskNumber > 0 }
+        let isAboutDisks = own.desired == known.current.desired && all.contains { $0.diskNumber > 0 }
         return LayoutProgress(
           text: (isAboutDisks ? "" : "[Peers] differs from the layout in force: ") + error.text, cause: error.cause)
       }
@@ -88,7 +88,7 @@ extension LayoutPlan {
   /// Returns advice for a move that lacks free space. Only remedies that would be accepted and would help are named.
   func adviceOnRoom(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
-    if (try? LayoutOrder.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
+    if (try? AdministratorCommand.callingOff(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
     return known.current.hasDisks && known.canTakeNewGoal
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
@@ -96,8 +96,8 @@ extension LayoutPlan {
   /// Describes the running change and how far it has progressed.
   private func change(from known: Layout, to next: MemberList) -> String {
     let share = "\(known.movedGroupCount * 100 / known.groups.count) %"
-    if isTakenBack(known) { return "taking back the move to \(Self.listing(next.hosts.map(\.name))): \(share)" }
-    guard next.wish.hosts == known.current.wish.hosts, next.rule == known.current.rule else {
+    if isChangeReverted(known) { return "taking back the move to \(Self.listing(next.hosts.map(\.name))): \(share)" }
+    guard next.desired.hosts == known.current.desired.hosts, next.rule == known.current.rule else {
       return "moving to \(Self.listing(next.hosts.map(\.name))): \(share)"
     }
     let done = "\(known.movedGroupCount) of \(known.groups.count) groups"

@@ -1,7 +1,7 @@
 import KVCore
 
 /// A disk's response in a round about the layout.
-package enum LayoutAnswer: Hashable, Sendable {
+package enum LayoutResponse: Hashable, Sendable {
   /// The response to a prepare: the layout that the disk accepted last, and its ballot.
   case promised(accepted: Ballot, Layout?)
   /// The response to a successful accept.
@@ -57,7 +57,7 @@ package struct LayoutAcceptor: Sendable {
     return true
   }
 
-  package mutating func prepare(_ ballot: Ballot) -> LayoutAnswer {
+  package mutating func prepare(_ ballot: Ballot) -> LayoutResponse {
     // An equal ballot is allowed, because the same request may arrive twice.
     guard ballot >= promise else { return .outbid(promise) }
     promise = ballot
@@ -67,7 +67,7 @@ package struct LayoutAcceptor: Sendable {
   /// Stops accepting layouts at the most recently promised ballot.
   package mutating func revokePromise() { promise = max(promise, .last(of: promise.counter)) }
 
-  package mutating func accept(_ ballot: Ballot, _ layout: Layout) -> LayoutAnswer {
+  package mutating func accept(_ ballot: Ballot, _ layout: Layout) -> LayoutResponse {
     if rules.contains(.keepsPromises), ballot < promise { return .outbid(promise) }
     guard ballot >= record.accepted else { return .outbid(record.accepted) }
     promise = max(promise, ballot)

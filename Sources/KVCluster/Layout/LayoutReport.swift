@@ -9,13 +9,13 @@ package struct LayoutReport: Hashable, Sendable {
     package let disk: DiskID
     /// The version of the layout that the host uses; 0 for none.
     package let version: UInt64
-    package let wish: DesiredMembers
+    package let desired: DesiredMembers
     package let valueCount: UInt64?
     /// The time since the host's last heartbeat.
     package let ageSeconds: UInt32
 
     package init(_ hello: Hello, ageSeconds: UInt32) {
-      (name, disk, version, wish) = (hello.name, hello.disk, hello.version, hello.wish)
+      (name, disk, version, desired) = (hello.name, hello.disk, hello.version, hello.desired)
       (valueCount, self.ageSeconds) = (hello.valueCount, ageSeconds)
     }
   }
@@ -61,7 +61,7 @@ extension LayoutReport {
   package static let writtenBytesMax = 8 << 20
   private static let hostsMax = 4 * Layout.membersMax
   /// The maximum number of distinct desired member lists in a report. Hosts with any further list are omitted.
-  private static let wishesMax = 32
+  private static let desiredListsMax = 32
 
   package var bytes: [UInt8] {
     var writer = ByteWriter()
@@ -70,13 +70,13 @@ extension LayoutReport {
     writer.write(layout) { $1.write(to: &$0) }
     HostAddress.write(addresses, to: &writer)
     // Write each desired list only once, since most hosts have the same one and it names all hosts.
-    let wishes = Array(Set(hosts.map(\.wish)).prefix(Self.wishesMax))
-    writer.write(wishes) { $1.write(to: &$0) }
-    writer.write(hosts.filter { wishes.contains($0.wish) }) { writer, host in
+    let desiredLists = Array(Set(hosts.map(\.desired)).prefix(Self.desiredListsMax))
+    writer.write(desiredLists) { $1.write(to: &$0) }
+    writer.write(hosts.filter { desiredLists.contains($0.desired) }) { writer, host in
       writer.write(host.name)
       writer.write(host.disk)
       writer.write(host.version)
-      writer.write(UInt16(wishes.firstIndex(of: host.wish) ?? 0))
+      writer.write(UInt16(desiredLists.firstIndex(of: host.desired) ?? 0))
       writer.write(host.valueCount) { $0.write($1) }
       writer.write(host.ageSeconds)
     }
@@ -92,15 +92,15 @@ extension LayoutReport {
     node = try reader.hostName()
     layout = try reader.optional { reader throws(ByteReader.Malformed) in try Layout(reading: &reader) }
     addresses = try HostAddress.read(&reader)
-    let wishes = try reader.list(max: Self.wishesMax) { reader throws(ByteReader.Malformed) in
+    let desiredLists = try reader.list(max: Self.desiredListsMax) { reader throws(ByteReader.Malformed) in
       try DesiredMembers(reading: &reader)
     }
     hosts = try reader.list(max: Self.hostsMax) { reader throws(ByteReader.Malformed) in
       let (name, disk, version) = (try reader.memberName(), try reader.disk(), try reader.integer64())
       let index = Int(try reader.integer16())
-      guard wishes.indices.contains(index) else { throw ByteReader.Malformed("a wish that is not there") }
+      guard desiredLists.indices.contains(index) else { throw ByteReader.Malformed("a wish that is not there") }
       let count = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
-      let hello = Hello(name: name, disk: disk, version: version, wish: wishes[index], valueCount: count)
+      let hello = Hello(name: name, disk: disk, version: version, desired: desiredLists[index], valueCount: count)
       return Host(hello, ageSeconds: try reader.integer32())
     }
     progress = try reader.optional { reader throws(ByteReader.Malformed) in try reader.text(max: 4096) }
@@ -160,17 +160,17 @@ extension LayoutReport {
     object.add("version", Int(clamping: host.version))
     if let count = host.valueCount { object.add("values", Int(clamping: count)) }
     object.add("heard_seconds_ago", Int(host.ageSeconds))
-    object.add("wish", json(host.wish))
+    object.add("wish", json(host.desired))
     return object
   }
 
-  private static func json(_ wish: DesiredMembers) -> JSONObject {
+  private static func json(_ desired: DesiredMembers) -> JSONObject {
     var object = JSONObject()
-    object.add("placement", wish.rule.rawValue)
-    object.add("replicas", wish.copies)
+    object.add("placement", desired.rule.rawValue)
+    object.add("replicas", desired.copies)
     object.add(
       "hosts",
-      wish.hosts.map { host in
+      desired.hosts.map { host in
         var object = JSONObject()
         object.add("name", host.name)
         object.add("weight", host.weight)

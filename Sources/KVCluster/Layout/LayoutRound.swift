@@ -5,7 +5,7 @@ import KVCore
 package struct LayoutRound: Sendable {
   /// An input that the driver reports to the round.
   package enum Event: Sendable {
-    case answer(LayoutAnswer, from: DiskID)
+    case answer(LayoutResponse, from: DiskID)
     /// Only for a `FoundingRound`: the first layout that results from the value counts that the hosts reported after
     /// all had promised. Nil if there is no such layout, or not all hosts responded.
     case counted(Layout?)

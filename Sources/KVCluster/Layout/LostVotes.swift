@@ -2,7 +2,7 @@ import KVCore
 
 /// A prepare request from one restored disk to another. It is a separate message because a restored disk refuses
 /// ordinary rounds.
-package struct RenewalQuestion: Hashable, Sendable {
+package struct RenewalRequest: Hashable, Sendable {
   package let ballot: Ballot
   /// The requesting disk.
   package let disk: DiskID
@@ -31,9 +31,9 @@ package struct LostVotes: Sendable {
 
   /// Records the request of another restored disk. Returns whether to respond to it; without a response, the two disks
   /// would wait for each other forever.
-  package mutating func take(_ question: RenewalQuestion) -> Bool {
-    noteRestored(question.disk)
-    giveUp(question.givenUp)
+  package mutating func record(_ request: RenewalRequest) -> Bool {
+    noteRestored(request.disk)
+    giveUp(request.givenUp)
     return rules.contains(.renewsTogether)
   }
 
@@ -65,7 +65,7 @@ package struct LostVotes: Sendable {
   }
 }
 
-extension RenewalQuestion {
+extension RenewalRequest {
   func write(to writer: inout ByteWriter) {
     writer.write(ballot)
     writer.write(disk)

@@ -34,7 +34,7 @@ package struct MoveEstimate: Sendable {
   }
 
   /// Formats an estimate for people.
-  package static func words(secondsLeft seconds: Int) -> String {
+  package static func text(secondsLeft seconds: Int) -> String {
     switch seconds {
     case ..<60: "less than a minute left"
     case ..<7200: "about \((seconds + 59) / 60) min left"

@@ -23,7 +23,7 @@ package struct MoveForecast: Sendable {
   }
 
   private let layout: Layout
-  private let wished: MemberList
+  private let desired: MemberList
   /// The forecast for each host, by name.
   package private(set) var hosts: [String: Host] = [:]
   package private(set) var all = Sum()
@@ -31,32 +31,32 @@ package struct MoveForecast: Sendable {
   package private(set) var moved = Sum()
 
   /// Whether values have several copies now or in the desired list.
-  package var hasCopies: Bool { layout.hasCopies || wished.copies > 1 }
+  package var hasCopies: Bool { layout.hasCopies || desired.copies > 1 }
 
   /// Creates an empty forecast. `digest` must compute MD5.
-  package init(from layout: Layout, to wish: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {
+  package init(from layout: Layout, to desiredList: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {
     self.layout = layout
     // Hosts are identified by name here. A new host is assumed to have the same disks as the first host.
     let disks = (layout.next ?? layout.current).hostDisks.map { present in
-      wish.names.map { present[(layout.next ?? layout.current).wish.names.firstIndex(of: $0) ?? 0] }
+      desiredList.names.map { present[(layout.next ?? layout.current).desired.names.firstIndex(of: $0) ?? 0] }
     }
     let list = MemberList(
-      wish, numbers: wish.hosts.indices.map { Member(UInt16($0)) },
-      disks: wish.hosts.indices.map { DiskID(high: 0, low: UInt64($0)) }, weighing: disks, digest: digest)
-    var numbers = UInt16(wish.hosts.count)..<UInt16.max
-    wished =
+      desiredList, numbers: desiredList.hosts.indices.map { Member(UInt16($0)) },
+      disks: desiredList.hosts.indices.map { DiskID(high: 0, low: UInt64($0)) }, weighing: disks, digest: digest)
+    var numbers = UInt16(desiredList.hosts.count)..<UInt16.max
+    desired =
       disks.map { hosts in
-        list.adding(hosts, copies: min(wish.copies, hosts.reduce(0) { $0 + $1.storingCount })) { _ in
+        list.adding(hosts, copies: min(desiredList.copies, hosts.reduce(0) { $0 + $1.storingCount })) { _ in
           Member(numbers.removeFirst())
         }
       } ?? list
-    for name in layout.current.hosts.map(\.name) + wish.names { hosts[name] = Host() }
+    for name in layout.current.hosts.map(\.name) + desiredList.names { hosts[name] = Host() }
   }
 
   /// Adds one existing value to the forecast.
   package mutating func add(_ slot: Slot, byteCount: Int) {
     let (before, after) = (
-      names(layout.view(of: slot).owners, layout.members), names(wished.owners(of: slot), wished.members)
+      names(layout.view(of: slot).owners, layout.members), names(desired.owners(of: slot), desired.members)
     )
     all.add(byteCount)
     for name in before {

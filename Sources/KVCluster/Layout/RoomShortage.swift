@@ -5,7 +5,7 @@ import KVCore
 ///
 /// Setting a group back frees the part that had already arrived. So the shortage ends only once the disk has more free
 /// space than when the failed attempts began. It also ends after a pause, since the groups may have become smaller.
-package struct RoomShortage: Sendable {
+package struct SpaceShortage: Sendable {
   private static let pauseMin = Duration.seconds(60)
   private static let pauseMax = Duration.seconds(3600)
   /// The pause before a retry, as a multiple of the duration of the failed attempt.
@@ -20,7 +20,7 @@ package struct RoomShortage: Sendable {
 
   /// Records a failed attempt to receive `group`. `roomBytes` is the free space when the attempt began.
   package mutating func add(_ group: SyncedGroup, roomBytes: Int, began: Instant, at now: Instant) {
-    if groups.isEmpty { self = RoomShortage() }
+    if groups.isEmpty { self = SpaceShortage() }
     groups.insert(group)
     self.roomBytes = max(self.roomBytes, roomBytes)
     let due = now.advanced(by: min(max(now.since(began) * Self.pauseFactor, Self.pauseMin), Self.pauseMax))
@@ -38,7 +38,7 @@ package struct RoomShortage: Sendable {
   /// Ends the shortage if there is more free space or the pause is over. Returns true if this call has ended it.
   package mutating func review(roomBytes: Int, at now: Instant) -> Bool {
     guard let end, !groups.isEmpty, roomBytes > self.roomBytes || now >= end else { return false }
-    self = RoomShortage()
+    self = SpaceShortage()
     return true
   }
 }

@@ -4,7 +4,7 @@ import KVCore
 /// if no round can succeed, because the key's bytes are lost or its current owners cannot read or write its file.
 package struct Salvage: Equatable, Sendable {
   /// The version to record; nil if only unreadable files are left.
-  package let version: AcceptedVersion?
+  package let version: AcceptedValue?
   /// The members that have the version's bytes. If there are none, the next owner stores a mark instead.
   package let holders: [Member]
 
@@ -18,7 +18,7 @@ package struct Salvage: Equatable, Sendable {
     // A quorum that is missing only because owners have left is not salvaged; only the administrator can give them up.
     guard canVote || !unreadable.isEmpty else { return nil }
     let version = (canVote ? view.owners : view.voters).compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
-    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.descriptor) } ?? false }.keys.sorted()
+    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.registerValue) } ?? false }.keys.sorted()
     let isChosen = version != nil && view.isQuorum(of: view.owners) { states[$0]?.ballot == version?.ballot }
     // A mark that may not be chosen must not replace intact bytes.
     let isLost = states.values.allSatisfy { $0.held?.hasBytes != true }
@@ -33,7 +33,7 @@ package struct Salvage: Equatable, Sendable {
       !view.isQuorum(of: view.owners, where: { states[$0] != nil && !readOnly.contains($0) }),
       let latest = states.values.compactMap(\.held).max(by: { $0.ballot < $1.ballot })
     else { return nil }
-    (version, holders) = (latest, states.filter { $1.hasBytes(of: latest.descriptor) }.keys.sorted())
+    (version, holders) = (latest, states.filter { $1.hasBytes(of: latest.registerValue) }.keys.sorted())
     if holders.isEmpty { return nil }
   }
 }

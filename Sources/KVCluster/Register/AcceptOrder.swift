@@ -6,14 +6,14 @@ import KVCore
 /// has accepted. If the next list takes effect in between, the next owners refuse and no owner has the value, so the
 /// write can safely be retried. A value that only a former owner had accepted would leave the write in doubt. Proposing
 /// the existing value again has no such risk, so all voters are then asked at once.
-package struct AcceptOrder: Sendable {
+package struct AcceptSequence: Sendable {
   /// The action that follows from a response.
   package enum Step: Hashable, Sendable {
     case wait
     /// Ask the remaining voters now.
     case ask([Member])
     /// Do not ask the remaining voters, because no quorum can be reached.
-    case spare([Member])
+    case skip([Member])
   }
 
   /// The voters that are asked first.
@@ -31,12 +31,12 @@ package struct AcceptOrder: Sendable {
   }
 
   /// Records a response and returns the next action. The responding `member` may differ from the one that was `asked`.
-  package mutating func take(_ answer: RegisterAnswer, asked: Member, member: Member) -> Step {
+  package mutating func record(_ answer: RegisterResponse, asked: Member, member: Member) -> Step {
     guard !others.isEmpty, let next = view.nextOwners, answer != .lacksBytes else { return .wait }
     if answer == .done, member == asked { accepted.append(asked) } else { refused.append(asked) }
     let (accepted, refused) = (accepted, refused)
     if view.isQuorum(of: next, where: accepted.contains) { return .ask(takeOthers()) }
-    return view.isQuorum(of: next, where: { !refused.contains($0) }) ? .wait : .spare(takeOthers())
+    return view.isQuorum(of: next, where: { !refused.contains($0) }) ? .wait : .skip(takeOthers())
   }
 
   private mutating func takeOthers() -> [Member] {

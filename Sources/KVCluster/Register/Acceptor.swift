@@ -12,12 +12,12 @@ package struct Acceptor: Hashable, Sendable {
     /// Write the new horizon to disk, and then call `raised(to:)`.
     case raiseHorizon(UInt64)
     /// Replace the key's file, or only its attribute if the bytes are already in place.
-    case store(AcceptedVersion, from: Source)
+    case store(AcceptedValue, from: Source)
     /// Raise the floor of the key's group. A node keeps floors in memory, and raises them as part of the removal.
     case raiseFloor(Ballot)
     /// Remove the key's file.
     case remove
-    case answer(RegisterAnswer)
+    case answer(RegisterResponse)
   }
 
   /// The location of the bytes of a version that is to be stored.
@@ -52,7 +52,7 @@ package struct Acceptor: Hashable, Sendable {
   /// The keys with promises, oldest first, for eviction.
   private var promisedKeys: [Key] = []
   private var groupFloors: [UInt8: Ballot] = [:]
-  private var isIll = false
+  private var hasFailedSync = false
 
   /// Creates the acceptor when a node starts. `horizon` is the value that is stored on the disk.
   package init(
@@ -73,13 +73,13 @@ package struct Acceptor: Hashable, Sendable {
   /// Refuses all ballots at or below the durable `horizon`, as a restarted process would. A disk that has stopped
   /// voting after a failed sync stays stopped.
   package mutating func skipBallotsAfterRestore(_ horizon: UInt64) {
-    let wasIll = isIll
+    let wasIll = hasFailedSync
     self = Acceptor(horizon: horizon, rules: rules, promisesMax: promisesMax, horizonStep: horizonStep)
-    isIll = wasIll
+    hasFailedSync = wasIll
   }
 
   /// Stops voting after a failed sync, because the disk's contents are unknown until a restart.
-  package mutating func syncFailed() { if rules.contains(.stopsAtFailedSync) { isIll = true } }
+  package mutating func syncFailed() { if rules.contains(.stopsAtFailedSync) { hasFailedSync = true } }
 
   /// Returns a new ballot for a round that this disk coordinates, and the effects to perform before the ballot is used.
   package mutating func ballot(
@@ -87,7 +87,7 @@ package struct Acceptor: Hashable, Sendable {
   ) -> (ballot: Ballot, before: [Effect]) {
     let counter = max(wallMicroseconds, highestCounter, highest.counter) + 1
     highestCounter = counter
-    return (Ballot(counter: counter, member: member), reach(counter))
+    return (Ballot(counter: counter, member: member), horizonEffects(counter))
   }
 
   /// Returns a ballot for a write that this disk decides alone, or nil if the horizon must be raised first. The clock
@@ -126,17 +126,17 @@ package struct Acceptor: Hashable, Sendable {
     _ request: RegisterRequest, _ key: Key, group: UInt8, _ testimony: AcceptorState, isStaged: Bool,
     mayLackBytes: Bool = false
   ) -> [Effect] {
-    if isIll { return [.answer(.unable)] }
+    if hasFailedSync { return [.answer(.unable)] }
     var testimony = testimony
     if testimony.held == nil, let floor = promises[key]?.floor { testimony = AcceptorState(held: nil, floor: floor) }
     switch request {
     case .read: return [.answer(.holds(testimony))]
     case .prepare(let ballot): return prepare(ballot, key, group, testimony)
-    case .accept(let ballot, let descriptor):
+    case .accept(let ballot, let registerValue):
       let mayLackBytes = mayLackBytes || !rules.contains(.acceptsOnlyBytes)
-      return accept(ballot, key, group, testimony, by: store(ballot, descriptor, testimony, isStaged, mayLackBytes))
-    case .learn(let ballot, let descriptor):
-      return learn(ballot, testimony, by: store(ballot, descriptor, testimony, isStaged, mayLackBytes))
+      return accept(ballot, key, group, testimony, by: store(ballot, registerValue, testimony, isStaged, mayLackBytes))
+    case .learn(let ballot, let registerValue):
+      return learn(ballot, testimony, by: store(ballot, registerValue, testimony, isStaged, mayLackBytes))
     case .purge(let ballot): return purge(ballot, key, group, testimony)
     }
   }
@@ -151,7 +151,7 @@ package struct Acceptor: Hashable, Sendable {
       return [.answer(.outbid(highest: highest, accepted: testimony.ballot))]
     }
     promise(ballot, key, group, testimony)
-    return reach(ballot.counter) + [.answer(.promised(testimony))]
+    return horizonEffects(ballot.counter) + [.answer(.promised(testimony))]
   }
 
   private mutating func accept(
@@ -166,7 +166,7 @@ package struct Acceptor: Hashable, Sendable {
     }
     guard let store else { return [.answer(.lacksBytes)] }
     promise(ballot, key, group, testimony)
-    return reach(ballot.counter) + [store, .answer(.done)]
+    return horizonEffects(ballot.counter) + [store, .answer(.done)]
   }
 
   private mutating func learn(_ ballot: Ballot, _ testimony: AcceptorState, by store: Effect?) -> [Effect] {
@@ -180,13 +180,13 @@ package struct Acceptor: Hashable, Sendable {
     guard let store else { return [.answer(.lacksBytes)] }
     highestCounter = max(highestCounter, ballot.counter)
     // After a restart the horizon is the floor for absent keys, so it must be above every ballot that may be purged.
-    return reach(ballot.counter) + [store, .answer(.done)]
+    return horizonEffects(ballot.counter) + [store, .answer(.done)]
   }
 
   private mutating func purge(
     _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState
   ) -> [Effect] {
-    guard let held = testimony.held, held.ballot == ballot, held.descriptor.isTombstone else {
+    guard let held = testimony.held, held.ballot == ballot, held.registerValue.isTombstone else {
       return [.answer(.done)]
     }
     guard rules.contains(.raisesFloor) else {
@@ -225,23 +225,23 @@ package struct Acceptor: Hashable, Sendable {
     promisedKeys.removeFirst(count)
   }
 
-  private func reach(_ counter: UInt64) -> [Effect] {
+  private func horizonEffects(_ counter: UInt64) -> [Effect] {
     counter > horizon ? [.raiseHorizon(counter + horizonStep)] : []
   }
 
   /// Returns whether the disk has accepted the version at `ballot` but lacks its bytes.
-  private func lacks(_ ballot: Ballot, _ held: AcceptedVersion?) -> Bool {
+  private func lacks(_ ballot: Ballot, _ held: AcceptedValue?) -> Bool {
     guard let held, held.ballot == ballot else { return false }
     return !held.hasBytes
   }
 
   /// Returns the effect that stores the version, or nil if its bytes are required and missing.
   private func store(
-    _ ballot: Ballot, _ descriptor: ValueVersion, _ testimony: AcceptorState, _ isStaged: Bool, _ mayLackBytes: Bool
+    _ ballot: Ballot, _ registerValue: RegisterValue, _ testimony: AcceptorState, _ isStaged: Bool, _ mayLackBytes: Bool
   ) -> Effect? {
-    let isInPlace = descriptor.kind == .deletion || testimony.hasBytes(of: descriptor)
+    let isInPlace = registerValue.kind == .deletion || testimony.hasBytes(of: registerValue)
     guard isInPlace || isStaged || mayLackBytes else { return nil }
-    let held = AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: isInPlace || isStaged)
+    let held = AcceptedValue(ballot: ballot, registerValue: registerValue, hasBytes: isInPlace || isStaged)
     return .store(held, from: isStaged && !isInPlace ? .staging : .place)
   }
 }

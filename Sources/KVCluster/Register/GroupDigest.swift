@@ -11,7 +11,7 @@ package struct KeyState: Hashable, Sendable {
   }
 
   /// Returns whether a disk that holds `own` lacks this state's version or its bytes.
-  package func isAhead(of own: AcceptedVersion?) -> Bool {
+  package func isAhead(of own: AcceptedValue?) -> Bool {
     guard let own else { return true }
     return own.ballot < ballot || (own.ballot == ballot && hasBytes && !own.hasBytes)
   }
@@ -84,7 +84,7 @@ package struct SlotSet: Hashable, Sendable {
 }
 
 /// A request about a disk's copies of one group, with the sender's version of the layout.
-package struct GroupQuestion: Hashable, Sendable {
+package struct GroupRequest: Hashable, Sendable {
   package let version: UInt64
   package let epoch: UInt64
   package let group: UInt8

@@ -3,10 +3,10 @@
 ///
 /// The response may miss a write that was acknowledged after the request was sent, so a later reader waits for the next
 /// request.
-package struct JointQuestion<Waiter> {
+package struct CoalescedRead<Waiter> {
   private let rules: Rules
   /// Whether a leading reader has a request in flight, or is about to send one.
-  package private(set) var isTaken = false
+  package private(set) var hasLeader = false
   /// The readers that the request in flight serves.
   private var askedFor: [Waiter] = []
   private var waiting: [Waiter] = []
@@ -17,14 +17,14 @@ package struct JointQuestion<Waiter> {
   package var waitingCount: Int { waiting.count }
 
   /// Registers an arriving reader. Returns true if it becomes the leader; otherwise it must call `wait`.
-  package mutating func take() -> Bool {
-    defer { isTaken = true }
-    return !isTaken
+  package mutating func tryToLead() -> Bool {
+    defer { hasLeader = true }
+    return !hasLeader
   }
 
   /// Queues a reader until it receives a result or becomes the next leader.
   package mutating func wait(_ waiter: Waiter) {
-    precondition(isTaken, "no reader would answer it")
+    precondition(hasLeader, "no reader would answer it")
     waiting.append(waiter)
   }
 
@@ -33,13 +33,13 @@ package struct JointQuestion<Waiter> {
 
   /// Ends the request in flight. Returns the readers that receive its result, and the next leader, if any.
   package mutating func end() -> (told: [Waiter], next: Waiter?) {
-    var told = askedFor
+    var reported = askedFor
     askedFor = []
-    if !rules.contains(.asksForEarlier) { (told, waiting) = (told + waiting, []) }
+    if !rules.contains(.asksForEarlier) { (reported, waiting) = (reported + waiting, []) }
     let next = waiting.isEmpty ? nil : waiting.removeFirst()
-    isTaken = next != nil
-    return (told, next)
+    hasLeader = next != nil
+    return (reported, next)
   }
 }
 
-extension JointQuestion: Sendable where Waiter: Sendable {}
+extension CoalescedRead: Sendable where Waiter: Sendable {}

@@ -7,14 +7,14 @@ package enum RegisterRequest: Hashable, Sendable {
   /// Promise to take part in no round below this ballot.
   case prepare(Ballot)
   /// Accept the version that the round proposes.
-  case accept(Ballot, ValueVersion)
+  case accept(Ballot, RegisterValue)
   /// Store a version that is known to be chosen. This must never be sent for any other version.
-  case learn(Ballot, ValueVersion)
+  case learn(Ballot, RegisterValue)
   /// Remove a tombstone that all owners hold.
   case purge(Ballot)
 
   /// The version that the request asks to store, if any.
-  package var descriptor: ValueVersion? {
+  package var registerValue: RegisterValue? {
     switch self {
     case .accept(_, let descriptor), .learn(_, let descriptor): descriptor
     case .read, .prepare, .purge: nil
@@ -23,7 +23,7 @@ package enum RegisterRequest: Hashable, Sendable {
 }
 
 /// An owner's response to a `RegisterRequest`.
-package enum RegisterAnswer: Hashable, Sendable {
+package enum RegisterResponse: Hashable, Sendable {
   /// The response to `read`.
   case holds(AcceptorState)
   /// The response to a successful `prepare`.

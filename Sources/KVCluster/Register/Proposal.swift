@@ -4,11 +4,11 @@ import KVCore
 struct Proposal: Hashable, Sendable {
   let ballot: Ballot
   /// The version that the write was to replace; nil if the key was absent.
-  let replaced: ValueVersion?
+  let replaced: RegisterValue?
 
   /// Returns whether a quorum's state proves that the write has not been chosen. A replaced value never returns, but a
   /// key can become absent again: after a tombstone is purged, only the floor shows that it existed.
-  func isUndecided(beside current: AcceptedVersion?, _ foundBallot: Ballot) -> Bool {
-    current?.descriptor == replaced && (replaced != nil || foundBallot < ballot)
+  func isUndecided(beside current: AcceptedValue?, _ foundBallot: Ballot) -> Bool {
+    current?.registerValue == replaced && (replaced != nil || foundBallot < ballot)
   }
 }

@@ -1,11 +1,11 @@
 import KVCore
 
 /// The state machine of a quorum read: collects the owners' states of a key until a quorum reports the same ballot.
-package struct Reading: Sendable {
+package struct QuorumRead: Sendable {
   package enum Outcome: Hashable, Sendable {
     /// This version is chosen. `holders` have its bytes; `behind` are the responding owners that hold an older version
     /// or lack the bytes.
-    case chosen(AcceptedVersion?, holders: [Member], behind: [Member])
+    case chosen(AcceptedValue?, holders: [Member], behind: [Member])
     /// The owners disagree, so a round must settle the key.
     case unsettled
     /// Too few owners answered.
@@ -29,7 +29,7 @@ package struct Reading: Sendable {
   package var asked: [Member] { view.voters }
 
   /// Records an owner's response. Returns the outcome, or nil if more responses are needed.
-  package mutating func take(_ answer: RegisterAnswer, asked: Member, member: Member) -> Outcome? {
+  package mutating func record(_ answer: RegisterResponse, asked: Member, member: Member) -> Outcome? {
     let member = rules.contains(.countsDisks) ? member : asked
     guard view.hasVoter(member) else { return nil }
     if case .holds(let testimony) = answer { answers.set(member, testimony) } else { others.insert(member) }
@@ -44,8 +44,8 @@ package struct Reading: Sendable {
   }
 
   /// The ballot of a tombstone that all owners hold, which can therefore be purged; otherwise nil.
-  package var deletionOfAll: Ballot? {
-    guard !view.isMoving, let highest, highest.descriptor.isTombstone else { return nil }
+  package var purgeableBallot: Ballot? {
+    guard !view.isMoving, let highest, highest.registerValue.isTombstone else { return nil }
     let isHolder = { (testimony: AcceptorState) in testimony.ballot == highest.ballot }
     let isEnough =
       rules.contains(.purgesFromAll)
@@ -54,7 +54,7 @@ package struct Reading: Sendable {
   }
 
   /// The reported version with the highest ballot, whether or not it is chosen.
-  package var highest: AcceptedVersion? { answers.highest?.held }
+  package var highest: AcceptedValue? { answers.highest?.held }
 
   private func agreement() -> Outcome? {
     guard answers.isQuorum(of: view) else { return nil }
@@ -72,8 +72,8 @@ package struct Reading: Sendable {
 
   private func agreementByUpload() -> Outcome? {
     for testimony in answers.entries.map(\.vote).sorted(by: { $0.ballot > $1.ballot }) {
-      let upload = testimony.held?.descriptor.upload
-      if answers.isQuorum(of: view, where: { $0.held?.descriptor.upload == upload }) { return outcome(of: testimony) }
+      let upload = testimony.held?.registerValue.blob
+      if answers.isQuorum(of: view, where: { $0.held?.registerValue.blob == upload }) { return outcome(of: testimony) }
     }
     return nil
   }

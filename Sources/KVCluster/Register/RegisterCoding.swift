@@ -8,7 +8,7 @@ extension ByteReader {
   }
 }
 
-extension RegisterQuestion {
+extension KeyRequest {
   func write(to writer: inout ByteWriter) {
     writer.write(version)
     writer.write(epoch)
@@ -40,12 +40,12 @@ extension SmallContent {
   }
 }
 
-extension HeldQuestion {
+extension HeldKeysRequest {
   func write(to writer: inout ByteWriter) {
     writer.write(version)
     writer.write(epoch)
     writer.write(group)
-    writer.write(behind) { $0.write($1.bytes) }
+    writer.write(afterKey) { $0.write($1.bytes) }
     writer.write(member.number)
     writer.write(source.number)
   }
@@ -54,7 +54,7 @@ extension HeldQuestion {
     version = try reader.integer64()
     epoch = try reader.integer64()
     group = try reader.byte()
-    behind = try reader.optional { reader throws(ByteReader.Malformed) in try reader.key() }
+    afterKey = try reader.optional { reader throws(ByteReader.Malformed) in try reader.key() }
     member = Member(try reader.integer16())
     source = Member(try reader.integer16())
   }
@@ -67,14 +67,14 @@ extension RegisterRequest {
     case .prepare(let ballot):
       writer.write(UInt8(2))
       writer.write(ballot)
-    case .accept(let ballot, let descriptor):
+    case .accept(let ballot, let registerValue):
       writer.write(UInt8(3))
       writer.write(ballot)
-      descriptor.write(to: &writer)
-    case .learn(let ballot, let descriptor):
+      registerValue.write(to: &writer)
+    case .learn(let ballot, let registerValue):
       writer.write(UInt8(4))
       writer.write(ballot)
-      descriptor.write(to: &writer)
+      registerValue.write(to: &writer)
     case .purge(let ballot):
       writer.write(UInt8(5))
       writer.write(ballot)
@@ -87,17 +87,17 @@ extension RegisterRequest {
     case 2: self = .prepare(try reader.ballot())
     case 3:
       let ballot = try reader.ballot()
-      self = .accept(ballot, try ValueVersion(reading: &reader))
+      self = .accept(ballot, try RegisterValue(reading: &reader))
     case 4:
       let ballot = try reader.ballot()
-      self = .learn(ballot, try ValueVersion(reading: &reader))
+      self = .learn(ballot, try RegisterValue(reading: &reader))
     case 5: self = .purge(try reader.ballot())
     case let other: throw ByteReader.Malformed("the request \(other)")
     }
   }
 }
 
-extension RegisterAnswer {
+extension RegisterResponse {
   func write(to writer: inout ByteWriter) {
     switch self {
     case .holds(let testimony):
@@ -131,7 +131,7 @@ extension RegisterAnswer {
   }
 }
 
-extension LayoutAnswer {
+extension LayoutResponse {
   func write(to writer: inout ByteWriter) {
     switch self {
     case .promised(let accepted, let layout):
@@ -162,7 +162,7 @@ extension AcceptorState {
   func write(to writer: inout ByteWriter) {
     writer.write(held) { writer, held in
       writer.write(held.ballot)
-      held.descriptor.write(to: &writer)
+      held.registerValue.write(to: &writer)
       writer.write(held.hasBytes)
     }
     writer.write(floor)
@@ -171,16 +171,16 @@ extension AcceptorState {
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let held = try reader.optional { reader throws(ByteReader.Malformed) in
       let ballot = try reader.ballot()
-      let descriptor = try ValueVersion(reading: &reader)
-      return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: try reader.bool())
+      let registerValue = try RegisterValue(reading: &reader)
+      return AcceptedValue(ballot: ballot, registerValue: registerValue, hasBytes: try reader.bool())
     }
     self.init(held: held, floor: try reader.ballot())
   }
 }
 
-extension ValueVersion {
+extension RegisterValue {
   func write(to writer: inout ByteWriter) {
-    writer.write(upload)
+    writer.write(blob)
     writer.write(flag: kind == .deletion, hasMore: versionRecord != nil)
     writer.write(UInt64(valueBytes))
     writer.write(committedAtNanoseconds)
@@ -190,7 +190,7 @@ extension ValueVersion {
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
-    let upload = try reader.upload()
+    let upload = try reader.blobID()
     let (isDeletion, hasRecord) = try reader.flagAndMore()
     guard let valueBytes = Int(exactly: try reader.integer64()), !isDeletion || valueBytes == 0 else {
       throw ByteReader.Malformed("a length that cannot be")
@@ -201,7 +201,7 @@ extension ValueVersion {
       RequestToken(number: try reader.integer64())
     }
     self.init(
-      upload: upload, kind: isDeletion ? .deletion : .value, valueBytes: valueBytes,
+      blob: upload, kind: isDeletion ? .deletion : .value, valueBytes: valueBytes,
       committedAtNanoseconds: committedAtNanoseconds, checksum: checksum, request: request,
       versionRecord: hasRecord ? try VersionRecord(reading: &reader) : nil)
   }

@@ -35,8 +35,8 @@ package struct RepairBacklog: Sendable {
     var waitingFor: Set<Member> = []
     /// The number of bytes for which this disk lacked free space in the last attempt.
     var neededBytes: Int?
-    var isTold = false
-    var isInHand = false
+    var isReported = false
+    var isInProgress = false
     /// The time at which the key is due again, if it was added again while an attempt was in progress.
     var renewedDue: Instant?
   }
@@ -71,14 +71,14 @@ package struct RepairBacklog: Sendable {
   package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
 
   /// The earliest due time among the keys that are not being worked on.
-  package var nextDue: Instant? { entries.values.lazy.filter { !$0.isInHand }.map(\.due).min() }
+  package var nextDue: Instant? { entries.values.lazy.filter { !$0.isInProgress }.map(\.due).min() }
 
   /// Adds a key. If it is already present, its due time is only ever brought forward, and only if no attempt has
   /// failed.
   package mutating func note(_ key: Key, _ kind: Kind, at now: Instant, due: Instant, waitingFor: Set<Member> = []) {
     if let entry = entries[key] {
       if kind == .behind, entry.kind == .deleted { entries[key]?.kind = .behind }
-      if entry.isInHand { entries[key]?.renewedDue = min(entry.renewedDue ?? due, due) }
+      if entry.isInProgress { entries[key]?.renewedDue = min(entry.renewedDue ?? due, due) }
       if entry.failures == 0 { entries[key]?.due = kind == .behind ? min(entry.due, due) : entry.due }
       return
     }
@@ -92,10 +92,10 @@ package struct RepairBacklog: Sendable {
 
   /// Returns a key that is due, and marks it as in progress. Keys that wait for one of the `silent` owners are
   /// postponed.
-  package mutating func take(at now: Instant, silent: Set<Member>) -> Key? {
+  package mutating func claimDueKey(at now: Instant, silent: Set<Member>) -> Key? {
     var (taken, blocked) = (Key?.none, [(Key, Entry)]())
     // Mutating `entries` within the loop would copy the dictionary while requests wait for the lock.
-    for (key, entry) in entries where entry.due <= now && !entry.isInHand {
+    for (key, entry) in entries where entry.due <= now && !entry.isInProgress {
       if entry.waitingFor.isDisjoint(with: silent) {
         taken = key
         break
@@ -103,12 +103,12 @@ package struct RepairBacklog: Sendable {
       blocked.append((key, entry))
     }
     for (key, entry) in blocked { postpone(key, entry, at: now) }
-    if let taken { entries[taken]?.isInHand = true }
+    if let taken { entries[taken]?.isInProgress = true }
     return taken
   }
 
   /// Makes all keys that wait for `members` due now, because those members respond again.
-  package mutating func answerAgain(_ members: Set<Member>, at now: Instant) {
+  package mutating func resumeWaiting(_ members: Set<Member>, at now: Instant) {
     for (key, entry) in entries where !entry.waitingFor.isDisjoint(with: members) {
       entries[key]?.due = now
       entries[key]?.failures = 0
@@ -117,7 +117,7 @@ package struct RepairBacklog: Sendable {
   }
 
   /// Makes the keys due whose values fit into `byteCount` bytes of free space.
-  package mutating func haveRoom(for byteCount: Int, at now: Instant) {
+  package mutating func resumeWithFreeSpace(for byteCount: Int, at now: Instant) {
     for key in entries.compactMap({ $0.value.neededBytes ?? .max <= byteCount ? $0.key : nil }) {
       entries[key]?.neededBytes = nil
       entries[key]?.due = now
@@ -129,7 +129,7 @@ package struct RepairBacklog: Sendable {
   package mutating func finish(_ key: Key, _ outcome: Outcome, at now: Instant) -> String? {
     guard var entry = entries[key] else { return nil }
     let renewedDue = entry.renewedDue
-    (entry.isInHand, entry.renewedDue) = (false, nil)
+    (entry.isInProgress, entry.renewedDue) = (false, nil)
     // An attempt that found no quorum has learned nothing about the free space.
     if case .waiting = outcome {} else { entry.neededBytes = nil }
     switch outcome {
@@ -149,15 +149,15 @@ package struct RepairBacklog: Sendable {
     case .failed(let reason), .lacksRoom(_, let reason):
       entry.waitingFor = []
       if case .lacksRoom(let byteCount, _) = outcome { entry.neededBytes = byteCount }
-      let isNews = entry.failures > 0 && !entry.isTold
-      if isNews { entry.isTold = true }
+      let isNews = entry.failures > 0 && !entry.isReported
+      if isNews { entry.isReported = true }
       postpone(key, entry, at: now)
       return isNews ? reason : nil
     }
   }
 
   /// Records that the owners have compared and repaired all their copies, which covers any dropped keys.
-  package mutating func compared() { isIncomplete = false }
+  package mutating func markComplete() { isIncomplete = false }
 
   private mutating func postpone(_ key: Key, _ entry: Entry, at now: Instant) {
     var entry = entry

@@ -15,7 +15,7 @@ package struct Round: Sendable {
 
   /// The owners' responses to an ACCEPT.
   fileprivate struct Acceptances: Hashable {
-    let held: AcceptedVersion
+    let held: AcceptedValue
     /// The round's outcome if a quorum accepts.
     let outcome: Outcome
     /// Whether a full owner may vote without the bytes: a client is waiting, and the outcome acknowledges no write.
@@ -82,7 +82,7 @@ package struct Round: Sendable {
     guard let write = purpose.write else { preconditionFailure("only a write is proposed") }
     highest = ballot
     return acceptingMarks
-      ? confirm(AcceptedVersion(ballot: ballot, descriptor: write, hasBytes: true), at: ballot, mayLackBytes: true)
+      ? confirm(AcceptedValue(ballot: ballot, registerValue: write, hasBytes: true), at: ballot, mayLackBytes: true)
       : propose(write, at: ballot)
   }
 
@@ -94,9 +94,9 @@ package struct Round: Sendable {
     switch event {
     case .begin(let ballot): return begin(ballot)
     case .answer(let answer, let request, let asked, let member):
-      return take(answer, to: request, from: rules.contains(.countsDisks) ? member : asked)
+      return handle(answer, to: request, from: rules.contains(.countsDisks) ? member : asked)
     case .supplied(let member): return repeatAccept(to: member)
-    case .unsupplied(let member): return takeLack(of: member)
+    case .unsupplied(let member): return handleMissingBytes(of: member)
     case .timedOut: return giveUpWaiting()
     case .moved: return move()
     }
@@ -111,24 +111,24 @@ package struct Round: Sendable {
 
   /// Handles a response if it belongs to the latest request. The response to a duplicated PREPARE proves nothing about
   /// the ACCEPT at the same ballot.
-  private mutating func take(_ answer: RegisterAnswer, to request: RegisterRequest, from member: Member) -> [Effect] {
+  private mutating func handle(_ answer: RegisterResponse, to request: RegisterRequest, from member: Member) -> [Effect] {
     if case .outbid(let other, _) = answer { highest = max(highest, other) }
     guard view.hasVoter(member) else { return [] }
     switch (state, request) {
     case (.preparing(let current, let promises, let others), .prepare(let ballot))
     where current == ballot || !rules.contains(.tellsRequestsApart):
-      return takePromise(answer, member, current, promises, others)
+      return handlePromise(answer, member, current, promises, others)
     case (.accepting(let tally), .accept(let ballot, _))
     where tally.held.ballot == ballot || !rules.contains(.tellsRequestsApart):
-      return takeAccept(answer, member, tally)
+      return handleAccept(answer, member, tally)
     case (.accepting(let tally), .prepare) where !rules.contains(.tellsRequestsApart):
-      return takeAccept(answer, member, tally)
+      return handleAccept(answer, member, tally)
     default: return []
     }
   }
 
-  private mutating func takePromise(
-    _ answer: RegisterAnswer, _ member: Member, _ ballot: Ballot, _ promises: Tally<AcceptorState>,
+  private mutating func handlePromise(
+    _ answer: RegisterResponse, _ member: Member, _ ballot: Ballot, _ promises: Tally<AcceptorState>,
     _ others: Set<Member>
   ) -> [Effect] {
     var (promises, others) = (promises, others)
@@ -136,22 +136,22 @@ package struct Round: Sendable {
     state = .preparing(ballot, promises: promises, others: others)
     let hasAwaited = promises.highest?.ballot ?? .none >= purpose.awaited
     if promises.isQuorum(of: view), hasAwaited { return decide(ballot, promises) }
-    return promises.count + others.count >= view.voters.count ? again() : []
+    return promises.count + others.count >= view.voters.count ? retry() : []
   }
 
-  private mutating func takeAccept(_ answer: RegisterAnswer, _ member: Member, _ tally: Acceptances) -> [Effect] {
+  private mutating func handleAccept(_ answer: RegisterResponse, _ member: Member, _ tally: Acceptances) -> [Effect] {
     var tally = tally
     switch answer {
     case .done: tally.answers.set(member, .done)
     case .outbid(_, let accepted) where accepted < tally.held.ballot || !rules.contains(.wantsProof):
       if tally.answers[member] != .done { tally.answers.set(member, .outbid) }
-    case .lacksBytes: return [.supply(tally.held.descriptor.upload, to: member)]
+    case .lacksBytes: return [.supply(tally.held.registerValue.blob, to: member)]
     default: if tally.answers[member] ?? .askedAgain == .askedAgain { tally.answers.set(member, .other) }
     }
     return count(tally)
   }
 
-  private mutating func takeLack(of member: Member) -> [Effect] {
+  private mutating func handleMissingBytes(of member: Member) -> [Effect] {
     guard case .accepting(var tally) = state, tally.answers[member] ?? .askedAgain == .askedAgain else { return [] }
     tally.answers.set(member, withoutBytes.isEmpty ? .lacking : .other)
     return count(tally)
@@ -161,7 +161,7 @@ package struct Round: Sendable {
     state = .accepting(tally)
     if tally.answers.isQuorum(of: view, where: { $0 == .done }) { return finish(tally.outcome) }
     guard tally.answers.count(where: { $0 != .askedAgain }) == view.voters.count else { return [] }
-    return askWithoutBytes(tally) ?? again()
+    return askWithoutBytes(tally) ?? retry()
   }
 
   /// Asks full owners to vote without the bytes; returns nil if that would not help. This is the last resort if one
@@ -177,35 +177,35 @@ package struct Round: Sendable {
     var tally = tally
     for member in lacking { tally.answers.set(member, .askedAgain) }
     (state, withoutBytes) = (.accepting(tally), lacking)
-    return [.sendWithoutBytes(.accept(tally.held.ballot, tally.held.descriptor), to: lacking)]
+    return [.sendWithoutBytes(.accept(tally.held.ballot, tally.held.registerValue), to: lacking)]
   }
 
   /// Decides the next step from the states of the quorum that has promised.
   private mutating func decide(_ ballot: Ballot, _ promises: Tally<AcceptorState>) -> [Effect] {
     let current = promises.highest?.held
     foundBallot = promises.entries.lazy.map(\.vote.ballotOrFloor).max() ?? .none
-    holder = current.flatMap { current in promises.members { $0.hasBytes(of: current.descriptor) }.first }
+    holder = current.flatMap { current in promises.members { $0.hasBytes(of: current.registerValue) }.first }
     let isChosen = promises.entries.allSatisfy { $0.vote.ballot == current?.ballot ?? .none }
     guard let write = purpose.write else {
       if isChosen, !purpose.alwaysProposes { return finish(.chosen(current)) }
       return confirm(current, at: ballot, mayLackBytes: purpose.isForReader)
     }
     // Only a `HistoryChange` may replace a version, whatever this host's rules say.
-    if current?.descriptor.versionRecord != nil { return finish(.refused(current)) }
+    if current?.registerValue.versionRecord != nil { return finish(.refused(current)) }
     // A write is acknowledged only if a quorum has its bytes.
     let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
-    let isRepeat = current.map { write.repeats($0.descriptor) } == true && rules.contains(.recognisesRepeats)
+    let isRepeat = current.map { write.repeats($0.registerValue) } == true && rules.contains(.recognisesRepeats)
     if mayBeWritten, rules.contains(.triesOnce), !isRepeat || rules.contains(.recognisesOnlyUntried) {
       if proposal?.isUndecided(beside: current, foundBallot) == true { return propose(write, at: ballot) }
-      guard current?.descriptor.upload == write.upload else { return finish(.unknown) }
+      guard current?.registerValue.blob == write.blob else { return finish(.unknown) }
       return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)
     }
     if let current, isRepeat {
-      return recognise(current, as: write, current.descriptor.hasContent(of: write) ? isStored : isChosen, at: ballot)
+      return recognise(current, as: write, current.registerValue.hasContent(of: write) ? isStored : isChosen, at: ballot)
     }
-    let visible = current?.descriptor.kind == .value ? current?.descriptor : nil
+    let visible = current?.registerValue.kind == .value ? current?.registerValue : nil
     if purpose.condition(visible) {
-      proposal = Proposal(ballot: ballot, replaced: current?.descriptor)
+      proposal = Proposal(ballot: ballot, replaced: current?.registerValue)
       return propose(write, at: ballot)
     }
     if isChosen || !rules.contains(.refusesOnlyOnChosen) { return finish(.refused(current)) }
@@ -216,9 +216,9 @@ package struct Round: Sendable {
   /// is refused otherwise. This is not reached while the write itself may still take effect, because it could then
   /// follow the client's next operation.
   private mutating func recognise(
-    _ current: AcceptedVersion, as write: ValueVersion, _ isChosen: Bool, at ballot: Ballot
+    _ current: AcceptedValue, as write: RegisterValue, _ isChosen: Bool, at ballot: Ballot
   ) -> [Effect] {
-    let isSame = current.descriptor.hasContent(of: write)
+    let isSame = current.registerValue.hasContent(of: write)
     // If no owner is known to have the bytes, store those of the retry instead.
     if isSame, holder == nil { return propose(write, at: ballot) }
     let outcome = isSame ? Outcome.chosen : Outcome.refused
@@ -226,42 +226,42 @@ package struct Round: Sendable {
     return confirm(current, at: ballot, then: outcome)
   }
 
-  private mutating func propose(_ write: ValueVersion, at ballot: Ballot) -> [Effect] {
-    let held = AcceptedVersion(ballot: ballot, descriptor: write, hasBytes: true)
+  private mutating func propose(_ write: RegisterValue, at ballot: Ballot) -> [Effect] {
+    let held = AcceptedValue(ballot: ballot, registerValue: write, hasBytes: true)
     return accept(Acceptances(held: held, outcome: .chosen(held), mayLackBytes: false))
   }
 
   /// Proposes the current version again, because it may not be on a quorum yet.
   private mutating func confirm(
-    _ current: AcceptedVersion?, at ballot: Ballot, mayLackBytes: Bool = false,
-    then outcome: (AcceptedVersion?) -> Outcome = Outcome.chosen
+    _ current: AcceptedValue?, at ballot: Ballot, mayLackBytes: Bool = false,
+    then outcome: (AcceptedValue?) -> Outcome = Outcome.chosen
   ) -> [Effect] {
     guard let current else { return finish(.chosen(nil)) }
-    let held = AcceptedVersion(ballot: ballot, descriptor: current.descriptor, hasBytes: true)
+    let held = AcceptedValue(ballot: ballot, registerValue: current.registerValue, hasBytes: true)
     return accept(Acceptances(held: held, outcome: outcome(held), mayLackBytes: mayLackBytes))
   }
 
   private mutating func accept(_ tally: Acceptances) -> [Effect] {
     (state, withoutBytes) = (.accepting(tally), [])
-    return [.send(.accept(tally.held.ballot, tally.held.descriptor), to: view.voters)]
+    return [.send(.accept(tally.held.ballot, tally.held.registerValue), to: view.voters)]
   }
 
   private mutating func repeatAccept(to member: Member) -> [Effect] {
     guard case .accepting(let tally) = state, tally.answers[member] != .done else { return [] }
-    return [.send(.accept(tally.held.ballot, tally.held.descriptor), to: [member])]
+    return [.send(.accept(tally.held.ballot, tally.held.registerValue), to: [member])]
   }
 
   private mutating func giveUpWaiting() -> [Effect] {
     switch state {
-    case .preparing: again()
-    case .accepting(let tally): askWithoutBytes(tally) ?? again()
+    case .preparing: retry()
+    case .accepting(let tally): askWithoutBytes(tally) ?? retry()
     case .waiting, .finished: []
     }
   }
 
   /// Retries with a higher ballot after too few owners have agreed, or gives up after `attemptsMax` attempts.
-  private mutating func again() -> [Effect] {
-    noteTry()
+  private mutating func retry() -> [Effect] {
+    recordPossibleWrite()
     guard attempt < Self.attemptsMax else { return finish(mayBeWritten ? .unknown : .notWritten) }
     attempt += 1
     state = .waiting
@@ -270,13 +270,13 @@ package struct Round: Sendable {
 
   private mutating func move() -> [Effect] {
     if case .finished = state { return [] }
-    noteTry()
+    recordPossibleWrite()
     return finish(.moved)
   }
 
   /// Sets `mayBeWritten`, unless every voter has refused the write and reported an older version.
-  private mutating func noteTry() {
-    guard case .accepting(let tally) = state, tally.held.descriptor.upload == purpose.write?.upload else { return }
+  private mutating func recordPossibleWrite() {
+    guard case .accepting(let tally) = state, tally.held.registerValue.blob == purpose.write?.blob else { return }
     if tally.answers.count(where: { $0 == .outbid }) < view.voters.count { mayBeWritten = true }
   }
 

@@ -5,10 +5,10 @@ extension Round {
   /// The goal of a round: a conditional write, or settling the current value.
   package struct Purpose: Sendable {
     /// The version to write; nil if the round only makes sure that the current value is chosen.
-    package let write: ValueVersion?
+    package let write: RegisterValue?
     /// Returns whether the write may replace the current value. The argument is nil if the key is absent or deleted; it
     /// is never a deletion.
-    package let condition: @Sendable (ValueVersion?) -> Bool
+    package let condition: @Sendable (RegisterValue?) -> Bool
     /// A ballot that an owner is known to hold. The round waits for that owner's promise even if it has a quorum.
     private(set) var awaited = Ballot.none
     /// Whether a client waits to read the result. Repair and moves can wait for a silent owner instead.
@@ -16,7 +16,7 @@ extension Round {
     /// Whether the current value is proposed again even if the quorum that promised shows it to be chosen.
     private(set) var alwaysProposes = false
 
-    package init(write: ValueVersion?, if condition: @escaping @Sendable (ValueVersion?) -> Bool = { _ in true }) {
+    package init(write: RegisterValue?, if condition: @escaping @Sendable (RegisterValue?) -> Bool = { _ in true }) {
       self.write = write
       self.condition = condition
     }
@@ -55,7 +55,7 @@ extension Round {
     case begin(Ballot)
     /// An owner's response to a request. `member` is the disk that responded, which may differ from the one that was
     /// `asked`.
-    case answer(RegisterAnswer, to: RegisterRequest, asked: Member, member: Member)
+    case answer(RegisterResponse, to: RegisterRequest, asked: Member, member: Member)
     /// The owner has received the bytes that it lacked.
     case supplied(Member)
     /// The owner responds, but cannot get the bytes.
@@ -74,16 +74,16 @@ extension Round {
     /// Like `send`, but an owner without free space for the bytes may accept without them.
     case sendWithoutBytes(RegisterRequest, to: [Member])
     /// Transfer the bytes to the owner. Report `supplied` on success; reporting `unsupplied` on failure is optional.
-    case supply(VersionID, to: Member)
+    case supply(BlobID, to: Member)
     case finish(Outcome)
   }
 
   /// The result of a round.
   package enum Outcome: Hashable, Sendable {
     /// This version is chosen: either the write, or the value that the round found.
-    case chosen(AcceptedVersion?)
+    case chosen(AcceptedValue?)
     /// The write's condition does not hold for this version, which is chosen.
-    case refused(AcceptedVersion?)
+    case refused(AcceptedValue?)
     /// Nothing was written, because too few owners took part.
     case notWritten
     /// The write is in doubt: it may have taken effect, or may still do so.

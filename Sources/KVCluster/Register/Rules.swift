@@ -25,7 +25,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   /// A tombstone is purged only if all owners hold it.
   package static let purgesFromAll = Rules(rawValue: 1 << 7)
   /// Repair sends only chosen values to the owners that have missed them.
-  package static let teachesOnlyChosen = Rules(rawValue: 1 << 8)
+  package static let repairsOnlyChosen = Rules(rawValue: 1 << 8)
   /// Votes are counted by disk, not by host.
   package static let countsDisks = Rules(rawValue: 1 << 9)
   /// An owner answers only coordinators with the same layout.
@@ -49,7 +49,7 @@ package struct Rules: OptionSet, Hashable, Sendable {
   /// A response to an earlier request does not count for the current one.
   package static let tellsRequestsApart = Rules(rawValue: 1 << 19)
   /// A repair or a purge is sent under the layout in which the owners were asked, not under a newer one.
-  package static let datesLessons = Rules(rawValue: 1 << 20)
+  package static let fencesRepairs = Rules(rawValue: 1 << 20)
   /// After a restart, the horizon serves as the floor for absent keys.
   package static let floorsAtHorizon = Rules(rawValue: 1 << 21)
   /// A tombstone is purged only after all owners, while holding it, have promised a ballot above all their earlier

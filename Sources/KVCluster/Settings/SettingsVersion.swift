@@ -66,7 +66,7 @@ package struct SettingsVersion: Hashable, Sendable {
   /// Returns the changes that a host with the `earlier` version has not logged yet. The history has only the latest
   /// entries, and none for changes made by earlier releases, so the differences that it does not cover are returned
   /// first.
-  package func news(since earlier: SettingsVersion) -> [(
+  package func unloggedChanges(since earlier: SettingsVersion) -> [(
     change: AdministrativeChange, author: AdministrativeChange.Author
   )] {
     let entries = settings.history.entries.filter { $0.origin.revision > earlier.stamp.revision }

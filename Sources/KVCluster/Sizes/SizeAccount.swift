@@ -2,7 +2,7 @@ import KVCore
 
 /// One host's estimate of the usage of a prefix with a quota: the last cluster-wide count, plus the host's own writes
 /// that the count may have missed.
-package struct SizeAccount: Sendable {
+package struct QuotaAccount: Sendable {
   /// A snapshot of the account at the start of a count. The totals wrap around; only their differences matter.
   package struct Mark: Sendable {
     fileprivate var number = 0
@@ -20,7 +20,7 @@ package struct SizeAccount: Sendable {
   package static let gracePeriod = Duration.seconds(3)
 
   private var present = Mark()
-  private var last: (count: SizeCount, bytes: Int, mark: Mark, endedAt: Instant)?
+  private var last: (count: QuotaCount, bytes: Int, mark: Mark, endedAt: Instant)?
   private var wantedNumber = 0
   private var incompleteSince: Instant?
 
@@ -29,22 +29,22 @@ package struct SizeAccount: Sendable {
   // MARK: Writes
 
   /// Returns the usage according to the last count; nil before the first count.
-  package func countedUse(of size: PrefixSize) -> SizeUse? {
-    last.map { SizeUse(size, usedBytes: $0.bytes, isComplete: $0.count.gaps.isEmpty) }
+  package func countedUse(of size: PrefixQuota) -> QuotaUsage? {
+    last.map { QuotaUsage(size, usedBytes: $0.bytes, isComplete: $0.count.gaps.isEmpty) }
   }
 
   /// Returns the usage including this host's writes that had not ended when the last count began.
-  package func claimedUse(of size: PrefixSize) -> SizeUse {
+  package func claimedUse(of size: PrefixQuota) -> QuotaUsage {
     let uncountedBytes = present.claimedBytes &- (last?.mark.endedBytes ?? 0)
-    return SizeUse(size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
+    return QuotaUsage(size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
   }
 
   /// Returns whether a write may be admitted without a new count, although other hosts may have stored values since the
   /// last one.
-  package func isTrusted(forBytes byteCount: Int, of size: PrefixSize, at now: Instant) -> Bool {
+  package func isTrusted(forBytes byteCount: Int, of size: PrefixQuota, at now: Instant) -> Bool {
     guard let last, now.since(last.endedAt) < Self.trustedAge else { return false }
     let admittedBytes = present.claimedBytes &- last.mark.claimedBytes
-    return admittedBytes + byteCount <= claimedUse(of: size).roomBytes / Self.trustedShare
+    return admittedBytes + byteCount <= claimedUse(of: size).remainingBytes / Self.trustedShare
   }
 
   package mutating func claim(bytes: Int) { present.claimedBytes &+= bytes }
@@ -80,7 +80,7 @@ package struct SizeAccount: Sendable {
     return present
   }
 
-  package mutating func record(_ count: SizeCount, begunAt mark: Mark, at now: Instant) {
+  package mutating func record(_ count: QuotaCount, begunAt mark: Mark, at now: Instant) {
     incompleteSince = count.gaps.isEmpty ? nil : incompleteSince ?? mark.time
     if let incompleteSince, now.since(incompleteSince) < Self.gracePeriod { return }
     var count = count

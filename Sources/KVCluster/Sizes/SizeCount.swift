@@ -4,7 +4,7 @@ import KVCore
 ///
 /// The first two owners of a slot both count it. So each first owner has two sums: its own, and the total reported by
 /// the second owners. The higher one is used, since a host that is down or has missed writes lowers only one of them.
-package struct SizeCount: Equatable, Sendable {
+package struct QuotaCount: Equatable, Sendable {
   package private(set) var sums = OwnerSums()
   /// The first owners of the slots that no disk has counted.
   package let gaps: Set<Member>
@@ -18,7 +18,7 @@ package struct SizeCount: Equatable, Sendable {
   }
 
   /// Uses the `earlier` sums for the slots that could not be counted, since their values still exist.
-  mutating func fillGaps(from earlier: SizeCount) { for owner in gaps { sums.raise(owner, to: earlier.sums[owner]) } }
+  mutating func fillGaps(from earlier: QuotaCount) { for owner in gaps { sums.raise(owner, to: earlier.sums[owner]) } }
 }
 
 extension Layout {

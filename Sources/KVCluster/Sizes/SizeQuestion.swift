@@ -1,7 +1,7 @@
 import KVCore
 
 /// A request for the number of bytes that one disk stores below some prefixes.
-package struct SizeQuestion: Hashable, Sendable {
+package struct PrefixSumsRequest: Hashable, Sendable {
   /// The maximum number of prefixes in a request. It keeps the response below `NodeAnswer.writtenBytesMax` even with
   /// the maximum number of members.
   package static let prefixesMax = 32
@@ -31,7 +31,7 @@ package struct SizeQuestion: Hashable, Sendable {
 
 /// The bytes below a prefix, broken down by the first owners of their slots.
 package struct OwnerSums: Hashable, Sendable {
-  private static let byteCounts = 0...PrefixSize.byteCounts.upperBound
+  private static let byteCounts = 0...PrefixQuota.byteCounts.upperBound
 
   private(set) var bytes: [Member: Int] = [:]
 

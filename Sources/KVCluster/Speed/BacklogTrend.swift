@@ -29,7 +29,7 @@ package struct BacklogTrend: Sendable {
   }
 
   /// Records the number of values that now wait to be copied to the host.
-  package mutating func take(_ count: Int, at now: Instant) {
+  package mutating func record(_ count: Int, at now: Instant) {
     (self.count, takenAt) = (count, now)
     if slowsWriters, count > max(baseCount, Self.countMin) { return }
     guard let last, !slowsWriters else { return (self.last, growthCount) = ((count, now), 0) }

@@ -52,7 +52,7 @@ package struct OwnSlowness: Sendable {
 
   /// Records a notice about this host or one of its disks. `syncMicroseconds` is the local duration of a sync on that
   /// member.
-  package mutating func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int, at now: Instant) {
+  package mutating func record(_ note: SlownessNote, about name: String, syncMicroseconds: Int, at now: Instant) {
     let usual = Int(note.syncMicroseconds)
     func enter(in complaint: inout Complaint) {
       complaint.notedAt = now

@@ -44,7 +44,7 @@ package struct PeerSpeeds: Sendable {
       // An upload goes to all owners in lockstep, so a slow owner hides the speed of the others.
       let isBad =
         cost > measure.costMin
-        && yardstick(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
+        && baseline(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
           ?? (measure == .upload && hosts.count > 1)
       hosts[name]?[measure]?.judge(isBad: isBad, at: now)
     }
@@ -54,11 +54,11 @@ package struct PeerSpeeds: Sendable {
   ///
   /// Fresh samples of other hosts are preferred. If this host's own link is slow, its disks and older samples would
   /// still appear fast; and a slow host would not stand out among its own disks.
-  private func yardstick(for name: String, _ measure: SpeedMeasure, at now: Instant, on ownHost: String) -> Double? {
+  private func baseline(for name: String, _ measure: SpeedMeasure, at now: Instant, on ownHost: String) -> Double? {
     let host = MemberName.host(of: name)
     func cost(of isMeant: (String) -> Bool) -> Double? {
-      median({ $0.isFresh(at: now) ? $0.yardstick : nil }, measure, of: isMeant)
-        ?? median(\.yardstick, measure, of: isMeant)
+      median({ $0.isFresh(at: now) ? $0.baseline : nil }, measure, of: isMeant)
+        ?? median(\.baseline, measure, of: isMeant)
     }
     if host == ownHost { return cost { $0 != name } }
     return cost { ![host, ownHost].contains(MemberName.host(of: $0)) }
@@ -78,7 +78,7 @@ package struct PeerSpeeds: Sendable {
 
   /// Returns whether the next request of this kind to a slow host should be a trial, sent as if the host were healthy.
   /// If so, schedules the following trial.
-  package mutating func takeTrial(_ measure: SpeedMeasure, of name: String, at now: Instant) -> Bool {
+  package mutating func claimTrial(_ measure: SpeedMeasure, of name: String, at now: Instant) -> Bool {
     guard let series = hosts[name]?[measure], series.isSlow, now >= series.nextTrial ?? now else { return false }
     hosts[name]?[measure]?.nextTrial = now.advanced(by: Self.trialPause)
     return series.nextTrial != nil

@@ -66,7 +66,7 @@ struct SpeedSeries: Sendable {
 
   /// The cost with which other hosts are compared. It includes the last period, because if this host's own link becomes
   /// slow, the averages of all hosts are too low for a while.
-  var yardstick: Double? { usualCost.map { max($0, lastCost ?? 0) } }
+  var baseline: Double? { usualCost.map { max($0, lastCost ?? 0) } }
 
   func isFresh(at now: Instant) -> Bool { lastSampleAt.map { now.since($0) < Self.freshSpan } ?? false }
 

@@ -33,10 +33,10 @@ package indirect enum Credential: Sendable, Equatable {
       self = .none
       return
     }
-    let words = Array(value.utf8)[...].words(separatedBy: HTTPByte.space).filter { !$0.isEmpty }
+    let words = Array(value.utf8)[...].components(separatedBy: HTTPByte.space).filter { !$0.isEmpty }
     switch (values.count, words.count) {
-    case (1, 2) where words[0].spellsIgnoringCase("bearer"): self = .token(words[1].text)
-    case (1, 2) where words[0].spellsIgnoringCase("basic"): self = Self.basic(words[1].text)
+    case (1, 2) where words[0].equalsIgnoringCase("bearer"): self = .token(words[1].text)
+    case (1, 2) where words[0].equalsIgnoringCase("basic"): self = Self.basic(words[1].text)
     case (1, _): self = .unusable(reason: "Authorization is neither Bearer and a token nor Basic")
     default: self = .unusable(reason: "Authorization came more than once")
     }

@@ -27,7 +27,7 @@ package enum Permission: String, Sendable, CaseIterable {
 }
 
 /// The authorization that a request requires: a permission for one key, or for all keys with a prefix.
-package struct Need: Equatable, Sendable {
+package struct RequiredPermission: Equatable, Sendable {
   package let permission: Permission
   /// The key or the prefix. Empty if the request concerns no key or all keys.
   package let keys: [UInt8]
@@ -39,16 +39,16 @@ package struct Need: Equatable, Sendable {
 extension Request {
   /// The authorization that this request requires. Nil for requests that any client may send, such as a load balancer's
   /// health check, and for messages between nodes.
-  package var need: Need? {
+  package var need: RequiredPermission? {
     switch self {
-    case .value(let request): Need(request.operation.permission, keys: request.key.bytes)
-    case .upload(let request): Need(.create, keys: request.key.bytes)
-    case .list(let request): Need(.list, keys: request.prefix)
+    case .value(let request): RequiredPermission(request.operation.permission, keys: request.key.bytes)
+    case .upload(let request): RequiredPermission(.create, keys: request.key.bytes)
+    case .list(let request): RequiredPermission(.list, keys: request.prefix)
     case .node(.status, _), .node(.cluster, _), .node(.history, _), .node(.layout, _), .node(.owners, _),
       .node(.page, _), .node(.bundle, _), .node(.slots, _):
-      Need(.status)
-    case .node(.pass(let key, _), _), .node(.parts(let key), _): Need(.read, keys: key.bytes)
-    case .node(.leftovers(let request), _): Need(request.frees ? .delete : .list, keys: request.prefix)
+      RequiredPermission(.status)
+    case .node(.pass(let key, _), _), .node(.parts(let key), _): RequiredPermission(.read, keys: key.bytes)
+    case .node(.leftovers(let request), _): RequiredPermission(request.frees ? .delete : .list, keys: request.prefix)
     case .settings(let request): request.need
     case .versions(let request): request.needs.first
     case .node(.health, _), .node(.reach, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _),
@@ -91,7 +91,7 @@ package struct Grant: Sendable, Equatable {
     (pattern, self.exceptions) = (access.pattern, exceptions)
   }
 
-  fileprivate func covers(_ need: Need) -> Bool {
+  fileprivate func covers(_ need: RequiredPermission) -> Bool {
     permissions.contains(need.permission) && need.keys.starts(with: prefix)
       && pattern?.matches(need.keys.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
   }
@@ -129,9 +129,9 @@ package struct Grant: Sendable, Equatable {
   /// The grant in the syntax that `init(parsing:)` accepts.
   fileprivate var text: String {
     // Earlier releases do not know `create`, `manage` or `purge`, so `write` and `all` are used where possible.
-    let told = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
+    let reported = permissions.contains(.write) ? permissions.subtracting([.create]) : permissions
     let isAll = permissions == Set(Permission.allCases.filter { prefix.isEmpty || $0.isAboutKeys })
-    let names = isAll ? "all" : Permission.allCases.filter(told.contains).map(\.rawValue).joined(separator: ",")
+    let names = isAll ? "all" : Permission.allCases.filter(reported.contains).map(\.rawValue).joined(separator: ",")
     return prefix.isEmpty ? names : "\(names):\(String(decoding: PercentCoding.encode(prefix), as: UTF8.self))"
   }
 }
@@ -176,7 +176,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   package func adding(_ other: Grants) -> Grants { Grants(grants + other.grants) }
 
   /// Returns whether any grant satisfies `need`.
-  package func permit(_ need: Need) -> Bool {
+  package func permit(_ need: RequiredPermission) -> Bool {
     grants.contains { $0.covers(need) }
   }
 

@@ -47,13 +47,13 @@ package struct ReadPass: Equatable, Sendable {
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
   /// The error message for a pass with an invalid signature. The message does not reveal which access keys exist.
-  package static let unsigned = "the pass is for another key, or its access key is revoked or not known here"
+  package static let invalidSignatureMessage = "the pass is for another key, or its access key is revoked or not known here"
 
   /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether `code` is the
   /// signature of `text` for the pass's holder.
-  package func flaw(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
+  package func rejectionReason(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(code, Self.signed(key, holder, until)) else {
-      return Self.unsigned
+      return Self.invalidSignatureMessage
     }
     return now < until ? nil : "the pass was good until \(until.timestamp)"
   }

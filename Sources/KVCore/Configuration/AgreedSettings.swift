@@ -8,13 +8,13 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
     package let name: String
     /// Whether a host with a different value might admit clients or unencrypted traffic that the other hosts refuse.
     package let isAboutSecurity: Bool
-    fileprivate let word: @Sendable (Configuration, _ fingerprint: ([String]) -> String) -> String
+    fileprivate let summarize: @Sendable (Configuration, _ fingerprint: ([String]) -> String) -> String
 
     fileprivate init(
       _ name: String, isAboutSecurity: Bool = false,
       _ word: @escaping @Sendable (Configuration, ([String]) -> String) -> String
     ) {
-      (self.name, self.isAboutSecurity, self.word) = (name, isAboutSecurity, word)
+      (self.name, self.isAboutSecurity, self.summarize) = (name, isAboutSecurity, word)
     }
   }
 
@@ -22,7 +22,7 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
   /// through the layout.
   package static let all: [Setting] = [
     Setting("Tokens", isAboutSecurity: true) { $1($0.access.tokens.tokens.map(summary)) },
-    Setting("ClusterTokens", isAboutSecurity: true) { host, _ in word(host.access.usesClusterTokens) },
+    Setting("ClusterTokens", isAboutSecurity: true) { host, _ in yesOrNo(host.access.usesClusterTokens) },
     // Compares the grants for clients on other machines, because a host behind a local proxy correctly has
     // Anonymous=none while the others have no such line.
     Setting("Anonymous", isAboutSecurity: true) { host, fingerprint in
@@ -30,7 +30,7 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
       return grants == .all || grants == .none
         ? "\(grants)" : fingerprint("\(grants)".split(separator: " ").map(String.init))
     },
-    Setting("AdminTokens", isAboutSecurity: true) { host, _ in word(host.access.adminTakesTokens) },
+    Setting("AdminTokens", isAboutSecurity: true) { host, _ in yesOrNo(host.access.adminRequiresTokens) },
     Setting("Secret", isAboutSecurity: true) { host, _ in presence(host.cluster.secretFile) },
     Setting("Peers", isAboutSecurity: true) { host, _ in host.tls.betweenNodes.rawValue },
     Setting("Required", isAboutSecurity: true) { host, _ in host.tls.required.rawValue },
@@ -50,12 +50,12 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
   private static let unset = "unset"
   private static let fingerprintBytes = 4
 
-  private var words: [String: String] = [:]
+  private var summaries: [String: String] = [:]
 
   /// Summarizes a configuration. Lists are reduced to a fingerprint that does not depend on their order.
   package init(_ configuration: Configuration, digest: ([UInt8]) -> [UInt8]) {
     for setting in Self.all {
-      words[setting.name] = setting.word(configuration) { items in
+      summaries[setting.name] = setting.summarize(configuration) { items in
         let bytes = Array(Set(items).sorted().joined(separator: "\n").utf8)
         return items.isEmpty ? "none" : "#" + Hexadecimal.digits(Array(digest(bytes).prefix(Self.fingerprintBytes)))
       }
@@ -68,17 +68,17 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
       let parts = word.split(separator: "=", maxSplits: 1)
       guard parts.count == 2, let setting = Self.all.first(where: { $0.name == parts[0] }) else { continue }
       // Escaped because the text is printed to a terminal.
-      words[setting.name] = PrintableText.escape(Array(parts[1].utf8))
+      summaries[setting.name] = PrintableText.escape(Array(parts[1].utf8))
     }
   }
 
   /// Returns the summary of a setting, or nil if the host does not report that setting.
-  package subscript(setting: Setting) -> String? { words[setting.name] }
+  package subscript(setting: Setting) -> String? { summaries[setting.name] }
 
   /// A copy that contains only the security settings.
   package var aboutSecurity: AgreedSettings {
     var settings = self
-    for setting in Self.all where !setting.isAboutSecurity { settings.words[setting.name] = nil }
+    for setting in Self.all where !setting.isAboutSecurity { settings.summaries[setting.name] = nil }
     return settings
   }
 
@@ -94,7 +94,7 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
     return "\(token.name) \(hash) \(token.signingSecret != nil) \(token.grants) \(token.until?.description ?? "")"
   }
 
-  private static func word(_ isOn: Bool) -> String { isOn ? "yes" : "no" }
+  private static func yesOrNo(_ isOn: Bool) -> String { isOn ? "yes" : "no" }
 
   private static func presence(_ file: String?) -> String { file == nil ? unset : "set" }
 }

@@ -9,7 +9,7 @@ extension ConfigurationReader {
     checkAdminListen()
     checkCopies()
     checkRelays()
-    checkGuard()
+    checkPeerAuthentication()
     checkTokens()
     checkTLS()
     checkDomain()
@@ -30,7 +30,7 @@ extension ConfigurationReader {
       let client = configuration.listen.first(where: { $0.overlaps(admin) })
     else { return }
     let expected = "expected an address that is not in use"
-    if let assignment = deciding["AdminListen"] {
+    if let assignment = effectiveAssignments["AdminListen"] {
       errors.append(ConfigurationProblem(assignment, "\(expected); Listen= has \(client)"))
     } else if let assignment = listen?.first(where: { $0.address == client })?.assignment {
       errors.append(ConfigurationProblem(assignment, "\(expected); AdminListen= has \(admin)"))
@@ -40,7 +40,7 @@ extension ConfigurationReader {
   /// Rejects `weight=0` where it cannot take effect, so that a host meant to store nothing never silently receives
   /// values.
   private mutating func checkRelays() {
-    guard let assignment = peerList.weighed.first(where: { $0.peer.weight == 0 })?.assignment else { return }
+    guard let assignment = peerList.peersWithWeightOrZone.first(where: { $0.peer.weight == 0 })?.assignment else { return }
     if configuration.cluster.placement != .rendezvous {
       errors.append(ConfigurationProblem(assignment, "expected Placement=rendezvous in [Cluster] beside weight=0"))
     } else if configuration.peers.allSatisfy({ $0.weight == 0 }) {
@@ -51,7 +51,7 @@ extension ConfigurationReader {
   /// Rejects more copies than there are storing hosts, since no disk holds two copies of a value. With `Disks=` the
   /// check is skipped, because only the running hosts know the number of disks.
   private mutating func checkCopies() {
-    guard let assignment = deciding["Replicas"], !refused.contains("Replicas"), configuration.diskPatterns.isEmpty
+    guard let assignment = effectiveAssignments["Replicas"], !refused.contains("Replicas"), configuration.diskPatterns.isEmpty
     else { return }
     let count = max(configuration.peers.count { $0.weight > 0 }, 1)
     guard configuration.cluster.copies > count else { return }
@@ -63,18 +63,18 @@ extension ConfigurationReader {
   }
 
   /// Requires peer authentication if clients are restricted, because anyone who can pose as a node needs no access key.
-  private mutating func checkGuard() {
+  private mutating func checkPeerAuthentication() {
     let access = configuration.access
-    if access.usesClusterTokens, configuration.peers.count > 1, deciding["Secret"] == nil,
-      configuration.tls.betweenNodes != .required, let assignment = deciding["ClusterTokens"]
+    if access.usesClusterTokens, configuration.peers.count > 1, effectiveAssignments["Secret"] == nil,
+      configuration.tls.betweenNodes != .required, let assignment = effectiveAssignments["ClusterTokens"]
     {
       let message =
         "expected Peers=required in [TLS] or Secret= in [Cluster] beside it: hosts send each other the access keys"
       return errors.append(ConfigurationProblem(assignment, message))
     }
-    guard access.isGuarded, configuration.peers.count > 1, deciding["AllowedPeers"] == nil,
-      deciding["Secret"] == nil, configuration.tls.betweenNodes != .required,
-      let assignment = deciding["Tokens"] ?? deciding["Anonymous"]
+    guard access.checksPermissions, configuration.peers.count > 1, effectiveAssignments["AllowedPeers"] == nil,
+      effectiveAssignments["Secret"] == nil, configuration.tls.betweenNodes != .required,
+      let assignment = effectiveAssignments["Tokens"] ?? effectiveAssignments["Anonymous"]
     else { return }
     let message =
       """
@@ -87,10 +87,10 @@ extension ConfigurationReader {
   /// Rejects settings that depend on access keys if no access keys are configured.
   private mutating func checkTokens() {
     guard !configuration.access.hasTokens else { return }
-    if configuration.access.adminTakesTokens, let assignment = deciding["AdminTokens"] {
+    if configuration.access.adminRequiresTokens, let assignment = effectiveAssignments["AdminTokens"] {
       errors.append(ConfigurationProblem(assignment, "expected Tokens= beside it"))
     }
-    if configuration.tls.clientAuthoritiesFile != nil, let assignment = deciding["ClientAuthorities"] {
+    if configuration.tls.clientAuthoritiesFile != nil, let assignment = effectiveAssignments["ClientAuthorities"] {
       let message = "expected Tokens= in [Access] beside it: a certificate stands for the access key of its name"
       errors.append(ConfigurationProblem(assignment, message))
     }
@@ -99,7 +99,7 @@ extension ConfigurationReader {
   /// Rejects an S3 domain that contains a node's name, because a request to that node would be read as a request for a
   /// bucket.
   private mutating func checkDomain() {
-    guard let domain = configuration.s3.domain, let assignment = deciding["Domain"] else { return }
+    guard let domain = configuration.s3.domain, let assignment = effectiveAssignments["Domain"] else { return }
     let hosts = configuration.peers.compactMap { if case .name(let name) = $0.address.host { name } else { nil } }
     let names = [configuration.nodeName] + configuration.peers.map(\.name) + hosts
     guard let name = names.first(where: { $0.lowercased().hasSuffix(".\(domain)") }) else { return }
@@ -108,22 +108,22 @@ extension ConfigurationReader {
 
   /// Checks the `[TLS]` section: a certificate requires its key, and the other settings require a certificate.
   private mutating func checkTLS() {
-    let halves = [deciding["Certificate"], deciding["PrivateKey"]].compactMap(\.self)
+    let halves = [effectiveAssignments["Certificate"], effectiveAssignments["PrivateKey"]].compactMap(\.self)
     let tls = configuration.tls
     let others = [
-      tls.required != .no ? deciding["Required"] : nil, tls.betweenNodes != .no ? deciding["Peers"] : nil,
-      tls.clientAuthoritiesFile != nil ? deciding["ClientAuthorities"] : nil,
-      tls.encryptsInKernel ? deciding["KernelEncryption"] : nil, deciding["SiteCertificates"],
+      tls.required != .no ? effectiveAssignments["Required"] : nil, tls.betweenNodes != .no ? effectiveAssignments["Peers"] : nil,
+      tls.clientAuthoritiesFile != nil ? effectiveAssignments["ClientAuthorities"] : nil,
+      tls.encryptsInKernel ? effectiveAssignments["KernelEncryption"] : nil, effectiveAssignments["SiteCertificates"],
     ].compactMap(\.self)
     if halves.count < 2, let assignment = halves.first ?? others.first {
       errors.append(ConfigurationProblem(assignment, "expected both Certificate= and PrivateKey= in [TLS]"))
     }
     if tls.required == .all, tls.betweenNodes == .no, configuration.peers.count > 1,
-      let assignment = deciding["Required"]
+      let assignment = effectiveAssignments["Required"]
     {
       errors.append(ConfigurationProblem(assignment, "expected Peers=accepted or Peers=required in [TLS] beside it"))
     }
-    if tls.betweenNodes != .no, tls.peerAuthoritiesFile == nil, let assignment = deciding["Peers"] {
+    if tls.betweenNodes != .no, tls.peerAuthoritiesFile == nil, let assignment = effectiveAssignments["Peers"] {
       errors.append(ConfigurationProblem(assignment, "expected PeerAuthorities= beside it"))
     }
   }
@@ -141,7 +141,7 @@ extension ConfigurationReader {
   /// Warns about weights and zones that have no effect.
   private mutating func checkWeights() {
     guard configuration.cluster.placement == .ranges else { return }
-    for (peer, assignment) in peerList.weighed {
+    for (peer, assignment) in peerList.peersWithWeightOrZone {
       let what = peer.zone == nil ? "weight=" : peer.weight == 1 ? "zone=" : "weight= and zone="
       let message = "\(what) of \(peer.name) has no effect without Placement=rendezvous in [Cluster]"
       ignore(IgnoredLine(ConfigurationProblem(assignment, message)))
@@ -152,7 +152,7 @@ extension ConfigurationReader {
   private mutating func checkName(_ isMember: (String, String) -> Bool) {
     guard isNode, !refused.contains("Name") else { return }
     let name = configuration.nodeName
-    if deciding["Name"] == nil {
+    if effectiveAssignments["Name"] == nil {
       do throws(SettingError) {
         _ = try NodeName.parse(name)
       } catch {
@@ -170,7 +170,7 @@ extension ConfigurationReader {
       return
     }
     let add = "add \(name) to [Peers] on every node"
-    if let assignment = deciding["Name"] {
+    if let assignment = effectiveAssignments["Name"] {
       let message = "expected a name in [Peers], which has \(Self.listed(names)); correct it here, or \(add)"
       errors.append(ConfigurationProblem(assignment, message))
     } else {
@@ -184,7 +184,7 @@ extension ConfigurationReader {
   /// Warns about peers whose connections or requests will be refused. Peers with DNS names are skipped, because names
   /// are not resolved here.
   private mutating func checkAccess() {
-    guard isNode, let assignment = deciding["AllowedPeers"] ?? deciding["AllowedClients"] else { return }
+    guard isNode, let assignment = effectiveAssignments["AllowedPeers"] ?? effectiveAssignments["AllowedClients"] else { return }
     let access = configuration.access
     let refusedPeers = configuration.peers.filter { peer in
       guard peer.name != configuration.nodeName, case .address(let address) = peer.address.host else { return false }

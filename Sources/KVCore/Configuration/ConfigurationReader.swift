@@ -16,7 +16,7 @@ struct ConfigurationReader {
   /// What `Listen=` was set to; `nil` while it has its default.
   var listen: [(address: ListenAddress, assignment: Assignment)]?
   /// The assignment that decided each key of the fixed sections; none for a key at its default.
-  var deciding: [String: Assignment] = [:]
+  var effectiveAssignments: [String: Assignment] = [:]
   /// The keys of the fixed sections whose value was rejected. Later checks skip them, because their fields hold a value
   /// that the user did not write.
   var refused: Set<String> = []
@@ -91,7 +91,7 @@ struct ConfigurationReader {
     if errors.problems.count == errorCount, assignment.seemsCommented {
       ignore(IgnoredLine(assignment, "the comment is taken as part of the value; it needs a line of its own"))
     }
-    deciding[key.name] = assignment.value.isEmpty ? nil : assignment
+    effectiveAssignments[key.name] = assignment.value.isEmpty ? nil : assignment
   }
 
   /// Records an ignored line and its warning. Once the list is full, only the first security-related line is still
@@ -149,7 +149,7 @@ struct ConfigurationReader {
     ("Open", { $0.set(\.access.isOpenToAll, $1, Switch.parse) }),
     ("Tokens", { $0.set(\.access.tokensFile, $1, CredentialPath.parse) }),
     ("ClusterTokens", { $0.set(\.access.usesClusterTokens, $1, Switch.parse) }),
-    ("AdminTokens", { $0.set(\.access.adminTakesTokens, $1, Switch.parse) }),
+    ("AdminTokens", { $0.set(\.access.adminRequiresTokens, $1, Switch.parse) }),
     ("Anonymous", { $0.set(\.access.anonymous, $1, Grants.init(parsing:)) }),
   ]
 
@@ -197,7 +197,7 @@ struct ConfigurationReader {
     _ parse: (String) throws(SettingError) -> Value
   ) {
     // A later file overrides deliberately. Within one file, both values were probably meant to apply.
-    if let earlier = deciding[assignment.key], earlier.file == assignment.file, !assignment.value.isEmpty,
+    if let earlier = effectiveAssignments[assignment.key], earlier.file == assignment.file, !assignment.value.isEmpty,
       earlier.value != assignment.value
     {
       ignore(IgnoredLine(earlier, "ignored, because line \(assignment.line) sets it again; only the last one counts"))

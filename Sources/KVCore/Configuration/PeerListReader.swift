@@ -53,7 +53,7 @@ struct PeerListReader {
   var peers: [Peer] { entries.compactMap(\.peer) }
 
   /// The peers that have a zone or a weight other than 1.
-  var weighed: [(peer: Peer, assignment: SettingsFile.Assignment)] {
+  var peersWithWeightOrZone: [(peer: Peer, assignment: SettingsFile.Assignment)] {
     entries.compactMap { entry in
       entry.peer.flatMap { $0.weight == 1 && $0.zone == nil ? nil : ($0, entry.assignment) }
     }

@@ -114,7 +114,7 @@ package struct Access: Sendable, Equatable {
   package var anonymous: Grants?
 
   /// Whether the admin port requires access keys too.
-  package var adminTakesTokens = false
+  package var adminRequiresTokens = false
 
   package init() {}
 
@@ -140,7 +140,7 @@ package struct Access: Sendable, Equatable {
   package var hasTokens: Bool { tokensFile != nil || usesClusterTokens }
 
   /// Whether requests are subject to permission checks.
-  package var isGuarded: Bool { hasTokens || anonymous != nil }
+  package var checksPermissions: Bool { hasTokens || anonymous != nil }
 
   /// The permissions of every client, with or without an access key, when `isGuarded` is true.
   package var commonGrants: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
@@ -155,7 +155,7 @@ package struct Access: Sendable, Equatable {
   package var isUnrestricted: Bool { allowedClients.isEmpty && allowedPeers.isEmpty }
 
   /// Whether no setting says who may connect.
-  var isUnset: Bool { isUnrestricted && !isOpenToAll && !isGuarded }
+  var isUnset: Bool { isUnrestricted && !isOpenToAll && !checksPermissions }
 
   /// Returns whether a connection from the address is accepted. Both lists apply, because a node cannot be
   /// distinguished from a client until its request has been read.

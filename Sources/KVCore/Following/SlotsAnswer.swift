@@ -25,7 +25,7 @@ package struct SlotKey: Equatable, Sendable {
 
 /// The response of a cluster, or of one of its disks, to a `SlotsRequest`. A digest changes whenever a key that it
 /// covers changes.
-package struct SlotsAnswer: Equatable, Sendable {
+package struct SlotsResponse: Equatable, Sendable {
   package static let bytesMax = 64 << 20
   /// Distinguishes this response from the bucket listing with which other S3 stores answer the same request.
   private static let signature = Array("kvnode slots 1\n".utf8)
@@ -51,11 +51,11 @@ package struct SlotsAnswer: Equatable, Sendable {
     return Self.signature + writer.bytes
   }
 
-  package static func isOne(_ bytes: [UInt8]) -> Bool { bytes.starts(with: signature) }
+  package static func hasSignature(_ bytes: [UInt8]) -> Bool { bytes.starts(with: signature) }
 
   /// Decodes a response. Throws if it is incomplete for `request` or contains keys outside the requested prefix.
   package init(_ bytes: [UInt8], to request: SlotsRequest) throws(ByteReader.Malformed) {
-    guard Self.isOne(bytes) else { throw ByteReader.Malformed("no digests") }
+    guard Self.hasSignature(bytes) else { throw ByteReader.Malformed("no digests") }
     var reader = ByteReader(Array(bytes.dropFirst(Self.signature.count)))
     let number = { (reader: inout ByteReader) throws(ByteReader.Malformed) in try reader.integer64() }
     member = try reader.optional { reader throws(ByteReader.Malformed) in Member(try reader.integer16()) }

@@ -93,7 +93,7 @@ extension ValueHead {
     guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
     else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
-    (whole.consistency, whole.upload, whole.versionRecord) = (consistency, upload, versionRecord)
+    (whole.consistency, whole.blob, whole.versionRecord) = (consistency, blob, versionRecord)
     return whole
   }
 }

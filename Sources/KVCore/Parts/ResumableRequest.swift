@@ -4,7 +4,7 @@ package struct ResumableRequest: Equatable, Sendable {
   package enum Action: Equatable, Sendable {
     /// Begins an upload that will be completed as the given PUT. The content is the value's first bytes.
     case create(ValueRequest)
-    case tellOffset(UploadHandle)
+    case getOffset(UploadHandle)
     case append(UploadHandle, offset: Int)
     case cancel(UploadHandle)
   }
@@ -56,7 +56,7 @@ package struct ResumableRequest: Equatable, Sendable {
   package var operation: Operation {
     switch action {
     case .create, .append: .put
-    case .tellOffset: .head
+    case .getOffset: .head
     case .cancel: .delete
     }
   }

@@ -69,14 +69,14 @@ package struct UploadRecord: Equatable, Sendable {
   }
 
   /// Returns the offsets of the whole part that contains `offset`.
-  package func stretch(at offset: Int) -> Range<Int> {
+  package func partRange(at offset: Int) -> Range<Int> {
     let start = offset / partBytes * partBytes
     return start..<max(offset + 1, min(start + partBytes, byteCount ?? .max))
   }
 
   /// Returns the stored fragments of the part that contains `offset`.
   package func fragments(at offset: Int) -> [ValuePart] {
-    let stretch = stretch(at: offset)
+    let stretch = partRange(at: offset)
     return parts.filter { $0.offsets.overlaps(stretch) }
   }
 

@@ -5,9 +5,9 @@ extension ProtocolLevel {
   /// The level of a host that sends heartbeats only for its data directory.
   package static let withPlainHello = Feature.layouts.level
   /// The level of a host that sends heartbeats for its disks too, but without a level.
-  package static let withUnnumberedGreeting = Feature.disks.level
+  package static let withUnnumberedHeartbeat = Feature.disks.level
 
-  var isGuessed: Bool { number <= Self.withUnnumberedGreeting.number }
+  var isGuessed: Bool { number <= Self.withUnnumberedHeartbeat.number }
 
   /// Infers the level from a host's status. The version is not enough: two releases report 0.1.0, and two report 0.2.0.
   init(guessedFrom status: FlatJSONObject) {

@@ -17,7 +17,7 @@ package struct Following: Equatable, Sendable {
   }
 
   /// The rule for a second site with this source, as a client requests it. The cluster sets the time.
-  package var forGood: Following { Following(source: source, sinceMilliseconds: 0) }
+  package var asSecondSite: Following { Following(source: source, sinceMilliseconds: 0) }
 
   /// Returns the rule to store for a client's request. A second site whose source is unchanged keeps its report.
   package func granted(to tokenName: String?, after earlier: Following?, atMilliseconds now: Int64) -> Following {
@@ -75,7 +75,7 @@ extension Following: SettableRule {
   init?(parameter name: String, value: String) throws(SettingError) {
     guard name == "follow" || name == "second-site" else { return nil }
     let rule = try Following(parsing: value)
-    self = name == "follow" ? rule : rule.forGood
+    self = name == "follow" ? rule : rule.asSecondSite
   }
 
   var parameter: (name: String, value: String?) { (isImport ? "follow" : "second-site", source) }

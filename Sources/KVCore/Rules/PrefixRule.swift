@@ -33,7 +33,7 @@ extension PrefixRule {
   var recordedText: String { PrintableText.escape(Array(effect.definition.recordedText.utf8)) }
 
   /// Returns the rule's entry in the response to `GET /?rules`. `use` is the current usage if the rule is a quota.
-  package func json(with use: SizeUse? = nil) -> JSONObject {
+  package func json(with use: QuotaUsage? = nil) -> JSONObject {
     var object = JSONObject()
     object.add("prefix", String(decoding: PercentCoding.encode(prefix), as: UTF8.self))
     object.add("kind", kind.rawValue)

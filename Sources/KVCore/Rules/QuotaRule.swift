@@ -9,8 +9,8 @@ package struct QuotaRule {
 }
 
 extension PrefixRule {
-  package var size: PrefixSize? {
-    if case .size(let bytes) = effect { PrefixSize(prefix: prefix, bytes: bytes) } else { nil }
+  package var size: PrefixQuota? {
+    if case .size(let bytes) = effect { PrefixQuota(prefix: prefix, bytes: bytes) } else { nil }
   }
 }
 
@@ -24,7 +24,7 @@ extension QuotaRule: RuleDefinition {
   func write(to writer: inout ByteWriter) { writer.write(number: bytes) }
 
   init(reading reader: inout ByteReader, code: UInt8) throws(ByteReader.Malformed) {
-    guard let bytes = try reader.number(in: PrefixSize.byteCounts) else { throw ByteReader.Malformed("no quota") }
+    guard let bytes = try reader.number(in: PrefixQuota.byteCounts) else { throw ByteReader.Malformed("no quota") }
     self.init(bytes: bytes)
   }
 
@@ -47,7 +47,7 @@ extension QuotaRule: SettableRule {
   /// Parses a quota such as `500G`.
   package static func bytes(in text: String) throws(SettingError) -> Int {
     let bytes = try ByteSize(parsing: text).bytes
-    guard PrefixSize.byteCounts.contains(bytes) else {
+    guard PrefixQuota.byteCounts.contains(bytes) else {
       throw SettingError(expected: "a quota from 4K to 1048576T, such as 500G; for no quota, remove the rule")
     }
     return bytes
@@ -55,7 +55,7 @@ extension QuotaRule: SettableRule {
 }
 
 /// How a list of rules shows the usage of a quota.
-extension SizeUse {
+extension QuotaUsage {
   /// The words that follow the rule's text, such as `, 612 GiB used`.
   package var ruleTextSuffix: String { ", \(usedText) used" }
 

@@ -29,19 +29,19 @@ package struct SettingsHistory: Equatable, Sendable {
   package private(set) var entries: [Entry] = []
   /// The creator of each access key, indexed by a prefix of the key's hash. Names cannot be the index, because an
   /// earlier release may reuse a name for another access key.
-  private var makers: [[UInt8]: Origin] = [:]
+  private var creators: [[UInt8]: Origin] = [:]
 
   package init() {}
 
-  package func origin(of token: Token) -> Origin? { makers[Self.mark(token)] }
+  package func origin(of token: Token) -> Origin? { creators[Self.mark(token)] }
 
   /// Adds the changes between two states.
   mutating func record(from earlier: SharedSettings, to settings: SharedSettings, _ origin: Origin) {
     let known = Set(earlier.tokens.tokens.map(Self.mark))
     let kept = settings.tokens.tokens.map(Self.mark).compactMap { mark in
-      (known.contains(mark) ? makers[mark] : origin).map { (mark, $0) }
+      (known.contains(mark) ? creators[mark] : origin).map { (mark, $0) }
     }
-    makers = Dictionary(kept) { first, _ in first }
+    creators = Dictionary(kept) { first, _ in first }
     entries += settings.changes(since: earlier).suffix(Self.entriesMax).map {
       Entry(
         change: AdministrativeChange($0.subject, before: Self.cut($0.before), after: Self.cut($0.after)), origin: origin
@@ -72,7 +72,7 @@ package struct SettingsHistory: Equatable, Sendable {
   var bytes: [UInt8] {
     var writer = ByteWriter()
     writer.write(entries) { $1.write(to: &$0) }
-    writer.write(makers.sorted { $0.key.lexicographicallyPrecedes($1.key) }) { writer, maker in
+    writer.write(creators.sorted { $0.key.lexicographicallyPrecedes($1.key) }) { writer, maker in
       writer.write(maker.key)
       maker.value.write(to: &writer)
     }
@@ -88,7 +88,7 @@ package struct SettingsHistory: Equatable, Sendable {
     let makers = try reader.list(max: TokenList.countMax) { reader throws(ByteReader.Malformed) in
       (try reader.bytes(max: 8), try Origin(reading: &reader))
     }
-    self.makers = Dictionary(makers) { first, _ in first }
+    self.creators = Dictionary(makers) { first, _ in first }
     try reader.end()
   }
 }
@@ -143,7 +143,7 @@ extension SharedSettings {
   private static let confinedRulesMax = 3072
 
   /// Throws if the rules have grown and now exceed their share of the record. Removals always succeed.
-  package func checkRoom(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
+  package func checkCapacity(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
     let countMax = isConfined ? Self.confinedRulesMax : Self.rulesMax
     let bytesMax = isConfined ? Self.rulesBytesMax.confined : Self.rulesBytesMax.all
     guard rules.count > max(countMax, earlier.rules.count) || rulesByteCount > max(bytesMax, earlier.rulesByteCount)

@@ -7,7 +7,7 @@ package struct Charge: Equatable, Sendable {
   package let bytes: Int
 
   package init(key: [UInt8], bytes: Int) {
-    (self.key, self.bytes) = (key, min(max(bytes, Self.bytesMin), PrefixSize.byteCounts.upperBound))
+    (self.key, self.bytes) = (key, min(max(bytes, Self.bytesMin), PrefixQuota.byteCounts.upperBound))
   }
 
   /// Creates the charge for a value, an old version, a delete marker or the record of a multipart upload. A part list

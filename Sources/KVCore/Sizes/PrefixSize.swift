@@ -2,7 +2,7 @@ import KVHTTP
 
 /// A quota with its prefix: the maximum number of bytes that the keys with the prefix may use together.
 /// docs/internals/sizes.md explains how it is enforced.
-package struct PrefixSize: Equatable, Sendable {
+package struct PrefixQuota: Equatable, Sendable {
   /// The maximum number of quotas.
   package static let countMax = 256
   /// The valid quotas. Zero is refused because other stores read it as no limit. A few maximal quotas can be added
@@ -16,19 +16,19 @@ package struct PrefixSize: Equatable, Sendable {
 }
 
 /// A quota, and how much of it is used.
-package struct SizeUse: Equatable, Sendable {
-  package let size: PrefixSize
+package struct QuotaUsage: Equatable, Sendable {
+  package let size: PrefixQuota
   package let usedBytes: Int
   /// False if some disks could not count, so that the use may be higher.
   package let isComplete: Bool
 
-  package init(_ size: PrefixSize, usedBytes: Int, isComplete: Bool = true) {
+  package init(_ size: PrefixQuota, usedBytes: Int, isComplete: Bool = true) {
     (self.size, self.usedBytes, self.isComplete) = (size, usedBytes, isComplete)
   }
 
   /// Negative if the quota is exceeded.
-  package var roomBytes: Int { size.bytes - usedBytes }
-  package var isNearlyFull: Bool { roomBytes <= size.bytes / 10 }
+  package var remainingBytes: Int { size.bytes - usedBytes }
+  package var isNearlyFull: Bool { remainingBytes <= size.bytes / 10 }
   package var name: String { PrintableText.shortened(PrintableText.escape(size.prefix), to: 100) }
 
   var usedText: String { (isComplete ? "" : "at least ") + Quantity.bytes(usedBytes) }
@@ -44,7 +44,7 @@ package struct SizeUse: Equatable, Sendable {
   }
 }
 
-extension [SizeUse] {
+extension [QuotaUsage] {
   /// Describes the first few quotas, because the length of a status is limited; nil if there are none.
   package var summary: String? {
     isEmpty ? nil : prefix(4).map(\.text).joined(separator: "; ") + (count > 4 ? "; and \(count - 4) more" : "")
@@ -52,17 +52,17 @@ extension [SizeUse] {
 }
 
 extension SharedSettings {
-  package var sizes: [PrefixSize] { rules.compactMap(\.size) }
+  package var quotas: [PrefixQuota] { rules.compactMap(\.size) }
 
   /// Refuses a change of the quotas that exceeds their maximum number, or that is made by an access key that manages
   /// only some prefixes.
-  package func checkSizes(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
-    guard sizes != earlier.sizes else { return }
+  package func checkQuotas(after earlier: SharedSettings, isConfined: Bool, _ subject: String) throws(Failure) {
+    guard quotas != earlier.quotas else { return }
     guard !isConfined else {
       let reason = "changing or removing a quota needs manage for all keys; name only other kinds of rules"
       throw Failure(.forbidden, "\(subject): \(reason); nothing was done")
     }
-    guard sizes.count > PrefixSize.countMax else { return }
-    throw Failure(.badRequest, "\(subject): at most \(PrefixSize.countMax) prefixes can have a quota; remove one first")
+    guard quotas.count > PrefixQuota.countMax else { return }
+    throw Failure(.badRequest, "\(subject): at most \(PrefixQuota.countMax) prefixes can have a quota; remove one first")
   }
 }

@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// The properties that a follower's write had in the source store.
-package struct Original: Hashable, Sendable {
+package struct SourceMetadata: Hashable, Sendable {
   /// The header field that carries these properties, with the version's lock and writer. docs/http.md specifies it.
   package static let field = "Kvnode-Original"
   /// The latest time that can be stored. Files record times in 64-bit nanoseconds, which end in the year 2262.
@@ -32,11 +32,11 @@ extension VersionTerms {
   /// without the property that the word stands for.
   mutating func readOriginal(_ text: String) throws(HTTPSyntaxError) {
     let malformed = HTTPSyntaxError.bad(
-      "\(Original.field): expected time=MILLISECONDS, and at most null, writer=, governance= or compliance=, and hold")
+      "\(SourceMetadata.field): expected time=MILLISECONDS, and at most null, writer=, governance= or compliance=, and hold")
     var (time, isNull) = (Int64?.none, false)
     for word in try HTTPQuery(HTTPFields.bytes(text)).parameters {
       switch (word.name, Int(decimalDigits: word.value).map(Int64.init)) {
-      case ("time", let number?) where time == nil && number <= Original.millisecondsMax: time = number
+      case ("time", let number?) where time == nil && number <= SourceMetadata.millisecondsMax: time = number
       case ("null", _) where word.value.isEmpty: isNull = true
       case ("hold", _) where word.value.isEmpty: lock.hasLegalHold = true
       case ("governance", let number?) where lock.retention == nil:
@@ -50,6 +50,6 @@ extension VersionTerms {
       }
     }
     guard let time else { throw malformed }
-    (original, marksAbsent) = (Original(storedAtMilliseconds: time, isNull: isNull), true)
+    (original, marksAbsent) = (SourceMetadata(storedAtMilliseconds: time, isNull: isNull), true)
   }
 }

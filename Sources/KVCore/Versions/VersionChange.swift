@@ -11,7 +11,7 @@ package struct VersionTerms: Hashable, Sendable {
   /// The lock of the new version. If it has no retention, the bucket's default retention applies.
   package var lock = VersionLock()
   /// The write is made only while this version, which may be a marker, is the current one.
-  package var expected: VersionNumber?
+  package var expected: VersionID?
   /// Whether the write changes only the fields of the current version, such as its tags, instead of creating a new
   /// version.
   package var amends = false
@@ -19,7 +19,7 @@ package struct VersionTerms: Hashable, Sendable {
   package var marksAbsent = false
   /// Set for a follower's write. The version then gets the original time, and exactly `lock` without any default
   /// retention.
-  package var original: Original?
+  package var original: SourceMetadata?
 
   package init() {}
 
@@ -41,15 +41,15 @@ package struct VersionRemoval: Hashable, Sendable {
     /// The version is old. If a time is given, the version must have been replaced at exactly that time.
     case old(replacedAtMilliseconds: Int64?)
     /// The version is current, and `predecessor` is the newest earlier version that is visible to S3.
-    case current(predecessor: VersionNumber?)
+    case current(predecessor: VersionID?)
   }
 
   /// The version to remove; nil for a current value without a version record.
-  package let number: VersionNumber?
+  package let number: VersionID?
   package let place: Place
   package let bypassesGovernance: Bool
 
-  package init(_ number: VersionNumber?, _ place: Place, bypassesGovernance: Bool = false) {
+  package init(_ number: VersionID?, _ place: Place, bypassesGovernance: Bool = false) {
     (self.number, self.place, self.bypassesGovernance) = (number, place, bypassesGovernance)
   }
 }
@@ -59,7 +59,7 @@ package enum VersionChange: Hashable, Sendable {
   case write(VersionTerms)
   case remove(VersionRemoval)
   /// The number is nil for a current value without a record.
-  case lock(VersionNumber?, VersionLock.Change, bypassesGovernance: Bool)
+  case lock(VersionID?, VersionLock.Change, bypassesGovernance: Bool)
 }
 
 /// The reason why a change to a key's version history was refused.
@@ -92,7 +92,7 @@ extension VersionTerms {
     amends = try reader.bool()
     let (flag, hasOriginal) = try reader.flagAndMore()
     marksAbsent = flag
-    if hasOriginal { original = Original(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool()) }
+    if hasOriginal { original = SourceMetadata(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool()) }
   }
 
   /// Appends the terms to the head of a request to another node.
@@ -114,9 +114,9 @@ extension VersionTerms {
       return
     }
     self.init()
-    if let text = fields[Original.field] { try readOriginal(text) }
+    if let text = fields[SourceMetadata.field] { try readOriginal(text) }
     guard let text = fields[Self.expectedField] else { return }
-    expected = VersionNumber(text.utf8)
+    expected = VersionID(text.utf8)
     guard expected != nil else {
       throw .bad("\(Self.expectedField): expected the id of a version, as ?versions lists it")
     }
@@ -147,7 +147,7 @@ extension VersionChange {
     }
   }
 
-  private static func write(_ kind: UInt8, _ number: VersionNumber?, _ bypasses: Bool, to writer: inout ByteWriter) {
+  private static func write(_ kind: UInt8, _ number: VersionID?, _ bypasses: Bool, to writer: inout ByteWriter) {
     writer.write(kind)
     writer.write(number: number)
     writer.write(bypasses)
@@ -175,11 +175,11 @@ extension VersionChange {
 }
 
 extension ByteWriter {
-  fileprivate mutating func write(number: VersionNumber?) { write(number) { $0.write($1.ballot) } }
+  fileprivate mutating func write(number: VersionID?) { write(number) { $0.write($1.ballot) } }
 }
 
 extension ByteReader {
-  fileprivate mutating func versionNumber() throws(Malformed) -> VersionNumber? {
-    try optional { reader throws(Malformed) in VersionNumber(try reader.ballot()) }
+  fileprivate mutating func versionNumber() throws(Malformed) -> VersionID? {
+    try optional { reader throws(Malformed) in VersionID(try reader.ballot()) }
   }
 }

@@ -2,7 +2,7 @@ import KVHTTP
 
 /// Identifies a version and orders it within its key's history. It is the ballot at which the version was proposed,
 /// because ballots always increase along a history, unlike clock times and upload IDs.
-package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct VersionID: Hashable, Comparable, Sendable, CustomStringConvertible {
   static let digitCount = 20
 
   package let ballot: Ballot
@@ -10,11 +10,11 @@ package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConver
   package init(_ ballot: Ballot) { self.ballot = ballot }
 
   /// Bounds that no version has.
-  package static let lowest = VersionNumber(.none)
-  package static let highest = VersionNumber(.last(of: .max))
+  package static let lowest = VersionID(.none)
+  package static let highest = VersionID(.last(of: .max))
   /// The position at which a value without a version record is listed. Such a value is always its key's current
   /// version.
-  package static let unnumbered = VersionNumber(.last(of: .max - 1))
+  package static let unnumbered = VersionID(.last(of: .max - 1))
 
   /// Parses the format of `description`.
   package init?(_ digits: some Collection<UInt8>) {
@@ -30,18 +30,18 @@ package struct VersionNumber: Hashable, Comparable, Sendable, CustomStringConver
     Hexadecimal.digits(BigEndian.bytes(Int64(bitPattern: ~ballot.counter)) + BigEndian.bytes(~ballot.member.number))
   }
 
-  package static func < (left: VersionNumber, right: VersionNumber) -> Bool { left.ballot < right.ballot }
+  package static func < (left: VersionID, right: VersionID) -> Bool { left.ballot < right.ballot }
 }
 
 /// The ID by which a client refers to a version.
 package enum VersionName: Hashable, Sendable, CustomStringConvertible {
   /// The version that was stored while S3 versioning was not enabled. A key has at most one.
   case null
-  case number(VersionNumber)
+  case number(VersionID)
 
   /// Parses the format of `description`.
   package init?(_ text: some Collection<UInt8>) {
-    guard let name = text.elementsEqual("null".utf8) ? .null : VersionNumber(text).map(Self.number) else { return nil }
+    guard let name = text.elementsEqual("null".utf8) ? .null : VersionID(text).map(Self.number) else { return nil }
     self = name
   }
 
@@ -54,7 +54,7 @@ package enum VersionName: Hashable, Sendable, CustomStringConvertible {
 extension Key {
   package static let oldVersionsPrefix = reservedPrefix + Array("old/".utf8)
   /// The maximum length of a key that can have versions. The bytes 0 and 1 count twice, because they are escaped.
-  package static let versionedBytesMax = bytesMax - oldVersionsPrefix.count - 1 - VersionNumber.digitCount
+  package static let versionedBytesMax = bytesMax - oldVersionsPrefix.count - 1 - VersionID.digitCount
 
   /// Returns the prefix of the old-version keys of all keys that begin with `prefix`.
   package static func oldVersionsPrefix(below prefix: [UInt8]) -> [UInt8] {
@@ -76,17 +76,17 @@ extension Key {
   package var oldVersionsStem: [UInt8] { Self.oldVersionsPrefix(below: bytes) + [0] }
 
   /// Returns the reserved key of one old version, or nil if this key is too long to have versions.
-  package func oldVersion(_ number: VersionNumber) -> Key? { try? Key(oldVersionsStem + number.description.utf8) }
+  package func oldVersion(_ number: VersionID) -> Key? { try? Key(oldVersionsStem + number.description.utf8) }
 
   package var isOldVersion: Bool { bytes[0] == 0 && bytes.starts(with: Self.oldVersionsPrefix) }
 
   /// For an old-version key, the client's key and the version's number. The number is nil in the name of a current
   /// delete marker.
-  package var versionOf: (key: Key, number: VersionNumber?)? {
+  package var versionOf: (key: Key, number: VersionID?)? {
     guard isOldVersion, let key = try? Key(Self.unescaped(oldVersionsName: bytes)), !key.isReserved else { return nil }
     let stem = key.oldVersionsStem
     guard bytes.starts(with: stem) else { return nil }
-    return bytes.count == stem.count ? (key, nil) : VersionNumber(bytes[stem.count...]).map { (key, $0) }
+    return bytes.count == stem.count ? (key, nil) : VersionID(bytes[stem.count...]).map { (key, $0) }
   }
 
   /// Returns the other key under which the version may be stored: the old-version key for a client's key, and vice

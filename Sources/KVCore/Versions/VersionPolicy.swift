@@ -24,7 +24,7 @@ package struct VersionPolicy: Equatable, Sendable {
 
   /// Returns the record for a write that follows `previous`, or nil if the key is no longer versioned.
   package func record(
-    _ number: VersionNumber, after previous: VersionRecord?, isMarker: Bool, atMilliseconds now: Int64,
+    _ number: VersionID, after previous: VersionRecord?, isMarker: Bool, atMilliseconds now: Int64,
     _ terms: VersionTerms
   ) -> VersionRecord? {
     guard !isOff || keeps(previous) else { return nil }

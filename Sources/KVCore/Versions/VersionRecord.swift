@@ -12,7 +12,7 @@ package struct VersionRecord: Hashable, Sendable {
   package static let numberField = "Kvnode-Version"
   package static let recordField = "Kvnode-Version-Record"
 
-  package let number: VersionNumber
+  package let number: VersionID
   /// When the version was stored, in milliseconds since 1970. The time increases along a key's history, unless a clock
   /// was wrong or a follower supplied it. Changing tags or locks does not alter it.
   package let storedAtMilliseconds: Int64
@@ -24,14 +24,14 @@ package struct VersionRecord: Hashable, Sendable {
   package var isCreation = false
   /// In the current version's record: the version that S3 calls `null`. Other versions with `isNull` are hidden from
   /// S3.
-  package var nullNumber: VersionNumber?
+  package var nullNumber: VersionID?
   /// The access key that wrote the version; nil for a client without one.
   package var writer: VersionWriter?
   package var lock = VersionLock()
   /// In an old version's record: when the version was replaced.
   package var replacedAtMilliseconds: Int64?
 
-  package init(number: VersionNumber, storedAtMilliseconds: Int64) {
+  package init(number: VersionID, storedAtMilliseconds: Int64) {
     (self.number, self.storedAtMilliseconds) = (number, storedAtMilliseconds)
   }
 
@@ -98,9 +98,9 @@ extension VersionRecord {
     let flags = try reader.byte()
     guard flags < 1 << 6 else { throw ByteReader.Malformed("a version with the flags \(flags)") }
     let has = { (bit: UInt8) in flags >> bit & 1 == 1 }
-    self.init(number: VersionNumber(try reader.ballot()), storedAtMilliseconds: try reader.milliseconds())
+    self.init(number: VersionID(try reader.ballot()), storedAtMilliseconds: try reader.milliseconds())
     (isNull, isMarker, isCreation) = (has(0), has(1), has(2))
-    if has(3) { nullNumber = VersionNumber(try reader.ballot()) }
+    if has(3) { nullNumber = VersionID(try reader.ballot()) }
     if has(4) { writer = VersionWriter(hash: try reader.integer64()) }
     if has(5) { replacedAtMilliseconds = try reader.milliseconds() }
     lock = try VersionLock(reading: &reader)

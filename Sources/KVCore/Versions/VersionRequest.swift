@@ -40,7 +40,7 @@ package enum VersionRequest: Equatable, Sendable {
   }
 
   /// All permissions that the request requires.
-  package var needs: [Need] {
+  package var needs: [RequiredPermission] {
     let permissions: [Permission] =
       switch self {
       case .list: [.list]
@@ -48,30 +48,30 @@ package enum VersionRequest: Equatable, Sendable {
       case .remove: [.purge]
       case .restore: [.write, .read]
       }
-    return permissions.map { Need($0, keys: keys) }
+    return permissions.map { RequiredPermission($0, keys: keys) }
   }
 }
 
 /// A position in a listing of versions, which is sorted by key and then newest first.
-package struct VersionPlace: Equatable, Sendable {
+package struct VersionCursor: Equatable, Sendable {
   /// Arbitrary bytes, which need not be a valid key.
   package let key: [UInt8]
   /// The listing continues with the key's versions that are older than this one.
-  package let after: VersionNumber
+  package let after: VersionID
 
-  package init(_ key: [UInt8], after: VersionNumber) { (self.key, self.after) = (key, after) }
+  package init(_ key: [UInt8], after: VersionID) { (self.key, self.after) = (key, after) }
 
   /// Returns the position before all versions of a key.
-  package static func start(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .highest) }
+  package static func start(of key: [UInt8]) -> VersionCursor { VersionCursor(key, after: .highest) }
   /// Returns the position after all versions of a key or, if the key belongs to a group, after the whole group.
-  package static func end(of key: [UInt8]) -> VersionPlace { VersionPlace(key, after: .lowest) }
+  package static func end(of key: [UInt8]) -> VersionCursor { VersionCursor(key, after: .lowest) }
 
   /// The continuation token, as used in `next` and `start=`.
   package var token: String { "\(after)-\(ListToken.encode(key))" }
 
   package init?(token: [UInt8]) {
-    let count = VersionNumber.digitCount
-    guard let after = VersionNumber(token.prefix(count)), token.dropFirst(count).first == UInt8(ascii: "-"),
+    let count = VersionID.digitCount
+    guard let after = VersionID(token.prefix(count)), token.dropFirst(count).first == UInt8(ascii: "-"),
       let key = ListToken.decode(Array(token.dropFirst(count + 1)))
     else { return nil }
     self.init(key, after: after)
@@ -85,7 +85,7 @@ package struct VersionListRequest: Equatable, Sendable {
   package var prefix: [UInt8]
   /// Whether to list only the key that equals `prefix`, and not longer keys.
   package var isOfOneKey: Bool
-  package var from = VersionPlace.start(of: [])
+  package var from = VersionCursor.start(of: [])
   package var limit = entriesMax
   /// Groups keys like `ListRequest.delimiter`, but must not contain the bytes 0 to 2.
   package var delimiter: [UInt8] = []
@@ -110,7 +110,7 @@ package struct ListedVersion: Equatable, Sendable {
   /// The version's ID in all interfaces except S3.
   package var name: VersionName { record.map { .number($0.number) } ?? .null }
   /// The position at which the listing continues after this version.
-  package var place: VersionPlace { VersionPlace(value.key, after: record?.number ?? .unnumbered) }
+  package var place: VersionCursor { VersionCursor(value.key, after: record?.number ?? .unnumbered) }
 
   fileprivate var json: JSONObject {
     var object = JSONObject()
@@ -146,7 +146,7 @@ package struct VersionPage: Equatable, Sendable {
   /// The common prefixes (see `ListEntry.group`). They count towards the limit.
   package var groups: [[UInt8]] = []
   /// Nil after the last page.
-  package var next: VersionPlace?
+  package var next: VersionCursor?
 
   package init() {}
 
@@ -161,16 +161,16 @@ package struct VersionPage: Equatable, Sendable {
   }
 }
 
-extension VersionPlace: Comparable {
-  package static func < (left: VersionPlace, right: VersionPlace) -> Bool {
+extension VersionCursor: Comparable {
+  package static func < (left: VersionCursor, right: VersionCursor) -> Bool {
     left.key == right.key ? left.after > right.after : left.key.lexicographicallyPrecedes(right.key)
   }
 
   /// Creates the position just before the old version with the given name, which may be truncated.
   package init(oldVersionsName name: [UInt8]) {
     // The index may truncate a long name within its ID.
-    let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionNumber.digitCount
-    let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionNumber.digitCount - digitCount, 0))
+    let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionID.digitCount
+    let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionID.digitCount - digitCount, 0))
     guard let (key, number) = (try? Key(whole))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
       self = .start(of: Key.unescaped(oldVersionsName: name))
       return
@@ -179,6 +179,6 @@ extension VersionPlace: Comparable {
       ballot.member.number == .max
       ? Ballot(counter: ballot.counter + 1, member: Member(0))
       : Ballot(counter: ballot.counter, member: Member(ballot.member.number + 1))
-    self.init(key.bytes, after: VersionNumber(above))
+    self.init(key.bytes, after: VersionID(above))
   }
 }

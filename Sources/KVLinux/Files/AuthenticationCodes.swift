@@ -43,7 +43,7 @@ private func authenticationCode(
 
 extension ClusterSecret {
   /// Returns whether `code` is the HMAC of `text` under any of the cluster's secret keys.
-  package func recognises(_ code: [UInt8], of text: [UInt8]) -> Bool {
+  package func verifies(_ code: [UInt8], of text: [UInt8]) -> Bool {
     keys.contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
   }
 

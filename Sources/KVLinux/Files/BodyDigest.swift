@@ -72,7 +72,7 @@ final class BodyDigest {
     case md5(OpaquePointer)
     case crc32(UInt32)
     case crc32c(UInt32)
-    case sum(CyclicCheck)
+    case sum(CRC64)
     case xxh64(OpaquePointer)
     case xxh3(OpaquePointer)
   }
@@ -195,9 +195,9 @@ final class BodyDigest {
 
 /// A reflected 64-bit CRC that processes eight bytes per step (slicing-by-8). It exists because ISA-L 2.30 lacks the
 /// NVMe polynomial.
-package struct CyclicCheck {
+package struct CRC64 {
   /// CRC-64/NVME (NVM Express NVM Command Set Specification, section 5.2.1.3.4).
-  package static let crc64nvme = CyclicCheck(polynomial: 0x9A6C_9329_AC4B_C9B5)
+  package static let crc64nvme = CRC64(polynomial: 0x9A6C_9329_AC4B_C9B5)
 
   /// Entry `256 * n + byte` is the contribution of `byte` to the CRC when `n` more bytes follow it.
   private let table: [UInt64]

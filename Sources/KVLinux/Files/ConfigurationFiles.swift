@@ -42,7 +42,7 @@ package struct ConfigurationFiles: Sendable {
       warnings.append(problem)
     }
     if path.hasSuffix(".conf") { configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.offerName)" }
-    if isNode { try Self.readBesides(&configuration, &warnings) }
+    if isNode { try Self.readReferencedFiles(&configuration, &warnings) }
     return (configuration, warnings)
   }
 
@@ -75,7 +75,7 @@ package struct ConfigurationFiles: Sendable {
 
   /// Reads the other files that the configuration refers to (tokens, cluster secret, TLS keys), and checks their
   /// permissions.
-  private static func readBesides(
+  private static func readReferencedFiles(
     _ configuration: inout Configuration, _ warnings: inout [ConfigurationProblem]
   ) throws(ConfigurationError) {
     do throws(ConfigurationError) {
@@ -118,7 +118,7 @@ package struct ConfigurationFiles: Sendable {
       let message = "unsigned: expected no such line beside ClusterTokens=yes: hosts send each other the keys"
       throw ConfigurationError(problems: [ConfigurationProblem(file: path, line: nil, message: message)])
     }
-    guard access.isGuarded, access.allowedPeers.isEmpty, configuration.tls.betweenNodes != .required else {
+    guard access.checksPermissions, access.allowedPeers.isEmpty, configuration.tls.betweenNodes != .required else {
       let message = "nodes that sign nothing are accepted too (unsigned)"
       return warnings.append(ConfigurationProblem(file: path, line: nil, message: message))
     }

@@ -32,7 +32,7 @@ final class DigestQueue: Sendable {
 
     /// Returns whether the writer must wait: it is more than `leadBytes` ahead, or the file is complete but not fully
     /// hashed.
-    fileprivate func holdsWriter(leadBytes: Int) -> Bool { hasWork && (isComplete || pending.count > leadBytes) }
+    fileprivate func blocksWriter(leadBytes: Int) -> Bool { hasWork && (isComplete || pending.count > leadBytes) }
   }
 
   private struct State {
@@ -74,7 +74,7 @@ final class DigestQueue: Sendable {
         state.ready.append(job)
       }
       addWorker(&state)
-      return job.holdsWriter(leadBytes: Self.leadBytesMax)
+      return job.blocksWriter(leadBytes: Self.leadBytesMax)
     }
   }
 
@@ -83,7 +83,7 @@ final class DigestQueue: Sendable {
   nonisolated(nonsending) func wait(for job: Job) async {
     await withCheckedContinuation { writer in
       let isHeld = state.withLock { _ in
-        if job.holdsWriter(leadBytes: Self.leadBytesMax / 2) { job.writer = writer }
+        if job.blocksWriter(leadBytes: Self.leadBytesMax / 2) { job.writer = writer }
         return job.writer != nil
       }
       if !isHeld { writer.resume() }
@@ -105,7 +105,7 @@ final class DigestQueue: Sendable {
     Task(executorPreference: threads) { self.work() }
   }
 
-  private func rest(_ job: Job, _ state: inout State) {
+  private func deactivate(_ job: Job, _ state: inout State) {
     job.isActive = false
     state.activeCount -= 1
     guard job.isCancelled else { return }
@@ -141,8 +141,8 @@ final class DigestQueue: Sendable {
       for piece in done {
         let job = piece.job
         (job.pending, job.failure) = (piece.offsets.upperBound..<job.pending.upperBound, piece.failure)
-        if job.hasWork { state.ready.append(job) } else { rest(job, &state) }
-        if !job.holdsWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() { writers.append(writer) }
+        if job.hasWork { state.ready.append(job) } else { deactivate(job, &state) }
+        if !job.blocksWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() { writers.append(writer) }
       }
       let share = min(laneCount, (state.activeCount + workersMax - 1) / workersMax)
       let first = state.ready.prefix(share).map { Piece(job: $0, offsets: $0.pending.prefix(Self.pieceBytes)) }

@@ -49,15 +49,15 @@ extension Directory {
       guard let entry = readdir(stream) else { break }
       let bytes = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
       guard let name = FileName(bytes) else { continue }
-      entries.append(Entry(name: name, kind: try kind(name, told: CInt(entry.pointee.d_type))))
+      entries.append(Entry(name: name, kind: try kind(name, reported: CInt(entry.pointee.d_type))))
     }
     let code = errno
     if code != 0 { throw SystemError(call: "readdir", code: code) }
     return entries
   }
 
-  private func kind(_ name: FileName, told: CInt) throws(SystemError) -> Entry.Kind {
-    switch told {
+  private func kind(_ name: FileName, reported: CInt) throws(SystemError) -> Entry.Kind {
+    switch reported {
     case CInt(DT_REG): return .file
     case CInt(DT_DIR): return .directory
     case CInt(DT_LNK): return .symbolicLink

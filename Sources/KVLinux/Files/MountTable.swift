@@ -72,7 +72,7 @@ package struct MountTable: Sendable {
   }
 
   /// Returns why the type of the file system that holds `path` is unsuitable for values, or nil if no problem is known.
-  package func objection(to path: String) -> String? {
+  package func unsuitabilityReason(to path: String) -> String? {
     switch mount(holding: path).flatMap({ types[$0.device] }) {
     case "tmpfs": "is on tmpfs, which loses all values when the machine stops"
     case "zfs": "is on ZFS, which is not supported: a power cut can lose checksums and votes"

@@ -71,7 +71,7 @@ package final class OrderedMap: Sendable {
 
   /// Opens a table, creating it if it is missing. Open all tables before using the map in any other way.
   package func table(_ name: String) throws(SystemError) -> Table {
-    try change { change throws(SystemError) in
+    try withWriteTransaction { change throws(SystemError) in
       var handle = MDB_dbi()
       try Self.check("mdb_dbi_open", mdb_dbi_open(change.transaction, name, UInt32(MDB_CREATE), &handle))
       return Table(handle: handle)
@@ -79,7 +79,7 @@ package final class OrderedMap: Sendable {
   }
 
   /// Runs `body` in a write transaction, which is committed if `body` returns and aborted if it throws.
-  package func change<Result>(
+  package func withWriteTransaction<Result>(
     _ body: (borrowing Change) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
     growIfHalfFull()
@@ -108,17 +108,17 @@ package final class OrderedMap: Sendable {
   }
 
   /// Runs `body` in a read transaction, on a snapshot of the map.
-  package func look<Result>(
-    _ body: (borrowing Look) throws(SystemError) -> Result
+  package func withReadTransaction<Result>(
+    _ body: (borrowing ReadTransaction) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
-    let look = Look(transaction: try begin(flags: UInt32(MDB_RDONLY)))
+    let look = ReadTransaction(transaction: try begin(flags: UInt32(MDB_RDONLY)))
     defer { endTransaction() }
     defer { mdb_txn_abort(look.transaction) }
     return try body(look)
   }
 
   /// An open read transaction.
-  package struct Look: ~Copyable {
+  package struct ReadTransaction: ~Copyable {
     fileprivate let transaction: OpaquePointer
 
     /// The value under a key, or nil.

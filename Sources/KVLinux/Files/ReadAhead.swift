@@ -20,7 +20,7 @@ package struct ReadAhead: Sendable {
   /// No rotating disk reads a window in this time.
   private static let fastWindowTime = Duration.milliseconds(12)
 
-  private var askedTo = 0
+  private var requestedEnd = 0
   /// When the last window was requested, if none of it was cached at that time.
   private var coldSince: Instant?
 
@@ -33,12 +33,12 @@ package struct ReadAhead: Sendable {
     let window = wanted.clamped(to: 0..<status.byteCount)
     guard window.count > Self.adviceBytes, let disk = SeekingDisk.of(file) else { return }
     let now = Instant.now
-    if let start = coldSince.take(), now.since(start) < Self.fastWindowTime { disk.noteSpeed(at: now) }
+    if let start = coldSince.take(), now.since(start) < Self.fastWindowTime { disk.markFast(at: now) }
     guard !disk.wasFast(before: now), file.hasAllCached(window) != true else { return }
     if clinux_cached_pages(file.descriptor.number, off_t(window.lowerBound), off_t(window.count)) == 0 {
       coldSince = now
     }
-    disk.asking.withLock { _ in
+    disk.prefetchLock.withLock { _ in
       for offset in stride(from: window.lowerBound, to: window.upperBound, by: Self.adviceBytes) {
         let count = min(Self.adviceBytes, window.upperBound - offset)
         _ = posix_fadvise(file.descriptor.number, off_t(offset), off_t(count), POSIX_FADV_WILLNEED)
@@ -48,9 +48,9 @@ package struct ReadAhead: Sendable {
 
   /// Returns the next window and records it as requested, or returns nil if enough has been requested already.
   mutating func window(before rest: Range<Int>) -> Range<Int>? {
-    guard askedTo < min(rest.upperBound, rest.lowerBound + Self.marginBytes) else { return nil }
-    let window = (max(askedTo, rest.lowerBound)..<rest.upperBound).prefix(Self.windowBytes)
-    askedTo = window.upperBound
+    guard requestedEnd < min(rest.upperBound, rest.lowerBound + Self.marginBytes) else { return nil }
+    let window = (max(requestedEnd, rest.lowerBound)..<rest.upperBound).prefix(Self.windowBytes)
+    requestedEnd = window.upperBound
     return window
   }
 }
@@ -64,13 +64,13 @@ private final class SeekingDisk: Sendable {
   private static let known = Mutex<[dev_t: SeekingDisk?]>([:])
 
   /// Held while a window is being requested, so that the requests of several readers do not interleave on the disk.
-  let asking = Mutex(())
+  let prefetchLock = Mutex(())
 
   /// The time until which prefetching is suspended. Virtual disks claim to rotate, so a disk that reads a window faster
   /// than a rotating disk could is left to the kernel for a while.
   private let fastUntil = Mutex(Instant(nanoseconds: 0))
 
-  func noteSpeed(at now: Instant) { fastUntil.withLock { $0 = now.advanced(by: .seconds(10)) } }
+  func markFast(at now: Instant) { fastUntil.withLock { $0 = now.advanced(by: .seconds(10)) } }
 
   func wasFast(before now: Instant) -> Bool { fastUntil.withLock { now < $0 } }
 

@@ -11,7 +11,7 @@ package struct Seal: Sendable {
   /// Derives the encryption key from `secret`, which must be too long to be guessed.
   package init(secret: [UInt8]) { key = HMACSHA256.code(Array("kvnode seal".utf8), key: secret) }
 
-  package func close(_ message: [UInt8]) -> [UInt8] {
+  package func seal(_ message: [UInt8]) -> [UInt8] {
     var tag = [UInt8](repeating: 0, count: Self.tagBytes)
     let nonce = [UInt8].random(count: Self.nonceBytes)
     guard let bytes = apply(to: message, nonce, &tag, encrypts: true) else {

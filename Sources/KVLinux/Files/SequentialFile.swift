@@ -19,7 +19,7 @@ extension File {
   }
 
   /// Returns the current file position, or nil for a pipe or a terminal (lseek(2)).
-  package func place() -> Int? {
+  package func position() -> Int? {
     let offset = lseek(descriptor.number, 0, SEEK_CUR)
     return offset >= 0 ? Int(offset) : nil
   }

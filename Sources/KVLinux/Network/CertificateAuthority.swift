@@ -14,7 +14,7 @@ package struct CertificateAuthority: ~Copyable {
 
   private static let secondsPerDay = 86_400
   /// Certificates are backdated by this much, so that a host whose clock is behind also accepts them.
-  private static let secondsBefore = 3600
+  private static let backdateSeconds = 3600
 
   private let certificate: OpaquePointer
   private let key: OpaquePointer
@@ -102,7 +102,7 @@ package struct CertificateAuthority: ~Copyable {
     let isMade =
       X509_set_version(certificate, 2) == 1
       && ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), UInt64.random(in: 1 ... .max)) == 1
-      && X509_gmtime_adj(X509_getm_notBefore(certificate), -secondsBefore) != nil
+      && X509_gmtime_adj(X509_getm_notBefore(certificate), -backdateSeconds) != nil
       && X509_gmtime_adj(X509_getm_notAfter(certificate), days * secondsPerDay) != nil
       && X509_NAME_add_entry_by_txt(
         X509_get_subject_name(certificate), "CN", MBSTRING_UTF8, name, CInt(name.utf8.count), -1, 0) == 1

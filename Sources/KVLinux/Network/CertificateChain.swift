@@ -113,7 +113,7 @@ package final class CertificateChain: @unchecked Sendable {
   }
 
   /// Makes a TLS handshake present this chain instead of its context's certificate. Returns false on failure.
-  func show(in session: OpaquePointer) -> Bool {
+  func present(in session: OpaquePointer) -> Bool {
     // Without this, a certificate with a different key type would remain installed and could be selected.
     SSL_certs_clear(session)
     return SSL_use_cert_and_key(session, first, key, others, 1) == 1

@@ -49,7 +49,7 @@ package struct Socket: ~Copyable, Sendable {
   }
 
   /// Whether kernel TLS (the module `tls`) is available. The kernel loads the module on demand only for root.
-  package static var kernelEncrypts: Bool {
+  package static var isKernelTLSAvailable: Bool {
     guard let socket = try? Socket(family: AF_INET) else { return false }
     // A missing module is reported first, so ENOTCONN from this unconnected socket means that the module is present.
     return setsockopt(socket.descriptor.number, CInt(IPPROTO_TCP), TCP_ULP, "tls", 3) < 0 && errno == ENOTCONN
@@ -136,10 +136,10 @@ package struct Socket: ~Copyable, Sendable {
 
   /// Flushes the partial segment that the kernel is holding back, even while the socket is corked. Setting TCP_NODELAY
   /// has this effect although the option is already on (tcp(7)). The call fails only on a socket that is not TCP.
-  package func sendHeldBack() { try? set(CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
+  package func flushPartialSegment() { try? set(CInt(IPPROTO_TCP), TCP_NODELAY, 1) }
 
   /// Enlarges the send buffer to `wanted` bytes if it is smaller (SO_SNDBUF, socket(7)).
-  package func widenSending(toBytes wanted: CInt) {
+  package func growSendBuffer(toBytes wanted: CInt) {
     // The kernel doubles the value to allow for its overhead. Shrinking the buffer would only slow sending down.
     if get(SOL_SOCKET, SO_SNDBUF) < wanted { try? set(SOL_SOCKET, SO_SNDBUF, wanted / 2) }
   }
@@ -167,7 +167,7 @@ package struct Socket: ~Copyable, Sendable {
   /// Corks or uncorks the socket (TCP_CORK, tcp(7)). A corked socket holds bytes for up to 200 ms until they fill a
   /// packet, which makes large values cheaper to send and receive but delays small responses. Uncorking flushes the
   /// held bytes.
-  package func setFillsPackets(_ fills: Bool) {
+  package func setCorked(_ fills: Bool) {
     // The call fails only if the descriptor is not a TCP socket.
     try? set(CInt(IPPROTO_TCP), TCP_CORK, fills ? 1 : 0)
   }

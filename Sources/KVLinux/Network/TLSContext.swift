@@ -16,9 +16,9 @@ package final class TLSContext: @unchecked Sendable {
   private static let http: StaticString = "\u{08}http/1.1\u{08}http/1.0"
   /// A private ALPN name for HTTP. Clients that have a certificate offer it and are then asked for the certificate.
   /// Other clients are not asked, because a browser would prompt its user.
-  private static let certified: StaticString = "\u{06}kvnode"
+  private static let certificateProtocol: StaticString = "\u{06}kvnode"
   /// The protocols that such a client offers, in order of preference.
-  private static let certifiedFirst: StaticString = "\u{06}kvnode\u{08}http/1.1"
+  private static let certificateProtocolFirst: StaticString = "\u{06}kvnode\u{08}http/1.1"
 
   /// The cipher suites for TLS 1.2: only those with forward secrecy and authenticated encryption (RFC 9325 section
   /// 4.2). All TLS 1.3 suites have both.
@@ -78,7 +78,7 @@ package final class TLSContext: @unchecked Sendable {
     SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, this)
     if !sites.isEmpty { SSL_CTX_set_client_hello_cb(context, Self.chooseCertificate, this) }
     ccrypto_set_ticket_keys(context, this, Self.prepareTicket)
-    if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.takeTicket, this) }
+    if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.acceptTicket, this) }
     // When certificates are verified, OpenSSL resumes only sessions with a matching ID context
     // (SSL_CTX_set_session_id_context(3)).
     SSL_CTX_set_session_id_context(context, "kvnode", 6)
@@ -109,7 +109,7 @@ package final class TLSContext: @unchecked Sendable {
     }
     (authorities, expiresAtSeconds, sites) = ([], nil, [])
     if certificate != nil || asksForHosts {
-      let protocols = Self.certifiedFirst
+      let protocols = Self.certificateProtocolFirst
       SSL_CTX_set_alpn_protos(context, protocols.utf8Start, CUnsignedInt(protocols.utf8CodeUnitCount))
     }
   }
@@ -155,12 +155,12 @@ package final class TLSContext: @unchecked Sendable {
 
   /// Resumes a session if its ticket can be decrypted and its certificate has not expired. Other clients get a full
   /// handshake.
-  private static let takeTicket:
+  private static let acceptTicket:
     @convention(c) (
       OpaquePointer?, OpaquePointer?, UnsafePointer<UInt8>?, Int, SSL_TICKET_STATUS, UnsafeMutableRawPointer?
     ) -> SSL_TICKET_RETURN = { _, earlier, _, _, status, argument in
       guard status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW, let earlier, let argument,
-        Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue().mayGoOn(earlier)
+        Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue().mayResume(earlier)
       else { return SSL_TICKET_RETURN_IGNORE_RENEW }
       return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW
     }
@@ -168,7 +168,7 @@ package final class TLSContext: @unchecked Sendable {
   /// Returns whether a session may be resumed: the certificate that the other side originally presented, if any, must
   /// not have expired. Nothing else checks this, and each resumption issues a new ticket, so a session could otherwise
   /// be extended forever.
-  func mayGoOn(_ session: OpaquePointer) -> Bool {
+  func mayResume(_ session: OpaquePointer) -> Bool {
     guard let certificate = SSL_SESSION_get0_peer(session) else { return true }
     return CertificateChain.end(of: certificate).map { $0 > now() } ?? false
   }
@@ -212,10 +212,10 @@ package final class TLSContext: @unchecked Sendable {
       session, _, argument in
       guard let session, let argument, let name = TLSHello(session: session).serverName else { return 1 }
       let (this, host) = (Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue(), PeerAddress.Host.name(name))
-      if TLSHello(session: session).prefers(certified), this.isFor(host) { return 1 }
+      if TLSHello(session: session).prefers(certificateProtocol), this.isFor(host) { return 1 }
       // If several certificates match, the one that expires last is taken to be the renewal.
       let site = this.sites.filter { $0.isFor(host) }.max { $0.endSeconds < $1.endSeconds }
-      return site?.show(in: session) == false ? 0 : 1
+      return site?.present(in: session) == false ? 0 : 1
     }
 
   /// Negotiates the application protocol. A client that offers only unsupported protocols is rejected (RFC 7301 section
@@ -234,7 +234,7 @@ package final class TLSContext: @unchecked Sendable {
         chosen?.pointee = UnsafePointer(place)
         return true
       }
-      guard choose(certified) else { return choose(http) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL }
+      guard choose(certificateProtocol) else { return choose(http) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL }
       let this = argument.map { Unmanaged<TLSContext>.fromOpaque($0).takeUnretainedValue() }
       if this?.authorities.isEmpty == false { SSL_set_verify(session, SSL_VERIFY_PEER, nil) }
       return SSL_TLSEXT_ERR_OK

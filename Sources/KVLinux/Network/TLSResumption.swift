@@ -18,8 +18,8 @@ package final class TLSResumption: @unchecked Sendable {
   deinit { SSL_SESSION_free(session) }
 
   /// Makes a connection try to resume this session. Call it before the handshake starts.
-  func take(up connection: OpaquePointer) {
-    guard context.mayGoOn(session), let copy = SSL_SESSION_dup(session) else { return }
+  func resume(up connection: OpaquePointer) {
+    guard context.mayResume(session), let copy = SSL_SESSION_dup(session) else { return }
     // If this fails, the connection performs a full handshake.
     SSL_set_session(connection, copy)
     SSL_SESSION_free(copy)

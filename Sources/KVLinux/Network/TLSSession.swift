@@ -22,10 +22,10 @@ package final class TLSSession: @unchecked Sendable {
   /// The roles of the other side, fixed for the life of the connection. Access it only after the handshake.
   private lazy var trust = context.trust(in: session)
   /// Whether OpenSSL may have buffered input, so that the next read can succeed although the socket is not readable.
-  package private(set) var mayHoldMore = true
+  package private(set) var mayHaveBufferedInput = true
   /// Whether the last read needs the socket to become writable, or the last write needs it to become readable. This
   /// happens during a key update (RFC 8446 section 4.6.3).
-  package private(set) var isCrossed = false
+  package private(set) var needsOppositeDirection = false
   /// An error that is deferred until the caller has consumed the bytes received before it.
   private var failure: TLSError?
   /// Whether a fatal error has occurred, after which nothing more may be sent (SSL_shutdown(3)).
@@ -39,7 +39,7 @@ package final class TLSSession: @unchecked Sendable {
 
   /// Whether plaintext is written directly to the socket, for the kernel to encrypt. If so, all data must be sent that
   /// way: a write through OpenSSL could update its keys at the other side's request, and leave the kernel's keys stale.
-  package var takesPlainBytes: Bool { isSentByKernel && !hasFailed }
+  package var usesKernelTLS: Bool { isSentByKernel && !hasFailed }
 
   /// Creates the server side of an incoming connection. The socket must outlive the session.
   package init(accepting socket: borrowing Socket, _ context: TLSContext) throws(TLSError) {
@@ -62,7 +62,7 @@ package final class TLSSession: @unchecked Sendable {
       case .address(let address): X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(session), "\(address)") == 1
       }
     guard isSet else { throw .last("\(host)") }
-    if let earlier, earlier.context === context { earlier.take(up: session) }
+    if let earlier, earlier.context === context { earlier.resume(up: session) }
   }
 
   private static func make(_ socket: borrowing Socket, _ context: TLSContext) throws(TLSError) -> OpaquePointer {
@@ -153,18 +153,18 @@ package final class TLSSession: @unchecked Sendable {
         received += count
         guard result == 1 else {
           // An end or error that follows some bytes is reported by the next call.
-          guard received > 0 else { return try after(result, isRead: true) }
-          do throws(TLSError) { _ = try after(result, isRead: true) } catch { failure = error }
+          guard received > 0 else { return try interpret(result, isRead: true) }
+          do throws(TLSError) { _ = try interpret(result, isRead: true) } catch { failure = error }
           return .moved(received)
         }
         // After a short message, another recv(2) would find nothing. Within a large value, more data is likely to be
         // waiting.
         if received < TLSRecordBatch.recordBytes, SSL_has_pending(session) == 0 {
-          mayHoldMore = false
+          mayHaveBufferedInput = false
           return .moved(received)
         }
       }
-      mayHoldMore = true
+      mayHaveBufferedInput = true
       return .moved(received)
     }
   }
@@ -174,7 +174,7 @@ package final class TLSSession: @unchecked Sendable {
   package func send(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
     // A write first finishes reading a partly received key update, which may also buffer the data behind it.
     begin()
-    defer { if ccrypto_has_read(session, Self.arrivedBytesMax) == 1 { mayHoldMore = true } }
+    defer { if ccrypto_has_read(session, Self.arrivedBytesMax) == 1 { mayHaveBufferedInput = true } }
     guard batch.isEmpty else { return try flushBatch() }
     guard bytes.byteCount > TLSRecordBatch.recordBytes, !isSentByKernel else { return try encrypt(bytes) }
     let piece = bytes.extracting(first: batch.plainBytesMax)
@@ -193,7 +193,7 @@ package final class TLSSession: @unchecked Sendable {
 
   private func flushBatch() throws(TLSError) -> TransferResult {
     do throws(SystemError) { try batch.flush() } catch {
-      (hasFailed, mayHoldMore) = (true, true)
+      (hasFailed, mayHaveBufferedInput) = (true, true)
       throw TLSError(error)
     }
     let count = batch.isEmpty ? unreportedBytes : max(unreportedBytes - 1, 0)
@@ -210,7 +210,7 @@ package final class TLSSession: @unchecked Sendable {
         let result = SSL_write_ex(session, buffer.baseAddress?.advanced(by: sent), buffer.count - sent, &count)
         sent += count
         guard result == 1 else {
-          let end = try after(result, isRead: false)
+          let end = try interpret(result, isRead: false)
           return sent > 0 ? .moved(sent) : end
         }
       }
@@ -227,14 +227,14 @@ package final class TLSSession: @unchecked Sendable {
     var count = 0
     let result = SSL_peek_ex(session, &byte, 1, &count)
     if result == 1 {
-      mayHoldMore = true
+      mayHaveBufferedInput = true
       return true
     }
-    return (try? after(result, isRead: true)) != .wouldBlock
+    return (try? interpret(result, isRead: true)) != .wouldBlock
   }
 
   /// Sends the close_notify alert. Returns false if the call must be repeated once the socket is writable.
-  package func announceEnd() -> Bool {
+  package func sendCloseNotify() -> Bool {
     // A partly sent message must not be followed by a clean end.
     guard !hasFailed, batch.isEmpty else { return true }
     ERR_clear_error()
@@ -245,26 +245,26 @@ package final class TLSSession: @unchecked Sendable {
 
   /// Prepares a read or write, either of which may read up to `arrivedBytesMax` bytes from the socket.
   private func begin() {
-    isCrossed = false
+    needsOppositeDirection = false
     ccrypto_allow_reading(session, Self.arrivedBytesMax)
   }
 
   /// Interprets the result of an OpenSSL read or write that transferred nothing.
-  private func after(_ result: CInt, isRead: Bool) throws(TLSError) -> TransferResult {
+  private func interpret(_ result: CInt, isRead: Bool) throws(TLSError) -> TransferResult {
     let error = SSL_get_error(session, result)
     switch error {
     case SSL_ERROR_WANT_READ where ccrypto_has_ended(session) == 1:
-      mayHoldMore = true
+      mayHaveBufferedInput = true
       throw Self.ended("TLS")
     case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE:
-      isCrossed = isRead == (error == SSL_ERROR_WANT_WRITE)
-      if isRead { mayHoldMore = false }
+      needsOppositeDirection = isRead == (error == SSL_ERROR_WANT_WRITE)
+      if isRead { mayHaveBufferedInput = false }
       return .wouldBlock
     case SSL_ERROR_ZERO_RETURN:
-      mayHoldMore = true
+      mayHaveBufferedInput = true
       return .end
     default:
-      mayHoldMore = true
+      mayHaveBufferedInput = true
       throw failed("TLS")
     }
   }

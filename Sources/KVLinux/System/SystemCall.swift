@@ -43,7 +43,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   package static func full(call: String) -> SystemError { SystemError(call: call, code: ENOSPC) }
 
   /// Returns the error for something that is not a regular file.
-  package static func isNoFile(call: String) -> SystemError { SystemError(call: call, code: EINVAL) }
+  package static func notRegularFile(call: String) -> SystemError { SystemError(call: call, code: EINVAL) }
 
   /// Returns the error for a checksum mismatch.
   package static func damaged(call: String) -> SystemError { SystemError(call: call, code: EBADMSG) }
@@ -67,7 +67,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   /// Whether the kernel does not support the address family.
   package var isUnsupportedFamily: Bool { code == EAFNOSUPPORT }
   /// Whether only an administrator can fix the error, because a path, its permissions or its file system are wrong.
-  package var isForAdministrator: Bool {
+  package var needsAdministrator: Bool {
     [EACCES, EPERM, EROFS, ENOTDIR, EISDIR, ELOOP, ENAMETOOLONG].contains(code)
   }
   /// Whether the code is one with which link(2) and renameat2(2) report that the file system does not support them.

@@ -6,7 +6,7 @@ import KVCore
 /// simulation drives the executors of many nodes this way, and its own clock decides which waits time out.
 extension IOExecutor {
   /// The epoll descriptor, which is readable whenever a descriptor that a task waits for is ready.
-  package var readinessNumber: CInt { epoll.number }
+  package var epollDescriptor: CInt { epoll.number }
 
   /// Queues the tasks that have timed out, yielded or paused. With `polling`, also queues the tasks whose descriptors
   /// are ready.

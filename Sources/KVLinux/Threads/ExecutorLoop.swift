@@ -11,13 +11,13 @@ extension IOExecutor {
     case run(UnownedJob)
     case resume(UnsafeContinuation<Wakeup, Never>)
     /// Polls the descriptors without blocking.
-    case look
+    case poll
     /// Blocks in epoll_wait(2), because there is no work. `isAmongOthers` is true if other threads are sleeping too.
     case sleep(isAmongOthers: Bool)
   }
 
   /// The maximum number of jobs that a thread runs before it polls the descriptors.
-  private static let jobsPerLookMax = 16
+  private static let jobsPerPollMax = 16
   /// The maximum number of consecutive jobs that may run ahead of a waiting bulk task.
   private static let jobsPerBulkMax = 64
 
@@ -37,12 +37,12 @@ extension IOExecutor {
         dispatch([continuation], context)
         jobsSinceLook += 1
         jobsSinceBulk = 0
-      case .look:
-        jobsSinceLook = look(eventsMax: CLINUX_TOKENS_MAX, isSleep: false, context)
+      case .poll:
+        jobsSinceLook = poll(eventsMax: CLINUX_TOKENS_MAX, isSleep: false, context)
         jobsSinceBulk += jobsSinceLook
       case .sleep(let isAmongOthers):
         // While several threads sleep, each takes one event, which spreads the work. A sole sleeper takes all events.
-        jobsSinceLook = look(eventsMax: isAmongOthers ? 1 : CLINUX_TOKENS_MAX, isSleep: true, context)
+        jobsSinceLook = poll(eventsMax: isAmongOthers ? 1 : CLINUX_TOKENS_MAX, isSleep: true, context)
         jobsSinceBulk += jobsSinceLook
       }
     }
@@ -54,8 +54,8 @@ extension IOExecutor {
       let step = Self.choose(&state, jobsSinceLook: jobsSinceLook, isBulkDue: isBulkDue)
       // A thread that only polls will run the single queued task itself. Waking another thread would move a transfer to
       // a different thread after each time slice.
-      if case .look = step, state.jobs.count + state.bulk.count <= 1 { return (step, false) }
-      return (step, state.sendsForThread())
+      if case .poll = step, state.jobs.count + state.bulk.count <= 1 { return (step, false) }
+      return (step, state.claimWakeup())
     }
     // Each woken thread wakes the next one, for as long as there is queued work.
     if needsThread { wakeThread() }
@@ -64,17 +64,17 @@ extension IOExecutor {
 
   private static func choose(_ state: inout State, jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     if isBulkDue, let continuation = state.bulk.popFirst() { return .resume(continuation) }
-    if jobsSinceLook < jobsPerLookMax, let job = state.jobs.popFirst() { return .run(job) }
+    if jobsSinceLook < jobsPerPollMax, let job = state.jobs.popFirst() { return .run(job) }
     // Poll before running a bulk task, so that a task that has become ready in the meantime goes first. Another thread
     // that the kernel woke for that task might have to wait for a processor.
-    if jobsSinceLook > 0 && !(state.jobs.isEmpty && state.bulk.isEmpty) || !state.yielding.isEmpty { return .look }
+    if jobsSinceLook > 0 && !(state.jobs.isEmpty && state.bulk.isEmpty) || !state.yielding.isEmpty { return .poll }
     if let continuation = state.bulk.popFirst() { return .resume(continuation) }
     state.sleepingCount += 1
     return .sleep(isAmongOthers: state.sleepingCount > 1)
   }
 
   private func run(_ job: UnownedJob, _ context: ThreadContext) {
-    context.turnBegan = .now
+    context.timeSliceStart = .now
     job.runSynchronously(on: asUnownedTaskExecutor())
   }
 
@@ -87,7 +87,7 @@ extension IOExecutor {
     // Wake another thread for the remaining jobs, because the first job may block on a disk.
     let needsThread = state.withLock { state in
       state.jobs.append(contentsOf: context.dispatched.dropFirst())
-      return state.sendsForThread()
+      return state.claimWakeup()
     }
     context.dispatched.removeAll(keepingCapacity: true)
     if needsThread { wakeThread() }
@@ -96,7 +96,7 @@ extension IOExecutor {
 
   /// Collects events from epoll, queues the tasks that wait for them, and runs the first prompt task. Returns the
   /// number of tasks that it ran, 0 or 1.
-  private func look(eventsMax: Int, isSleep: Bool, _ context: ThreadContext) -> Int {
+  private func poll(eventsMax: Int, isSleep: Bool, _ context: ThreadContext) -> Int {
     var tokens = CLinuxTokens()
     let holdsBuffer = isSleep && group != nil && ThreadLocals.hasBuffer
     let count = clinux_epoll_wait(

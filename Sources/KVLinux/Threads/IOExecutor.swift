@@ -42,7 +42,7 @@ package final class IOExecutor: TaskExecutor {
     var isInterrupted = false
 
     /// Returns whether a sleeping thread must be woken now. If so, the caller must call `wakeThread`.
-    mutating func sendsForThread() -> Bool {
+    mutating func claimWakeup() -> Bool {
       guard sleepingCount > 0, !isWakeUnderway, !(jobs.isEmpty && bulk.isEmpty) else { return false }
       isWakeUnderway = true
       return true
@@ -59,10 +59,10 @@ package final class IOExecutor: TaskExecutor {
   /// Deadlines are rounded up to a multiple of this, so that one timer event serves many of them.
   private static let timerGrainNanoseconds: Int64 = 10_000_000
   /// The length of a time slice, after which a task should let the executor's other tasks run.
-  private static let turnMax = Duration.microseconds(500)
+  private static let timeSliceMax = Duration.microseconds(500)
 
   /// Whether the executor has at most one thread, so that a blocking call delays all of its tasks.
-  package let isSingle: Bool
+  package let isSingleThreaded: Bool
   /// Whether the executor has no threads. A simulation then runs its tasks through `gather` and `runQueued`.
   private let isDriven: Bool
   package let group: ThreadGroup?
@@ -76,7 +76,7 @@ package final class IOExecutor: TaskExecutor {
   /// Starts the threads. With a `threadCount` of 0, a simulation must run the tasks.
   package init(name: String, threadCount: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     self.group = group
-    isSingle = threadCount <= 1
+    isSingleThreaded = threadCount <= 1
     isDriven = threadCount == 0
     epoll = FileDescriptor(owning: try systemCall("epoll_create1") { clinux_epoll_create() })
     wake = FileDescriptor(owning: try systemCall("eventfd") { clinux_event_descriptor() })
@@ -99,9 +99,9 @@ package final class IOExecutor: TaskExecutor {
   package var isCurrent: Bool { ThreadLocals.context?.executor === self }
 
   /// Whether the current task has used up its time slice and should call `pause`.
-  package static var turnIsOver: Bool {
+  package static var isTimeSliceOver: Bool {
     guard let context = ThreadLocals.context else { return false }
-    return Instant.now.since(context.turnBegan) >= turnMax
+    return Instant.now.since(context.timeSliceStart) >= timeSliceMax
   }
 
   /// Lets the prompt tasks that are ready now run first, but not those that become ready later.
@@ -181,7 +181,7 @@ package final class IOExecutor: TaskExecutor {
     }
     let needsThread = state.withLock { state in
       state.jobs.append(job)
-      return state.sendsForThread()
+      return state.claimWakeup()
     }
     if needsThread { wakeThread() }
   }
@@ -197,7 +197,7 @@ package final class IOExecutor: TaskExecutor {
   private func queue(inBulk continuation: UnsafeContinuation<Wakeup, Never>) {
     let needsThread = state.withLock { state in
       state.bulk.append(continuation)
-      return state.bulk.count > 1 && state.sendsForThread()
+      return state.bulk.count > 1 && state.claimWakeup()
     }
     if needsThread { wakeThread() }
   }

@@ -12,7 +12,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private struct State {
     var entries = Deque<Entry>()
     /// The number of dropped entries that have not yet been reported in the log.
-    var untoldCount = 0
+    var unreportedDropCount = 0
     var droppedCount = 0
     /// Whether the thread is awake and will check the queue again.
     var isAwake = false
@@ -25,16 +25,16 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private static var gatherNapMicroseconds: UInt32 { 5000 }
 
   private let write: @Sendable (Entry) -> Void
-  private let told: @Sendable (_ droppedCount: Int) -> Entry
+  private let makeDropReport: @Sendable (_ droppedCount: Int) -> Entry
   private let state = Mutex(State())
   private let arrived = Semaphore()
 
   /// Starts the thread, which passes each entry to `write`. `told` creates the entry that reports dropped entries.
   package init(
-    write: @escaping @Sendable (Entry) -> Void, told: @escaping @Sendable (_ droppedCount: Int) -> Entry
+    write: @escaping @Sendable (Entry) -> Void, makeDropReport: @escaping @Sendable (_ droppedCount: Int) -> Entry
   ) throws(SystemError) {
     self.write = write
-    self.told = told
+    self.makeDropReport = makeDropReport
     try Thread.start(named: "log") { [self] in runThread() }
   }
 
@@ -47,7 +47,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
     let wakesThread = state.withLock { state in
       guard state.entries.count < (isKept ? Self.keptEntriesMax : Self.entriesMax) else {
         state.droppedCount += 1
-        state.untoldCount += 1
+        state.unreportedDropCount += 1
         return false
       }
       state.entries.append(entry)
@@ -76,14 +76,14 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private func next() -> Entry? {
     let (entry, untoldCount) = state.withLock { state -> (Entry?, Int) in
       // Report dropped entries as soon as the queue has space again.
-      if state.untoldCount > 0, state.entries.count < Self.entriesMax {
-        defer { state.untoldCount = 0 }
-        return (nil, state.untoldCount)
+      if state.unreportedDropCount > 0, state.entries.count < Self.entriesMax {
+        defer { state.unreportedDropCount = 0 }
+        return (nil, state.unreportedDropCount)
       }
       let entry = state.entries.popFirst()
       state.isAwake = entry != nil
       return (entry, 0)
     }
-    return untoldCount > 0 ? told(untoldCount) : entry
+    return untoldCount > 0 ? makeDropReport(untoldCount) : entry
   }
 }

@@ -38,7 +38,7 @@ final class ThreadContext {
   /// The jobs collected while `isDispatching` is set.
   var dispatched: [UnownedJob] = []
   /// When the thread started its current job.
-  var turnBegan = Instant.now
+  var timeSliceStart = Instant.now
 
   init(_ executor: IOExecutor) { self.executor = executor }
 }

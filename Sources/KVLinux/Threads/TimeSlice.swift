@@ -11,7 +11,7 @@ package struct TimeSlice {
   @inline(__always)
   nonisolated(nonsending) package mutating func moved(_ byteCount: Int) async {
     bytes += byteCount
-    if bytes >= Self.bytesMax || IOExecutor.turnIsOver { await end() }
+    if bytes >= Self.bytesMax || IOExecutor.isTimeSliceOver { await end() }
   }
 
   nonisolated(nonsending) private mutating func end() async {

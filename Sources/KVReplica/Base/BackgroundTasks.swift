@@ -9,17 +9,17 @@ import Synchronization
 /// A job runs on the submitting thread's executor if that is one of this object's, because waking another thread costs
 /// more than most jobs do.
 package final class BackgroundTasks: Sendable {
-  package typealias Errand = @Sendable () async -> Void
+  package typealias Job = @Sendable () async -> Void
 
   /// The maximum number of jobs for one member. Jobs may be waiting for a node that hangs, and must not block requests
   /// to other nodes.
   private static let countMax = 1024
 
   /// The job queue of one executor.
-  private struct Line: Sendable {
+  private struct JobQueue: Sendable {
     let threads: IOExecutor
-    let backgroundTasks: AsyncStream<Errand>
-    let entry: AsyncStream<Errand>.Continuation
+    let backgroundTasks: AsyncStream<Job>
+    let entry: AsyncStream<Job>.Continuation
 
     init(_ threads: IOExecutor) {
       self.threads = threads
@@ -33,22 +33,22 @@ package final class BackgroundTasks: Sendable {
     }
   }
 
-  private let lines: [Line]
+  private let lines: [JobQueue]
   private let counts = Mutex<[Member?: Int]>([:])
 
   /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
-  package init(on threads: [IOExecutor]) { lines = threads.map { Line($0) } }
+  package init(on threads: [IOExecutor]) { lines = threads.map { JobQueue($0) } }
 
   /// Starts a job that counts towards the limit of `member`. Returns false if that limit is reached or the node is
   /// stopping.
-  package func take(about member: Member?, _ errand: @escaping Errand) -> Bool {
+  package func submit(about member: Member?, _ errand: @escaping Job) -> Bool {
     let hasRoom = counts.withLock { counts in
       guard counts[member, default: 0] < Self.countMax else { return false }
       counts[member, default: 0] += 1
       return true
     }
     guard hasRoom else { return false }
-    let counted: Errand = {
+    let counted: Job = {
       await errand()
       self.end(about: member)
     }
@@ -58,7 +58,7 @@ package final class BackgroundTasks: Sendable {
   }
 
   /// Starts a job for a caller that limits the number of its jobs itself. Returns false if the node is stopping.
-  package func spawn(_ errand: @escaping Errand) -> Bool {
+  package func spawn(_ errand: @escaping Job) -> Bool {
     let line = lines.first { $0.threads.isCurrent } ?? lines[0]
     return if case .enqueued = line.entry.yield(errand) { true } else { false }
   }
@@ -72,7 +72,7 @@ package final class BackgroundTasks: Sendable {
     let (found, deadline) = (Mailbox<(Int, Answer?)>(), Instant.after(patience))
     var (answers, awaitedCount) = (answers, 0)
     for index in answers.indices where answers[index] == nil {
-      if take(about: member, { found.put((index, await find(index))) }) { awaitedCount += 1 }
+      if submit(about: member, { found.put((index, await find(index))) }) { awaitedCount += 1 }
     }
     for _ in 0..<awaitedCount {
       guard case .message(let (index, answer)) = await found.next(until: deadline) else { break }

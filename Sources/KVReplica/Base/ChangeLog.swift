@@ -23,7 +23,7 @@ extension Logger {
       if let change = change(outcome) { record(change, by: author) }
       return outcome
     } catch {
-      let isRefused = if case .refused(let failure) = error { !failure.isOurs } else { false }
+      let isRefused = if case .refused(let failure) = error { !failure.isServerError } else { false }
       if !isRefused, let change = change(nil) { record(change, by: author, isCertain: false) }
       throw error
     }

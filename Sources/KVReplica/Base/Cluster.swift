@@ -21,7 +21,7 @@ package final class Cluster: Sendable {
   /// The rules in `settings` that make writes keep versions.
   package let versionRules: [PrefixRule]
   package let followed: FollowedPrefixes
-  package let sizes: [PrefixSize]
+  package let sizes: [PrefixQuota]
 
   /// Creates a snapshot from a validated configuration and the layout that the nodes have decided.
   package init(
@@ -31,7 +31,7 @@ package final class Cluster: Sendable {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
     (desiredMembers, followed) = (DesiredMembers(configuration), FollowedPrefixes(settings.rules))
-    sizes = settings.sizes
+    sizes = settings.quotas
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
       known: known, isAlone: isAlone)
@@ -75,17 +75,17 @@ package final class CurrentCluster: Sendable {
       let old = stored
       stored = Cluster(
         configuration, layout: old.topology.layout, disk: old.topology.ownDisk,
-        known: old.topology.peers + old.topology.others, isAlone: old.topology.isAlone, settings: old.settings)
+        known: old.topology.peers + old.topology.unlistedPeers, isAlone: old.topology.isAlone, settings: old.settings)
       return old.configuration
     }
   }
 
   /// Installs new access keys and rules.
-  package func take(_ settings: SharedSettings) {
+  package func install(_ settings: SharedSettings) {
     stored.withLock { stored in
       let topology = stored.topology
       stored = Cluster(
-        stored.configuration, layout: topology.layout, disk: topology.ownDisk, known: topology.peers + topology.others,
+        stored.configuration, layout: topology.layout, disk: topology.ownDisk, known: topology.peers + topology.unlistedPeers,
         isAlone: topology.isAlone, settings: settings)
     }
   }
@@ -95,12 +95,12 @@ package final class CurrentCluster: Sendable {
     stored.withLock { stored in
       let old = stored
       guard old.topology.layout == nil, !old.topology.isAlone else { return }
-      stored = Cluster(old.configuration, known: old.topology.others, isAlone: true, settings: old.settings)
+      stored = Cluster(old.configuration, known: old.topology.unlistedPeers, isAlone: true, settings: old.settings)
     }
   }
 
   /// Installs a new layout.
-  package func take(_ layout: Layout, disk: DiskID, known: [Peer]) {
+  package func install(_ layout: Layout, disk: DiskID, known: [Peer]) {
     stored.withLock { $0 = Cluster($0.configuration, layout: layout, disk: disk, known: known, settings: $0.settings) }
   }
 }

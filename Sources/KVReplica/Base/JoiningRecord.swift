@@ -6,17 +6,17 @@ import Synchronization
 package final class JoiningRecord: Sendable {
   /// A function that imports the key's value into the cluster now, if one is waiting. Returns false if the value is
   /// still waiting afterwards.
-  package typealias Taker = @Sendable (Key) async -> Bool
+  package typealias Importer = @Sendable (Key) async -> Bool
 
   /// Whether the current task is importing a value. Its own requests to this node must not wait for an import.
-  @TaskLocal package static var isTaking = false
+  @TaskLocal package static var isImporting = false
 
   private struct State {
     var waitingCount = 0
-    var beginnings = 0
+    var beginCount = 0
     var refusedCounts: [String: Int] = [:]
     var trouble: String?
-    var taker: Taker?
+    var importer: Importer?
     /// The number of clients that are waiting for the import of each key.
     var awaited: [Key: Int] = [:]
   }
@@ -46,7 +46,7 @@ package final class JoiningRecord: Sendable {
   }
 
   /// The number of times that values have been moved to `joining/`, that is, of calls to `begin`.
-  package var beginnings: Int { state.withLock { $0.beginnings } }
+  package var beginCount: Int { state.withLock { $0.beginCount } }
 
   private func change(_ change: (inout State) -> Void) {
     state.withLock { state in
@@ -58,7 +58,7 @@ package final class JoiningRecord: Sendable {
   /// Records that values have been moved to `joining/`, and that `count` are now waiting.
   package func begin(count: Int) {
     change { state in
-      state.beginnings += 1
+      state.beginCount += 1
       state.waitingCount = count
     }
   }
@@ -73,23 +73,23 @@ package final class JoiningRecord: Sendable {
   /// Records that no value is waiting, unless more were added after the caller read `beginnings`.
   package func end(since beginnings: Int) {
     change { state in
-      if state.beginnings == beginnings { (state.waitingCount, state.trouble) = (0, nil) }
+      if state.beginCount == beginnings { (state.waitingCount, state.trouble) = (0, nil) }
     }
   }
 
   /// Sets the function that stores a requested value ahead of the others.
-  package func setTaker(_ taker: Taker?) { state.withLock { $0.taker = taker } }
+  package func setImporter(_ taker: Importer?) { state.withLock { $0.importer = taker } }
 
   /// Returns whether the requested key may have a value waiting here. If so, that value must be imported before the
   /// client is answered that the key does not exist, or stores another value.
   package func mayHave(_ request: ValueRequest) -> Bool {
-    hasWaiting.load(ordering: .relaxed) && request.relayed == nil && !Self.isTaking
+    hasWaiting.load(ordering: .relaxed) && request.relayed == nil && !Self.isImporting
   }
 
   /// Imports the key's value into the cluster now, if one is waiting. Returns false if the value is still waiting
   /// afterwards.
-  package func takeFirst(_ key: Key) async -> Bool {
-    guard let taker = state.withLock({ $0.taker }) else { return true }
+  package func importFirst(_ key: Key) async -> Bool {
+    guard let taker = state.withLock({ $0.importer }) else { return true }
     state.withLock { $0.awaited[key, default: 0] += 1 }
     let isTaken = await taker(key)
     state.withLock { state in

@@ -8,7 +8,7 @@ import Synchronization
 /// The queue is unbounded, so callers must limit the number of senders.
 package final class Mailbox<Message: Sendable>: Sendable {
   /// The result of waiting for a message.
-  package enum News {
+  package enum WaitResult {
     case message(Message)
     case timedOut
     /// The task was cancelled because the node is stopping.
@@ -36,7 +36,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
   }
 
   /// Returns the next message, waiting for one until the deadline.
-  package nonisolated(nonsending) func next(until deadline: Instant) async -> News {
+  package nonisolated(nonsending) func next(until deadline: Instant) async -> WaitResult {
     while true {
       let waiter = Interrupter()
       let message = state.withLock { state in

@@ -13,7 +13,7 @@ package final class MovePace: Sendable {
   private let count: @Sendable (Int) -> Void
   private let pace = Mutex(Pace())
   private let total = Atomic(0)
-  private let turns = Mutex(RefillTurns())
+  private let refillSchedule = Mutex(RefillSchedule())
   let makesMissingCopies = Atomic(false)
 
   /// Creates an independent throttle. `count` is called with the size of each received piece.
@@ -39,7 +39,7 @@ package final class MovePace: Sendable {
 
   private func yieldToClients() async {
     let (clientBytes, isServing) = (metrics.load.totalBytes, metrics.servesClients)
-    let pause = turns.withLock {
+    let pause = refillSchedule.withLock {
       $0.pause(clientBytes: clientBytes, isServing: isServing, wallNanoseconds: Instant.wallNanoseconds)
     }
     if let pause { _ = await IOExecutor.current.wait(until: .after(pause)) }
@@ -65,7 +65,7 @@ package final class ClientLoad: Sendable {
 
 /// Schedules a rebuild that has no rate limit. While the host has clients, the rebuild pauses for a part of each
 /// second. The pauses follow the wall clock, so that all receivers stop loading their sources at the same time.
-struct RefillTurns {
+struct RefillSchedule {
   private static let periodNanoseconds: Int64 = 1_000_000_000
   private static let clientNanoseconds = periodNanoseconds / 3
 

@@ -44,13 +44,13 @@ package final class RepairQueue: Sendable {
 
   /// Removes and returns a key that is due and does not wait for a silent member. Keys that waited for a member that
   /// responds again become due at once.
-  func take(silent: Set<Member>) -> Key? {
+  func popDue(silent: Set<Member>) -> Key? {
     let now = Instant.now
     return state.withLock { state in
       let returned = state.silent.subtracting(silent)
       state.silent = silent
-      if !returned.isEmpty { state.backlog.answerAgain(returned, at: now) }
-      return state.backlog.take(at: now, silent: silent)
+      if !returned.isEmpty { state.backlog.resumeWaiting(returned, at: now) }
+      return state.backlog.claimDueKey(at: now, silent: silent)
     }
   }
 

@@ -4,15 +4,15 @@ import Synchronization
 /// Holds the latest count of stranded values, which are stored here but belong to other nodes.
 package final class StrandedValues: Sendable {
   private let found = Mutex<Stranded?>(nil)
-  private let outdatings = Atomic(0)
+  private let invalidationCount = Atomic(0)
 
   package init() {}
 
   /// Marks the last count as stale, because values have been removed since.
-  func countAgain() { outdatings.add(1, ordering: .relaxed) }
+  func invalidateCount() { invalidationCount.add(1, ordering: .relaxed) }
 
   /// A counter that increases with each call to `countAgain`.
-  package var generation: Int { outdatings.load(ordering: .relaxed) }
+  package var generation: Int { invalidationCount.load(ordering: .relaxed) }
 
   /// The latest count. Nil before the first count, and for a standalone node.
   package var last: Stranded? {

@@ -4,7 +4,7 @@ import Synchronization
 final class TaskQueues<Key: Hashable & Sendable>: Sendable {
   private struct Queue {
     var runningCount = 0
-    var waiting: [BackgroundTasks.Errand] = []
+    var waiting: [BackgroundTasks.Job] = []
   }
 
   private let runningMax: Int
@@ -17,7 +17,7 @@ final class TaskQueues<Key: Hashable & Sendable>: Sendable {
   }
 
   /// Starts or queues a job. Returns false if the key's queue is full or the node is stopping.
-  func add(to key: Key, _ errand: @escaping BackgroundTasks.Errand) -> Bool {
+  func add(to key: Key, _ errand: @escaping BackgroundTasks.Job) -> Bool {
     let (isTaken, startsNow) = queues.withLock { queues in
       if queues[key]?.runningCount ?? 0 < runningMax {
         queues[key, default: Queue()].runningCount += 1
@@ -34,7 +34,7 @@ final class TaskQueues<Key: Hashable & Sendable>: Sendable {
     }
   }
 
-  private func next(of key: Key) -> BackgroundTasks.Errand? {
+  private func next(of key: Key) -> BackgroundTasks.Job? {
     queues.withLock { queues in
       if queues[key]?.waiting.isEmpty == false { return queues[key]?.waiting.removeFirst() }
       queues[key]?.runningCount -= 1

@@ -8,7 +8,7 @@ import KVStore
 extension Founding {
   /// Moves this host's values to `joining/`, except in the slots of which it is the sole owner in the first layout.
   /// Returns false, and moves the values back, if that fails.
-  func leaveForCluster(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
+  func prepareToJoin(_ layout: Layout, since record: LayoutAcceptor.Record) -> Bool {
     let agreed = record.layout.flatMap { $0.version == 1 && $0.cluster == layout.cluster ? $0 : nil }
     let first = layout.version == 1 ? layout : agreed
     let own = first?.member(of: layouts.ownDisk)
@@ -16,7 +16,7 @@ extension Founding {
     let isOnlyFounder = own != nil && first?.members.allSatisfy { $0.host == current.value.topology.hostName } == true
     // If the host was not standalone, its settings come from the cluster that this data directory was copied from.
     let isCopy = !current.value.topology.isAlone && own != nil
-    let dropsSettings = !layouts.isFurtherDisk && !isOnlyFounder && !isCopy
+    let dropsSettings = !layouts.isAdditionalDisk && !isOnlyFounder && !isCopy
     let droppedSlot = dropsSettings && layouts.settings.copy.version != .none ? SettingsVersion.key.slot : nil
     let isKept = { (slot: Slot) -> Bool in
       guard let first, let own, slot != droppedSlot else { return false }
@@ -32,7 +32,7 @@ extension Founding {
           "values that this host stored before it belonged to a cluster are being taken into the cluster")
       }
       // A new cluster has no settings record, unless it is made of copied data directories.
-      if own != nil, !layouts.isFurtherDisk, !layouts.settings.copy.hasSeenVersions {
+      if own != nil, !layouts.isAdditionalDisk, !layouts.settings.copy.hasSeenVersions {
         layouts.settings.copy.noteKnown()
       }
       if !dropsSettings || layouts.settings.copy.forget() { return true }
@@ -54,7 +54,7 @@ extension Founding {
       // The next attempt, or the next start, finds the values in `joining/`.
       layouts.logger.error("values cannot be moved back from joining/: \(error)")
     }
-    layouts.joining.end(since: layouts.joining.beginnings)
+    layouts.joining.end(since: layouts.joining.beginCount)
     updateHold()
   }
 }

@@ -17,7 +17,7 @@ extension Founding {
   }
 
   /// Whether `settleStanding` has work to do: the host must either become standalone or record on disk that it is.
-  var isStandingOpen: Bool {
+  var needsStandaloneUpdate: Bool {
     let topology = current.value.topology
     guard topology.layout == nil else { return false }
     guard topology.isAlone else { return isLone }
@@ -25,14 +25,14 @@ extension Founding {
   }
 
   /// Calls `takeStanding` under the layout lock, and signals the change.
-  func settleStanding() async {
-    await store.changingLayout { takeStanding() }
+  func updateStandalone() async {
+    await store.changingLayout { updateStandaloneWhileLocked() }
     layouts.changes.signal()
   }
 
   /// Makes a host without peers standalone, and records on disk that it serves alone. The caller must hold the layout
   /// lock, unless no layout change can run yet.
-  func takeStanding() {
+  func updateStandaloneWhileLocked() {
     guard known == nil else { return }
     if isLone { current.standAlone() }
     guard servesAlone, layouts.foundingState.withLock({ !$0.isMarkedAlone }) else { return }
@@ -52,7 +52,7 @@ extension Founding {
   /// Whether the peer list names no other host, and values are stored in the data directory.
   var isLone: Bool {
     let configuration = current.value.configuration
-    return configuration.peers.count <= 1 && !layouts.isFurtherDisk
+    return configuration.peers.count <= 1 && !layouts.isAdditionalDisk
       && (configuration.diskPatterns.isEmpty || !layouts.isFresh)
   }
 

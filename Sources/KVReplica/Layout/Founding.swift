@@ -23,7 +23,7 @@ package struct Founding: Sendable {
   /// The time after a revoked promise during which this host serves its clients and makes no new promise.
   private static let respite = Duration.seconds(15)
   /// The longest time that a client waits for the first layout.
-  private static let patience = Duration.seconds(10)
+  private static let gracePeriod = Duration.seconds(10)
   /// How often a waiting client checks whether the promise has expired.
   private static let expiryPace = Duration.milliseconds(250)
 
@@ -60,7 +60,7 @@ package struct Founding: Sendable {
   /// Waits until this host may write again, with or without a layout. Returns false if the wait times out or the node
   /// stops.
   package func awaitFounding() async -> Bool {
-    let deadline = Instant.after(Self.patience)
+    let deadline = Instant.after(Self.gracePeriod)
     while store.isHeld {
       if isPromiseOld { await revokePromise() }
       let subscription = Event.Subscription(to: [layouts.holdChanged])

@@ -68,44 +68,44 @@ package final class HostMembers: Sendable {
     state.withLock { $0.disks = disks }
   }
 
-  var greeting: HostGreeting {
-    HostGreeting(
+  var heartbeat: HostHeartbeat {
+    HostHeartbeat(
       layouts.hello, disks: state.withLock { $0.disks }.map(\.layouts.hello), settings: settings.note)
   }
 
   /// Exchanges state among this host's own members, as heartbeats do among hosts. Returns the heartbeat with their
   /// state.
   @discardableResult
-  package func exchange() -> HostGreeting {
-    let greeting = greeting
-    noteDisks(of: greeting)
-    guard !greeting.disks.isEmpty else { return greeting }
-    notePutBack(greeting, greeting.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
-    if greeting.disks.contains(where: { $0.version != greeting.host.version }), let newest { passOn(newest) }
-    return greeting
+  package func exchange() -> HostHeartbeat {
+    let hostHeartbeat = heartbeat
+    noteDisks(of: hostHeartbeat)
+    guard !hostHeartbeat.disks.isEmpty else { return hostHeartbeat }
+    noteRestored(hostHeartbeat, hostHeartbeat.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
+    if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newest { passOn(newest) }
+    return hostHeartbeat
   }
 
   /// Records another host's heartbeat. Returns, for each of its members, the remembered progress if that disk has since
   /// been rolled back, and otherwise nil.
-  func take(_ greeting: HostGreeting, by way: PeerReports.Way) -> [DiskHistory?] {
-    noteDisks(of: greeting)
+  func record(_ heartbeat: HostHeartbeat, by way: PeerReports.Origin) -> [DiskProgress?] {
+    noteDisks(of: heartbeat)
     let own = all.map { (disk: $0.layouts.ownDisk, layouts: $0.layouts) }
     // A report with the id of a local disk comes from a clone, and must go to that disk's own layout store.
-    return greeting.all.map { hello in (own.first { $0.disk == hello.disk }?.layouts ?? layouts).take(hello, by: way) }
+    return heartbeat.all.map { hello in (own.first { $0.disk == hello.disk }?.layouts ?? layouts).recordReport(hello, by: way) }
   }
 
-  private func noteDisks(of greeting: HostGreeting) {
-    guard current.value.topology.peer(named: greeting.host.name) != nil else { return }
-    state.withLock { $0.reported[greeting.host.name] = greeting.disks.isEmpty ? nil : Set(greeting.disks.map(\.name)) }
+  private func noteDisks(of heartbeat: HostHeartbeat) {
+    guard current.value.topology.peer(named: heartbeat.host.name) != nil else { return }
+    state.withLock { $0.reported[heartbeat.host.name] = heartbeat.disks.isEmpty ? nil : Set(heartbeat.disks.map(\.name)) }
   }
 
   /// Withholds the votes of each disk in this host's heartbeat that a peer remembers in a later state, which means that
   /// it was restored.
-  func notePutBack(_ greeting: HostGreeting, _ remembered: [DiskHistory?]) {
-    for case (let hello, let history?) in zip(greeting.all, remembered) {
-      guard let entry = all.first(where: { $0.layouts.ownDisk == hello.disk }), entry.layouts.notePutBack(history)
+  func noteRestored(_ heartbeat: HostHeartbeat, _ remembered: [DiskProgress?]) {
+    for case (let hello, let history?) in zip(heartbeat.all, remembered) {
+      guard let entry = all.first(where: { $0.layouts.ownDisk == hello.disk }), entry.layouts.noteRestored(history)
       else { continue }
-      _ = entry.backgroundTasks.take(about: nil) { await entry.layouts.withholdVotes() }
+      _ = entry.backgroundTasks.submit(about: nil) { await entry.layouts.withholdVotes() }
     }
   }
 
@@ -124,7 +124,7 @@ package final class HostMembers: Sendable {
       let id = ObjectIdentifier(entry.layouts)
       guard state.withLock({ $0.learning.insert(id).inserted }) else { continue }
       let end: @Sendable () -> Void = { self.state.withLock { _ = $0.learning.remove(id) } }
-      let isTaken = entry.backgroundTasks.take(about: nil) {
+      let isTaken = entry.backgroundTasks.submit(about: nil) {
         await entry.layouts.learn(layout)
         end()
       }
@@ -134,16 +134,16 @@ package final class HostMembers: Sendable {
 
   /// Records that all hosts were sent this heartbeat or a later one, and which hosts did not respond. A disk counts as
   /// silent if its host is silent or has not reported the disk.
-  func asked(with greeting: HostGreeting, _ cluster: Cluster, silent: [String], outdated: [String]) {
+  func recordRound(with heartbeat: HostHeartbeat, _ cluster: Cluster, silent: [String], outdated: [String]) {
     let reported = state.withLock { $0.reported }
     let disks = (layouts.known?.members ?? []).filter {
       $0.diskNumber > 0 && (silent.contains($0.host) || reported[$0.host]?.contains($0.name) != true)
     }
-    let (names, told) = (silent + disks.map(\.name), Set(greeting.all.map(\.process)))
-    for entry in all where told.contains(entry.layouts.heard.process) {
-      entry.layouts.asked(cluster, silent: names, outdated: outdated)
+    let (names, told) = (silent + disks.map(\.name), Set(heartbeat.all.map(\.process)))
+    for entry in all where told.contains(entry.layouts.reports.process) {
+      entry.layouts.recordRound(cluster, silent: names, outdated: outdated)
       guard entry.layouts !== layouts, entry.layouts.lacksAddress else { continue }
-      _ = entry.backgroundTasks.take(about: nil) { await entry.layouts.reloaded() }
+      _ = entry.backgroundTasks.submit(about: nil) { await entry.layouts.reloaded() }
     }
   }
 

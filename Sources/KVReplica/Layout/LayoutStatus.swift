@@ -12,7 +12,7 @@ package struct LayoutStatus: Sendable {
 
   var current: CurrentCluster { layouts.current }
   var known: Layout? { layouts.known }
-  var heard: PeerReports { layouts.heard }
+  var heard: PeerReports { layouts.reports }
 
   /// Whether the disk's last attempt to record a layout failed.
   package var failsToFollow: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
@@ -43,11 +43,11 @@ package struct LayoutStatus: Sendable {
         text:
           "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
           + "of its data directory?", cause: .changeBlocked)
-    case .putBack: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
+    case .restored: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
     case nil: break
     }
     if let outdatedHosts { return outdatedHosts }
-    if let name = heard.putBackNames.first {
+    if let name = heard.restoredNames.first {
       return LayoutProgress(
         text: "\(name) was restored from a backup and has not rejoined yet: "
           + "kvctl status on \(MemberName.host(of: name)) shows what it waits for",
@@ -71,7 +71,7 @@ package struct LayoutStatus: Sendable {
     let (trouble, estimate) = (layouts.moves.firstTrouble, layouts.moves.estimate)
     if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
       progress.secondsLeft = seconds
-      progress.text += ", \(MoveEstimate.words(secondsLeft: seconds))"
+      progress.text += ", \(MoveEstimate.text(secondsLeft: seconds))"
     }
     guard let (group, reason) = trouble else { return progress }
     return LayoutProgress(text: "\(progress.text); group \(ValuePath.shards[group]): \(reason)", cause: .moveBlocked)
@@ -87,10 +87,10 @@ package struct LayoutStatus: Sendable {
   /// Returns the members that respond to this host, and those among them that accept writes.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
     // A host that hangs delays the heartbeats to all others.
-    let hellos = heard.lately(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [layouts.hello]
+    let hellos = heard.recent(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [layouts.hello]
     let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, layouts.silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
-    let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.roomBytes != 0 } == true }
+    let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.freeBytes != 0 } == true }
     return (Set(answering.map(\.member)), Set(writable.map(\.member)))
   }
 
@@ -171,8 +171,8 @@ package struct LayoutStatus: Sendable {
   /// Whether the other hosts have been contacted since this host started or its list changed. Until then, their lists
   /// may only appear to differ.
   private var isCompared: Bool {
-    let wish = current.value.desiredMembers
-    return layouts.state.withLock { $0.compared == wish }
+    let desired = current.value.desiredMembers
+    return layouts.state.withLock { $0.compared == desired }
   }
 
   /// The reason why this node does not know the owners of keys yet, although it has a peer list. Nil if it knows them.

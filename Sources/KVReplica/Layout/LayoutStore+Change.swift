@@ -21,7 +21,7 @@ extension LayoutStore {
       let layout = layout.tabulated(like: before.known)
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
-      if isFirst, !founding.leaveForCluster(layout, since: before) { return }
+      if isFirst, !founding.prepareToJoin(layout, since: before) { return }
       let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady,
@@ -66,7 +66,7 @@ extension LayoutStore {
   /// Applies a reloaded configuration, which may contain new addresses.
   package func reloaded() async {
     await store.changingLayout {
-      founding.takeStanding()
+      founding.updateStandaloneWhileLocked()
       let acceptor = state.withLock { $0.acceptor }
       guard let known, let file = voter.write(acceptor) else { return }
       enforce(known, file, acceptor)
@@ -76,15 +76,15 @@ extension LayoutStore {
 
   /// Whether the file `layout` must be written again: either the last write failed, or values have copies and other
   /// disks have progressed beyond what the file records.
-  var hasUnsavedHistories: Bool {
+  var hasUnsavedProgress: Bool {
     if state.withLock({ $0.unwritable.text != nil }) { return true }
     guard known?.hasCopies == true else { return false }
-    return heard.remembered != state.withLock { $0.file.remembered }
+    return reports.remembered != state.withLock { $0.file.remembered }
   }
 
   /// Saves the progress of the other disks, so that the next process can recognize a disk that was restored from a
   /// backup.
-  package func saveHistories() async {
+  package func saveProgress() async {
     await store.changingLayout {
       let (acceptor, isKnown) = state.withLock { ($0.acceptor, $0.file.record.known != nil) }
       if isKnown, let file = voter.write(acceptor) { state.withLock { $0.file.remembered = file.remembered } }
@@ -111,7 +111,7 @@ extension LayoutStore {
     let isGivenUp =
       layout.version >= earlier.version + Layout.forcedVersions && layout.givenUp(since: earlier).contains(member)
     let slots =
-      isGivenUp && isFurtherDisk && earlier.current.copies == 1
+      isGivenUp && isAdditionalDisk && earlier.current.copies == 1
       ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)
     if slots.isEmpty { return true }
     do throws(SystemError) { try store.groupFiles.refuseValues(of: slots) } catch {
@@ -166,7 +166,7 @@ extension LayoutStore {
   /// answered under the new layout.
   func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
     store.groupFiles.prepareAside()
-    store.votes.become(layout.member(of: ownDisk) ?? Member(0))
+    store.votes.setMember(layout.member(of: ownDisk) ?? Member(0))
     // A host that is given up no longer commits any write on its own.
     let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false
     store.set(
@@ -175,21 +175,21 @@ extension LayoutStore {
       })
     store.features.hasCopies = layout.current.copies > 1
     store.hold(false)
-    current.take(layout, disk: ownDisk, known: file.addresses)
+    current.install(layout, disk: ownDisk, known: file.addresses)
     state.withLock { state in
       (state.acceptor, state.file) = (acceptor, file)
       // Update under the lock, so that no heartbeat combines this layout with the progress of the previous one.
       moves.follow(layout)
       sweeps.follow(layout)
     }
-    store.passCommits()
+    store.waitForCommitsInFlight()
     state.withLock { $0.answering = layout }
     holdChanged.signal()
     changes.signal()
   }
 
   private func log(_ layout: Layout, since earlier: Layout?) {
-    guard !isFurtherDisk else { return }
+    guard !isAdditionalDisk else { return }
     let lost = layout.members.filter { layout.lost.contains($0.member) }.map(\.name)
     if !lost.isEmpty, layout.lost != earlier?.lost {
       logger.warning(

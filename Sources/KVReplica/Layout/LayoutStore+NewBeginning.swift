@@ -11,7 +11,7 @@ import Logging
 extension LayoutStore {
   /// Moves all values to `aside/` and gives the disk a new id. If the operation fails midway or the process ends, it is
   /// repeated, and the disk has no vote until then.
-  func beginAnew() async {
+  func rejoinAsEmptyDisk() async {
     await store.changingLayout {
       guard let known else { return }
       var acceptor = LayoutAcceptor(LayoutAcceptor.Record(), horizon: store.votes.begunAbove)
@@ -20,8 +20,8 @@ extension LayoutStore {
       do throws(SystemError) {
         for group in 0..<Slot.groupCount { count += try store.groupFiles.setAside(group: group) { _ in true } }
         guard let file = voter.write(acceptor) else { return }
-        try store.votes.beginAnew(as: .random())
-        heard.begin(as: ownDisk)
+        try store.votes.resetIdentity(as: .random())
+        reports.begin(as: ownDisk)
         moves.forgetArrivals()
         enforce(known, file, acceptor)
       } catch {

@@ -64,7 +64,7 @@ package final class LayoutStore: Sendable {
   /// The time after which this disk no longer waits to hear from other hosts before it votes, so that hung peers cannot
   /// block it.
   let introductionEnd = Instant.after(.seconds(10))
-  let heard: PeerReports
+  let reports: PeerReports
   /// Signalled when the layout, the configuration or the set of silent hosts changes, and when the disk loses or
   /// regains its vote.
   package let changes = Event()
@@ -92,25 +92,25 @@ package final class LayoutStore: Sendable {
     if store.features.mayHaveVersions { settings.copy.noteVersions() }
     // The disks may be older than the data directory, for example after the system was reinstalled.
     if host == nil, file.record.known == nil, !current.value.configuration.diskPatterns.isEmpty {
-      settings.copy.doubtIfEmpty()
+      settings.copy.markUnknownIfEmpty()
     }
     // Undo the move to `joining/` for a first layout that did not come into force before the process ended.
     if file.record.known == nil { try store.joining.returnFromJoining() }
     // The waiting values are counted later.
     if try !store.shelves.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
     isFresh = try !store.groupFiles.hasValues()
-    heard = PeerReports(
-      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.heard)
+    reports = PeerReports(
+      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports)
     state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove)))
     foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedAlone()))
-    moves = MoveTracker(news: heard.news, logger: logger)
+    moves = MoveTracker(news: reports.news, logger: logger)
     sweeps = SweepQueue(FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known))
     if let layout = file.record.known {
       enforce(layout, file, state.withLock { $0.acceptor })
     } else if foundingState.withLock({ $0.isMarkedAlone }) {
       current.standAlone()
     }
-    founding.takeStanding()
+    founding.updateStandaloneWhileLocked()
     if file.record.known == nil, let layout = file.record.layout { founding.holdChanges(until: layout) }
   }
 
@@ -125,7 +125,7 @@ package final class LayoutStore: Sendable {
   package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
 
   /// Whether this is one of the disks of `Disks=`.
-  var isFurtherDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
+  var isAdditionalDisk: Bool { MemberName.disk(of: current.value.configuration.nodeName) > 0 }
 
   /// Returns the epoch of a group, or nil while the epoch is changing.
   package func epoch(of group: Int) -> UInt64? {
@@ -149,15 +149,15 @@ package final class LayoutStore: Sendable {
     let valueCount = total.shardCount == Slot.groupCount ? UInt64(total.count.values) : nil
     let isAlone = cluster.topology.isAlone
     var hello = Hello(
-      name: cluster.configuration.nodeName, disk: ownDisk, process: heard.process,
-      history: store.votes.history(accepted: record.accepted),
-      cluster: known?.cluster, version: known?.version ?? 0, wish: cluster.desiredMembers,
+      name: cluster.configuration.nodeName, disk: ownDisk, process: reports.process,
+      progress: store.votes.progress(accepted: record.accepted),
+      cluster: known?.cluster, version: known?.version ?? 0, desired: cluster.desiredMembers,
       // A first layout must wait until the values that belong to other hosts under the peer list have been counted.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // Values that a host has stored on its own may belong to any host.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       isSwept: sweeps.isEmpty, addresses: addresses)
-    hello.withoutRoom = moves.withoutRoom.subtracting(synced).sorted { $0.group < $1.group }
+    hello.groupsWithoutSpace = moves.withoutSpace.subtracting(synced).sorted { $0.group < $1.group }
     (hello.space, hello.leaving, hello.overdue) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
     hello.isUnwritable = isUnwritable
     return hello
@@ -169,8 +169,8 @@ package final class LayoutStore: Sendable {
   var plan: LayoutPlan {
     let known = known
     var plan = LayoutPlan(
-      known: known, own: hello, heard: heard.lately(),
-      gone: heard.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
+      known: known, own: hello, heartbeats: reports.recent(),
+      gone: reports.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
     plan.hostsWithoutNewGoals = known.map(hostsWithoutNewGoals) ?? []
     return plan
   }
@@ -197,12 +197,12 @@ package final class LayoutStore: Sendable {
     let lacking = (topology.layout?.members ?? []).filter { $0.diskNumber == 0 }.map(\.name).filter {
       topology.peer(named: $0) == nil
     }
-    return !toldAddresses(of: Set(lacking)).isEmpty
+    return !reportedAddresses(of: Set(lacking)).isEmpty
   }
 
   /// Records that all nodes of the peer list have been contacted, and which did not respond. `silent` includes the
   /// `outdated` nodes, which run 0.1.0.
-  package func asked(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
+  package func recordRound(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
     watch.silentNames = Set(silent)
     let hasChanged = state.withLock { state in
       defer { state.asked = (cluster.configuration.peers, silent, outdated) }
@@ -213,8 +213,8 @@ package final class LayoutStore: Sendable {
   }
 
   /// Records a member's report. Returns the remembered progress of its disk if that disk has since been rolled back.
-  package func take(_ hello: Hello, by way: PeerReports.Way) -> DiskHistory? {
-    heard.take(hello, isMember: isMember(hello), by: way)
+  package func recordReport(_ hello: Hello, by way: PeerReports.Origin) -> DiskProgress? {
+    reports.receive(hello, isMember: isMember(hello), by: way)
   }
 
   func isMember(_ hello: Hello) -> Bool {
@@ -226,10 +226,10 @@ package final class LayoutStore: Sendable {
 
   /// Records that another host remembers this disk in a later state. Returns true if that newly reveals a restore; the
   /// caller must then call `withholdVotes`.
-  func notePutBack(_ remembered: DiskHistory) -> Bool {
+  func noteRestored(_ remembered: DiskProgress) -> Bool {
     // The response may be late, in which case the disk has progressed further since.
-    let history = store.votes.history(accepted: record.accepted)
-    return remembered.isPossible && !history.follows(remembered) && heard.notePutBack(remembered)
+    let history = store.votes.progress(accepted: record.accepted)
+    return remembered.isPossible && !history.follows(remembered) && reports.noteRestored(remembered)
   }
 
   /// Records on the disk that its votes are withheld, so that the next process withholds them too.
@@ -242,24 +242,24 @@ package final class LayoutStore: Sendable {
 
   /// The reason why this disk must not vote, or nil. A restore does not count before the disk knows a layout, because
   /// all other hosts must agree again to anything that it has helped to decide.
-  package var reasonNotVoting: PeerReports.Doubt? {
-    let reasonNotVoting = heard.doubt
-    if case .putBack? = reasonNotVoting, known == nil { return nil }
+  package var reasonNotVoting: PeerReports.ReasonNotVoting? {
+    let reasonNotVoting = reports.reasonNotVoting
+    if case .restored? = reasonNotVoting, known == nil { return nil }
     return reasonNotVoting
   }
 
   /// Whether the disk was restored from a backup, and has no vote yet.
-  var isRestored: Bool { if case .putBack? = reasonNotVoting { true } else { false } }
+  var isRestored: Bool { if case .restored? = reasonNotVoting { true } else { false } }
 
   /// The recent reports of all members, including this one.
-  var hellos: [Hello] { heard.lately() + [hello] }
+  var hellos: [Hello] { reports.recent() + [hello] }
 
   /// Whether the other hosts have been contacted, and not all of them were silent.
   private var hasHeard: Bool {
     guard let asked = state.withLock({ $0.asked }) else { return false }
     if asked.silent.allSatisfy({ MemberName.disk(of: $0) > 0 }) { return true }
     let host = current.value.topology.hostName
-    return heard.hasReportedLately { $0.host != host }
+    return reports.hasReportedLately { $0.host != host }
   }
 
   /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, or if it is a
@@ -267,12 +267,12 @@ package final class LayoutStore: Sendable {
   package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > introductionEnd || hasHeard) && isFound }
 
   /// Whether the other hosts reach this process at the address that they have for this host.
-  var isFound: Bool { heard.hasBeenFound || known.map(heard.isFound) ?? true }
+  var isFound: Bool { reports.hasBeenFound || known.map(reports.isFound) ?? true }
 
   /// Returns the addresses that peers have reported for the named hosts, the latest report first.
-  func toldAddresses(of names: Set<String>) -> [Peer] {
+  func reportedAddresses(of names: Set<String>) -> [Peer] {
     guard !names.isEmpty else { return [] }
-    return heard.all.flatMap(\.hello.addresses).filter { names.contains($0.name) }.compactMap { host in
+    return reports.all.flatMap(\.hello.addresses).filter { names.contains($0.name) }.compactMap { host in
       (try? PeerAddress(parsing: host.address)).map { Peer(name: host.name, address: $0) }
     }
   }

@@ -12,9 +12,9 @@ package struct LayoutVoter: Sendable {
 
   var store: Store { layouts.store }
   var known: Layout? { layouts.known }
-  var heard: PeerReports { layouts.heard }
+  var heard: PeerReports { layouts.reports }
 
-  package func prepare(_ ballot: Ballot) async -> LayoutAnswer? {
+  package func prepare(_ ballot: Ballot) async -> LayoutResponse? {
     await store.changingLayout {
       guard layouts.mayVote, known != nil || layouts.founding.mayHoldChanges, reach(ballot) else { return nil }
       let answer = layouts.state.withLock { $0.acceptor.prepare(ballot) }
@@ -24,15 +24,15 @@ package struct LayoutVoter: Sendable {
   }
 
   /// Handles a restored disk's PREPARE on this disk, if it was also restored. Returns nil on any other disk.
-  func prepare(for question: RenewalQuestion) async -> LayoutAnswer? {
+  func prepare(for request: RenewalRequest) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.isRestored, layouts.isFound, heard.withLostVotes({ $0.take(question) }), reach(question.ballot)
+      guard layouts.isRestored, layouts.isFound, heard.withLostVotes({ $0.record(request) }), reach(request.ballot)
       else { return nil }
-      return layouts.state.withLock { $0.acceptor.prepare(question.ballot) }
+      return layouts.state.withLock { $0.acceptor.prepare(request.ballot) }
     }
   }
 
-  package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutAnswer? {
+  package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutResponse? {
     await store.changingLayout {
       guard layouts.mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
         !givesUpTheLiving(layout)
@@ -54,7 +54,7 @@ package struct LayoutVoter: Sendable {
   func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
     await store.changingLayout {
       var acceptor = layouts.state.withLock { $0.acceptor }
-      guard case .putBack(let remembered)? = layouts.reasonNotVoting,
+      guard case .restored(let remembered)? = layouts.reasonNotVoting,
         acceptor.renew(at: ballot, accepted: accepted, layout),
         let file = write(acceptor)
       else { return }
@@ -71,13 +71,13 @@ package struct LayoutVoter: Sendable {
   /// Whether a layout gives up a host or disk that is alive and can vote.
   private func givesUpTheLiving(_ layout: Layout) -> Bool {
     let given = layout.lost.subtracting(known?.lost ?? [])
-    let living = heard.lately(within: LayoutStore.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
+    let living = heard.recent(within: LayoutStore.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
     return layout.members.contains { given.contains($0.member) && living.contains($0.disk) }
   }
 
   private func reach(_ ballot: Ballot) -> Bool {
     do throws(SystemError) {
-      try store.votes.reach(ballot.counter)
+      try store.votes.extendHorizon(ballot.counter)
       return true
     } catch {
       return false
@@ -88,7 +88,7 @@ package struct LayoutVoter: Sendable {
   package func write(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents? {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
     // An additional disk may be behind the other members of its host.
-    if !layouts.isFurtherDisk { heard.forgetAll(but: Set(disks)) }
+    if !layouts.isAdditionalDisk { heard.forgetAll(but: Set(disks)) }
     let contents = contents(acceptor)
     do throws(SystemError) {
       try LayoutFile.write(contents, in: store.dataDirectory.root)
@@ -115,7 +115,7 @@ package struct LayoutVoter: Sendable {
     let earlier = layouts.state.withLock { $0.file.addresses }
     let names = Set(((record.known?.members ?? []) + (record.layout?.members ?? [])).map(\.host))
     var known: Set<String> = []
-    let told = layouts.toldAddresses(of: names.subtracting((listed + earlier).map(\.name)))
-    return (listed + earlier + told).filter { names.contains($0.name) && known.insert($0.name).inserted }
+    let reported = layouts.reportedAddresses(of: names.subtracting((listed + earlier).map(\.name)))
+    return (listed + earlier + reported).filter { names.contains($0.name) && known.insert($0.name).inserted }
   }
 }

@@ -10,7 +10,7 @@ package final class MoveTracker: Sendable {
   private struct State {
     var layout: Layout?
     var synced: Set<SyncedGroup> = []
-    var shortage = RoomShortage()
+    var shortage = SpaceShortage()
     /// For each blocked group, the reason why it cannot be moved here now.
     var troubles: [Int: String] = [:]
     var stalls: [String] = []
@@ -37,7 +37,7 @@ package final class MoveTracker: Sendable {
   }
 
   /// Resets the progress after the disk has been emptied.
-  func forgetArrivals() { state.withLock { ($0.synced, $0.shortage) = ([], RoomShortage()) } }
+  func forgetArrivals() { state.withLock { ($0.synced, $0.shortage) = ([], SpaceShortage()) } }
 
   /// Records that this disk has all of a group.
   func noteArrival(of group: SyncedGroup) {
@@ -49,8 +49,8 @@ package final class MoveTracker: Sendable {
   }
 
   var synced: Set<SyncedGroup> { state.withLock { $0.synced } }
-  var withoutRoom: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
-  var lacksRoom: Bool { !withoutRoom.isEmpty }
+  var withoutSpace: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
+  var lacksSpace: Bool { !withoutSpace.isEmpty }
   /// The estimate of the remaining time, or nil unless a change is in progress.
   var estimate: MoveEstimate? { state.withLock { $0.estimate } }
   var firstTrouble: (group: Int, reason: String)? {
@@ -77,7 +77,7 @@ package final class MoveTracker: Sendable {
 
   /// Records that a group does not fit on this disk. The plan then moves other groups first, and reports a problem if
   /// that does not help.
-  func noteLackOfRoom(_ reason: String, for goal: SyncedGroup, roomBytes: Int, began: Instant) {
+  func noteLackOfSpace(_ reason: String, for goal: SyncedGroup, roomBytes: Int, began: Instant) {
     let group = Int(goal.group)
     let isFirst = state.withLock { state in
       guard state.layout?.groups[group].epoch == goal.epoch else { return false }

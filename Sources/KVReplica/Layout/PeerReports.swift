@@ -9,25 +9,25 @@ package final class PeerReports: Sendable {
   /// The time for which a report is considered current.
   static let freshness = Duration.seconds(5)
   private static let heardMax = 2 * Layout.membersMax
-  private static let doubtMemory = Duration.seconds(30)
+  private static let twinMemory = Duration.seconds(30)
   /// How long a move waits for an absent host to receive its copies.
-  package static let patience = Duration.seconds(600)
+  package static let gracePeriod = Duration.seconds(600)
 
   /// A member's report, with the time at which it was received.
-  package struct Heard {
+  package struct ReceivedReport {
     let hello: Hello
     package let at: Instant
     /// Whether the reporting process has responded at the host's known address.
     var isFound: Bool
 
     /// Returns whether this report has new information, or the previous report has expired.
-    fileprivate func isNews(after last: Heard) -> Bool {
-      hello.isNews(after: last.hello) || at.since(last.at) >= PeerReports.freshness
+    fileprivate func isNews(after last: ReceivedReport) -> Bool {
+      hello.hasChanged(after: last.hello) || at.since(last.at) >= PeerReports.freshness
     }
   }
 
   /// How a report reached this host.
-  package enum Way {
+  package enum Origin {
     /// In a response from the host's known address.
     case answer
     /// In a request, which can come from anywhere, including a process that runs on a copy of the host's data
@@ -36,11 +36,11 @@ package final class PeerReports: Sendable {
   }
 
   /// The reason why this disk must not vote now.
-  package enum Doubt {
+  package enum ReasonNotVoting {
     /// The named host runs on a copy of this data directory, and no node can determine which is the original.
     case twin(String)
     /// Other hosts remember the disk in a later state, so it was restored and has forgotten votes.
-    case putBack(DiskHistory)
+    case restored(DiskProgress)
   }
 
   private let shared: Shared
@@ -51,8 +51,8 @@ package final class PeerReports: Sendable {
   let process = UInt64.random(in: 1...(.max))
   private let foundFlag = Atomic(false)
   /// The last report from a clone of this disk. It has its own lock because every request reads it.
-  private let twin = Mutex<Heard?>(nil)
-  private let ownPutBack: Mutex<DiskHistory?>
+  private let twin = Mutex<ReceivedReport?>(nil)
+  private let ownRestore: Mutex<DiskProgress?>
   private let otherLostVotes = Mutex(LostVotes())
 
   /// `isWithheld` is true if an earlier process has already learned that the disk was restored. For an additional disk,
@@ -61,9 +61,9 @@ package final class PeerReports: Sendable {
     self.ownDisk = Mutex(ownDisk)
     shared = host?.shared ?? Shared()
     shared.state.withLock { state in
-      state.remembered.merge(remembered.map { ($0.disk, $0) }) { $1.history.bootCount > $0.history.bootCount ? $1 : $0 }
+      state.remembered.merge(remembered.map { ($0.disk, $0) }) { $1.progress.bootCount > $0.progress.bootCount ? $1 : $0 }
     }
-    ownPutBack = Mutex(isWithheld ? DiskHistory.none : nil)
+    ownRestore = Mutex(isWithheld ? DiskProgress.none : nil)
   }
 
   /// Records a member's report. Returns the remembered progress of its disk if that disk has since been rolled back.
@@ -71,17 +71,17 @@ package final class PeerReports: Sendable {
   ///
   /// While a process responds at the host's known address, reports from other processes for the same disk do not
   /// replace its report.
-  package func take(_ hello: Hello, isMember: Bool, by way: Way = .answer) -> DiskHistory? {
+  package func receive(_ hello: Hello, isMember: Bool, by way: Origin = .answer) -> DiskProgress? {
     if hello.disk == ownDisk.withLock({ $0 }) {
       // A peer list may make a node contact itself.
-      if hello.process != process { twin.withLock { $0 = Heard(hello: hello, at: .now, isFound: way == .answer) } }
+      if hello.process != process { twin.withLock { $0 = ReceivedReport(hello: hello, at: .now, isFound: way == .answer) } }
       return nil
     }
     return record(hello, isMember: isMember, by: way)
   }
 
   /// Records a report as `take` does, but without checking for a clone. Used directly for this host's own disks.
-  func record(_ hello: Hello, isMember: Bool, by way: Way) -> DiskHistory? {
+  func record(_ hello: Hello, isMember: Bool, by way: Origin) -> DiskProgress? {
     let now = Instant.now
     var isNews = false
     defer { if isNews { news.signal() } }
@@ -93,12 +93,12 @@ package final class PeerReports: Sendable {
       let last = state.heard[hello.disk]
       guard state.heard.count < Self.heardMax || last != nil else { return nil }
       let isSame = last?.hello.process == hello.process
-      let heard = Heard(hello: hello, at: now, isFound: way == .answer || isSame && last?.isFound == true)
+      let heard = ReceivedReport(hello: hello, at: now, isFound: way == .answer || isSame && last?.isFound == true)
       if heard.isFound || last.map({ !$0.isFound || now.since($0.at) >= Self.freshness }) ?? true {
         state.heard[hello.disk] = heard
         isNews = last.map { heard.isNews(after: $0) } ?? true
       }
-      return isMember && hello.history.isPossible ? state.remember(heard) : nil
+      return isMember && hello.progress.isPossible ? state.remember(heard) : nil
     }
   }
 
@@ -138,7 +138,7 @@ package final class PeerReports: Sendable {
   func forgetAll(but disks: Set<DiskID>) {
     shared.state.withLock { state in
       state.remembered = state.remembered.filter { disks.contains($0.key) }
-      state.putBack = state.putBack.filter { disks.contains($0.key) }
+      state.restored = state.restored.filter { disks.contains($0.key) }
     }
   }
 
@@ -146,7 +146,7 @@ package final class PeerReports: Sendable {
   var remembered: [RememberedDisk] { shared.state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
 
   /// Returns the reports of other members that are younger than `age`.
-  func lately(within age: Duration = freshness) -> [Hello] {
+  func recent(within age: Duration = freshness) -> [Hello] {
     let now = Instant.now
     return shared.state.withLock {
       $0.heard.values.filter { now.since($0.at) < age && $0.hello.process != process }.map(\.hello)
@@ -172,12 +172,12 @@ package final class PeerReports: Sendable {
     let now = Instant.now
     let own = ownDisk.withLock { $0 }
     return shared.state.withLock { state in
-      Set(disks.filter { $0 != own && now.since(state.heard[$0]?.at ?? shared.began) >= Self.patience })
+      Set(disks.filter { $0 != own && now.since(state.heard[$0]?.at ?? shared.began) >= Self.gracePeriod })
     }
   }
 
   /// The last report of each other member, the most recent first.
-  package var all: [Heard] {
+  package var all: [ReceivedReport] {
     shared.state.withLock { $0.heard.values.filter { $0.hello.process != process }.sorted { $0.at > $1.at } }
   }
 
@@ -188,30 +188,30 @@ package final class PeerReports: Sendable {
   package var processes: Set<UInt64> { shared.state.withLock { Set($0.heard.values.map(\.hello.process)) } }
 
   /// The names of the members that have reported recently and were restored from a backup.
-  var putBackNames: [String] {
+  var restoredNames: [String] {
     let now = Instant.now
-    return shared.state.withLock { $0.putBack.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }
+    return shared.state.withLock { $0.restored.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }
       .sorted()
   }
 
   /// Returns whether a disk's last report was older than its remembered progress, so that it has forgotten votes.
-  func hasForgotten(_ disk: DiskID) -> Bool { shared.state.withLock { $0.putBack[disk] != nil } }
+  func hasForgotten(_ disk: DiskID) -> Bool { shared.state.withLock { $0.restored[disk] != nil } }
 
   /// The reason why this disk must not vote, or nil if it may.
-  package var doubt: Doubt? {
+  package var reasonNotVoting: ReasonNotVoting? {
     if let twinName { return .twin(twinName) }
-    return ownPutBack.withLock { $0.map(Doubt.putBack) }
+    return ownRestore.withLock { $0.map(ReasonNotVoting.restored) }
   }
 
   /// The host that has a copy of the data directory.
   package var twinName: String? {
-    guard let twin = twin.withLock({ $0 }), Instant.now.since(twin.at) < Self.doubtMemory else { return nil }
+    guard let twin = twin.withLock({ $0 }), Instant.now.since(twin.at) < Self.twinMemory else { return nil }
     return twin.hello.name
   }
 
   /// Records that another host remembers this disk in a later state. Returns true if the restore was not known before.
-  func notePutBack(_ remembered: DiskHistory) -> Bool {
-    ownPutBack.withLock { known in
+  func noteRestored(_ remembered: DiskProgress) -> Bool {
+    ownRestore.withLock { known in
       defer { known = known?.joined(with: remembered) ?? remembered }
       return known == nil
     }
@@ -219,7 +219,7 @@ package final class PeerReports: Sendable {
 
   /// Records that the disk may vote again.
   func noteRenewed() {
-    ownPutBack.withLock { $0 = nil }
+    ownRestore.withLock { $0 = nil }
     withLostVotes { $0 = LostVotes() }
   }
 

@@ -13,7 +13,7 @@ struct Heartbeat: Worker {
   /// save.
   private static let savingInterval = Duration.seconds(30)
 
-  private typealias Reply = (name: String, PeerRequestHandler.Exchanged)
+  private typealias Reply = (name: String, PeerRequestHandler.HeartbeatResult)
 
   package let layouts: LayoutStore
   let current: CurrentCluster
@@ -23,17 +23,17 @@ struct Heartbeat: Worker {
 
   var nextRound = Instant.now
   /// The state at the last check between two rounds. The proposer is contacted only if there is news since then.
-  var told: HostGreeting?
+  var lastChecked: HostHeartbeat?
   /// The heartbeat that the last round sent, and the peer list that it used.
-  var lastRound: (greeting: HostGreeting, peers: [Peer])?
-  var turns = GreetingTurns(position: .random(in: 0..<Layout.membersMax))
+  var lastRound: (greeting: HostHeartbeat, peers: [Peer])?
+  var schedule = HeartbeatSchedule(position: .random(in: 0..<Layout.membersMax))
 
   var pace: Duration {
     let hostCount = current.value.configuration.peers.count
     guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
     if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
     // Before the first layout, most rounds have news for all hosts.
-    return min(Self.quickPace * max(hostCount / Geometry.greetingsPerRound, 1), Self.steadyPace)
+    return min(Self.quickPace * max(hostCount / Geometry.heartbeatsPerRound, 1), Self.steadyPace)
   }
 
   mutating func begin() async { await step() }
@@ -42,40 +42,40 @@ struct Heartbeat: Worker {
     // While values move, only the proposer waits for news. If all hosts were notified each time, the cost of a change
     // for each host would grow with the number of hosts.
     guard layouts.known?.next == nil || Instant.now >= nextRound else {
-      let greeting = peerRequests.host.exchange()
-      if told.map(greeting.isNews(after:)) ?? true { await peerRequests.exchangeWithProposer() }
-      return told = greeting
+      let heartbeat = peerRequests.host.exchange()
+      if lastChecked.map(heartbeat.hasChanged(after:)) ?? true { await peerRequests.exchangeWithProposer() }
+      return lastChecked = heartbeat
     }
-    await tellInTurn()
+    await sendRound()
     nextRound = .after(Self.steadyPace)
-    if Instant.now >= nextSaving, layouts.hasUnsavedHistories {
-      await layouts.saveHistories()
+    if Instant.now >= nextSaving, layouts.hasUnsavedProgress {
+      await layouts.saveProgress()
       nextSaving = .after(Self.savingInterval)
     }
-    if layouts.founding.isStandingOpen { await layouts.founding.settleStanding() }
+    if layouts.founding.needsStandaloneUpdate { await layouts.founding.updateStandalone() }
     if layouts.lacksAddress { await layouts.reloaded() }
   }
 
   /// Runs one round of heartbeats. Hosts that are known to be healthy may be skipped, unless there is news for all.
-  private mutating func tellInTurn() async {
-    let (cluster, greeting) = (current.value, peerRequests.host.exchange())
+  private mutating func sendRound() async {
+    let (cluster, heartbeat) = (current.value, peerRequests.host.exchange())
     let peers = cluster.configuration.peers
-    guard let last = exchange(&lastRound, with: (greeting, peers)), last.peers == peers,
-      greeting.all.map(\.process) == last.greeting.all.map(\.process),
-      layouts.known?.next != nil || !greeting.isNews(after: last.greeting)
-    else { return await tellAll(greeting) }
-    let well = Set(reports.lately(within: GreetingTurns.reportAgeMax).map(\.name))
+    guard let last = exchange(&lastRound, with: (heartbeat, peers)), last.peers == peers,
+      heartbeat.all.map(\.process) == last.greeting.all.map(\.process),
+      layouts.known?.next != nil || !heartbeat.hasChanged(after: last.greeting)
+    else { return await sendToAll(heartbeat) }
+    let well = Set(reports.recent(within: HeartbeatSchedule.reportAgeMax).map(\.name))
     let health = peerRequests.acceptors.peers.health
-    let (due, spared) = turns.next(of: cluster.topology.otherStoringPeers) {
+    let (due, spared) = schedule.next(of: cluster.topology.otherStoringPeers) {
       well.contains($0.name) && health.state(of: $0) < .failing
     }
-    if spared.isEmpty { return await tellAll(greeting) }
-    note(await tell(due, orAlso: spared, cluster), to: greeting, cluster)
+    if spared.isEmpty { return await sendToAll(heartbeat) }
+    note(await send(due, orAlso: spared, cluster), to: heartbeat, cluster)
   }
 
   /// Sends heartbeats to the `due` hosts. If a hung host delays the round, also sends them to the `spared` hosts, whose
   /// reports would otherwise expire meanwhile.
-  private func tell(_ due: [Peer], orAlso spared: [Peer], _ cluster: Cluster) async -> [Reply] {
+  private func send(_ due: [Peer], orAlso spared: [Peer], _ cluster: Cluster) async -> [Reply] {
     await withTaskGroup(of: Reply?.self) { [peerRequests] group in
       var (replies, greetedCount) = ([Reply](), 0)
       func greet(_ peers: [Peer]) {
@@ -100,16 +100,16 @@ struct Heartbeat: Worker {
   }
 
   /// Exchanges heartbeats with all other hosts that store values.
-  func tellAll() async { await tellAll(peerRequests.host.exchange()) }
+  func sendToAll() async { await sendToAll(peerRequests.host.exchange()) }
 
-  private func tellAll(_ greeting: HostGreeting) async {
+  private func sendToAll(_ heartbeat: HostHeartbeat) async {
     let cluster = current.value
-    note(await peerRequests.exchangeWithAll(cluster), to: greeting, cluster)
+    note(await peerRequests.exchangeWithAll(cluster), to: heartbeat, cluster)
   }
 
-  private func note(_ replies: [Reply], to greeting: HostGreeting, _ cluster: Cluster) {
-    peerRequests.host.asked(
-      with: greeting, cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
+  private func note(_ replies: [Reply], to heartbeat: HostHeartbeat, _ cluster: Cluster) {
+    peerRequests.host.recordRound(
+      with: heartbeat, cluster, silent: replies.filter { $0.1 != .heard }.map(\.0).sorted(),
       outdated: replies.filter { $0.1 == .outdated }.map(\.0).sorted())
   }
 }

@@ -3,7 +3,7 @@ import KVCore
 import KVLinux
 
 /// Executes an administrator's commands that override a layout change.
-package struct LayoutOrders: Sendable {
+package struct LayoutCommands: Sendable {
   /// The names of the commands, as they appear at the end of the request path.
   package enum Name: String, Sendable {
     case cancel
@@ -16,19 +16,19 @@ package struct LayoutOrders: Sendable {
   let proposer: LayoutProposer
 
   /// Executes a command, and returns a description of the result. `names` are the hosts to give up.
-  package func take(_ name: Name, lost names: [String]) async throws(Failure) -> String {
+  package func execute(_ name: Name, lost names: [String]) async throws(Failure) -> String {
     guard let layout = layouts.known else { throw Failure(.badRequest, "LAYOUT: this node knows of none") }
     guard current.value.topology.ownMember != nil else {
       throw Failure(.badRequest, "LAYOUT: this host is not in the layout: ask one that is")
     }
-    let order: LayoutOrder
+    let order: AdministratorCommand
     do throws(LayoutOrder.Void) {
       switch name {
       case .cancel: order = try .callingOff(layout)
       case .force:
-        guard !names.isEmpty else { throw LayoutOrder.Void("nobody is named who is to be given up") }
+        guard !names.isEmpty else { throw AdministratorCommand.Refusal("nobody is named who is to be given up") }
         order = try .givingUp(
-          names, of: layout, heard: reports.lately(within: LayoutStore.signOfLife), own: layouts.hello,
+          names, of: layout, heard: reports.recent(within: LayoutStore.signOfLife), own: layouts.hello,
           isRestored: layouts.isRestored)
       }
     } catch {

@@ -14,15 +14,15 @@ struct LayoutProposer: Sendable {
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
 
-  private static let orderTimeout = Duration.seconds(20)
+  private static let commandTimeout = Duration.seconds(20)
 
   /// The timeout of a round. It grows with the number of disks, because each disk writes a file that lists all others.
   private var roundTimeout: Duration { .seconds(5 + reports.diskCount / 50) }
 
   /// Runs rounds until the administrator's command is decided, whether or not this node is the regular proposer.
   /// Returns false if too few nodes agree in time.
-  func carryOut(_ order: LayoutOrder) async -> Bool {
-    let deadline = Instant.after(Self.orderTimeout)
+  func carryOut(_ order: AdministratorCommand) async -> Bool {
+    let deadline = Instant.after(Self.commandTimeout)
     var highest = Ballot.none
     while let known = layouts.known, order.following(known, .none) != nil {
       guard Instant.now < deadline,
@@ -50,12 +50,12 @@ struct LayoutProposer: Sendable {
   ) async -> Ballot {
     guard let ballot = await store.ballot(above: highest) else { return highest }
     var round = LayoutRound(at: ballot, from: known, without: lost, propose: following)
-    return await carry(ballot, { _ in round.start() }, { round.step($0) }) { effect, group in
+    return await drive(ballot, { _ in round.start() }, { round.step($0) }) { effect, group in
       switch effect {
       case .prepare(let members): ask(.prepareLayout(ballot), members.map(\.name), to: &group)
       case .accept(let layout, let members): ask(.acceptLayout(ballot, layout), members.map(\.name), to: &group)
       case .decided(let layout):
-        await tell(layout)
+        await announce(layout)
         return ballot
       case .settled: return ballot
       case .failed(let above): return max(above, ballot)
@@ -64,13 +64,13 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  func found(_ list: MemberList, above highest: Ballot) async -> Ballot {
+  func proposeFirstLayout(_ list: MemberList, above highest: Ballot) async -> Ballot {
     let hosts = layouts.plan.foundingHosts
     guard let ballot = await store.ballot(above: highest), !hosts.isEmpty else { return highest }
     let cluster = ClusterID(high: .random(in: 1...(.max)), low: .random(in: 0...(.max)))
     let layout = Layout(first: list, of: cluster, proposal: ballot)
     var round = FoundingRound(at: ballot, for: layout, askedOf: hosts.map(\.disk))
-    return await carry(
+    return await drive(
       ballot,
       { group in
         ask(.prepareLayout(ballot), hosts.map(\.name), to: &group)
@@ -82,7 +82,7 @@ struct LayoutProposer: Sendable {
         group.addTask(executorPreference: network) { .counted(await count(hosts, list, cluster, ballot)) }
       case .accept(let layout): ask(.acceptLayout(ballot, layout), hosts.map(\.name), to: &group)
       case .decided(let layout):
-        await tell(layout)
+        await announce(layout)
         return ballot
       case .failed(let above): return max(above, ballot)
       }
@@ -103,7 +103,7 @@ struct LayoutProposer: Sendable {
 
   /// Drives a round to its end. `perform` executes each effect, which may send requests, and `step` receives each
   /// response. Returns the highest known ballot, which `perform` returns to end the round.
-  func carry<Effect>(
+  func drive<Effect>(
     _ ballot: Ballot, _ begin: (inout TaskGroup<LayoutRound.Event>) -> [Effect],
     _ step: (LayoutRound.Event) -> [Effect],
     _ perform: (Effect, inout TaskGroup<LayoutRound.Event>) async -> Ballot?
@@ -123,9 +123,9 @@ struct LayoutProposer: Sendable {
     }
   }
 
-  package func ask(_ vote: DiskQuestion.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>) {
+  package func ask(_ vote: BatchedDiskRequest.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>) {
     let cluster = current.value
-    let heard = Set(reports.lately().map(\.name))
+    let heard = Set(reports.recent().map(\.name))
     let batched = askByHost(vote, names.filter(heard.contains), to: &group, cluster)
     var seen: Set<String> = []
     for name in names where seen.insert(name).inserted {
@@ -134,14 +134,14 @@ struct LayoutProposer: Sendable {
         if name != cluster.configuration.nodeName, !heard.contains(name) {
           await peerRequests.catchUp(with: name, cluster)
         }
-        var given = DiskAnswer.Vote.late
+        var given = BatchedDiskResponse.Vote.late
         if let answers = batched[name] {
           guard case .message(let answer) = await answers.next(until: .after(roundTimeout)) else {
             return .timedOut
           }
           given = answer
         }
-        if given == .late { given = DiskAnswer.Vote(await answer(to: vote.alone, of: name, cluster)) }
+        if given == .late { given = BatchedDiskResponse.Vote(await answer(to: vote.unbatched, of: name, cluster)) }
         // Ignore the vote of a disk that has forgotten votes, and may not know that yet.
         guard case .layout(let answer, let disk) = given, !reports.hasForgotten(disk)
         else { return await silence() }
@@ -152,17 +152,17 @@ struct LayoutProposer: Sendable {
 
   /// Sends one message to each host with several of these disks. Returns where their votes will arrive, by name.
   private func askByHost(
-    _ vote: DiskQuestion.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>, _ cluster: Cluster
-  ) -> [String: Mailbox<DiskAnswer.Vote>] {
+    _ vote: BatchedDiskRequest.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>, _ cluster: Cluster
+  ) -> [String: Mailbox<BatchedDiskResponse.Vote>] {
     let sharing = Set(names).sorted().compactMap(cluster.topology.peer(named:)).filter(peers.sharesMessages)
     let hosts = Dictionary(grouping: sharing, by: \.host).sorted { $0.key < $1.key }.map(\.value).filter {
       $0.count > 1
     }
-    let mailboxes = Dictionary(uniqueKeysWithValues: hosts.joined().map { ($0.name, Mailbox<DiskAnswer.Vote>()) })
+    let mailboxes = Dictionary(uniqueKeysWithValues: hosts.joined().map { ($0.name, Mailbox<BatchedDiskResponse.Vote>()) })
     for disks in hosts {
       group.addTask(executorPreference: network) {
-        let questions = disks.map { DiskQuestion(vote, ofDisk: $0.diskNumber) }
-        let votes = await peers.votes(on: questions, at: disks[0].disk(0), cluster)
+        let requests = disks.map { BatchedDiskRequest(vote, ofDisk: $0.diskNumber) }
+        let votes = await peers.votes(on: requests, at: disks[0].disk(0), cluster)
         for (index, disk) in disks.enumerated() { mailboxes[disk.name]?.put(votes?[index] ?? .absent) }
         return await silence()
       }
@@ -177,15 +177,15 @@ struct LayoutProposer: Sendable {
     return .timedOut
   }
 
-  func answer(to question: NodeQuestion, of name: String, _ cluster: Cluster) async -> NodeAnswer? {
-    if name == cluster.configuration.nodeName { return await peerRequests.take(question) }
+  func answer(to request: PeerRequest, of name: String, _ cluster: Cluster) async -> PeerResponse? {
+    if name == cluster.configuration.nodeName { return await peerRequests.handle(request) }
     guard let peer = cluster.topology.peer(named: name) else { return nil }
-    return await peers.ask(question, of: peer, cluster)
+    return await peers.ask(request, of: peer, cluster)
   }
 
   /// Announces a decided layout to all hosts concurrently. A host that is not reached learns it from a later heartbeat.
-  private func tell(_ layout: Layout) async {
-    _ = await peerRequests.take(.learnLayout(layout))
+  private func announce(_ layout: Layout) async {
+    _ = await peerRequests.handle(.learnLayout(layout))
     let cluster = current.value
     await withDiscardingTaskGroup { group in
       for peer in cluster.topology.otherStoringPeers {

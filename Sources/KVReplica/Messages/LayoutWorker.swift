@@ -37,7 +37,7 @@ struct LayoutWorker: Worker {
 
   mutating func step() async {
     (isPending, isSpare) = (true, false)
-    if case .putBack(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
+    if case .restored(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
     // An additional disk proposes only while its host's data directory cannot, because that is failing or is not a
@@ -51,14 +51,14 @@ struct LayoutWorker: Worker {
       isPending = !current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
       guard isPending, let list = plan.founding(reusing: firstList) else { return }
       firstList = list
-      highest = max(highest, await proposer.found(list, above: highest))
+      highest = max(highest, await proposer.proposeFirstLayout(list, above: highest))
       return
     }
     guard plan.isProposer, plan.following(known, .none) != nil else { return isPending = known.next != nil }
     highest = max(highest, await proposer.decide(known, above: highest))
   }
 
-  private mutating func renew(after remembered: DiskHistory) async {
+  private mutating func renew(after remembered: DiskProgress) async {
     guard layouts.isFound else { return }
     if !hasSkippedBallots || proposer.store.votes.begunAbove < remembered.used {
       hasSkippedBallots = await proposer.store.skipBallotsAfterRestore(remembered)

@@ -4,19 +4,19 @@ import KVLinux
 
 extension LocalCalls {
   /// Collects the votes of several disks of this host. A disk that hangs delays the others only briefly.
-  nonisolated(nonsending) func votes(on questions: [DiskQuestion], _ limits: Limits) async -> [DiskAnswer] {
-    let (began, found) = (Instant.now, Mailbox<(Int, DiskAnswer)>())
-    let patience = questions.first?.vote.patience(limits) ?? .zero
+  nonisolated(nonsending) func votes(on requests: [BatchedDiskRequest], _ limits: Limits) async -> [BatchedDiskResponse] {
+    let (began, found) = (Instant.now, Mailbox<(Int, BatchedDiskResponse)>())
+    let patience = requests.first?.vote.timeout(limits) ?? .zero
     var awaitedCount = 0
-    var answers = questions.enumerated().map { index, question in
-      guard let disk = handler(question.diskNumber) else { return DiskAnswer(.absent) }
-      if let answer = disk.answerAtOnce(question.vote) { return DiskAnswer(.key(answer)) }
-      let isStarted = start(atDisk: question.diskNumber, limits) {
-        let vote = DiskAnswer.Vote(await disk.take(question.vote.alone))
-        found.put((index, DiskAnswer(vote, after: Instant.now.since(began))))
+    var answers = requests.enumerated().map { index, request in
+      guard let disk = handler(request.diskNumber) else { return BatchedDiskResponse(.absent) }
+      if let answer = disk.answerAtOnce(request.vote) { return BatchedDiskResponse(.key(answer)) }
+      let isStarted = start(atDisk: request.diskNumber, limits) {
+        let vote = BatchedDiskResponse.Vote(await disk.handle(request.vote.unbatched))
+        found.put((index, BatchedDiskResponse(vote, after: Instant.now.since(began))))
       }
       if isStarted { awaitedCount += 1 }
-      return isStarted ? DiskAnswer(.late, after: patience) : DiskAnswer(.absent)
+      return isStarted ? BatchedDiskResponse(.late, after: patience) : BatchedDiskResponse(.absent)
     }
     for _ in 0..<awaitedCount {
       guard case .message(let (index, answer)) = await found.next(until: began.advanced(by: patience)) else { break }
@@ -27,20 +27,20 @@ extension LocalCalls {
 }
 
 extension PeerRequestHandler {
-  package func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer? {
+  package func answerAtOnce(_ vote: BatchedDiskRequest.Vote) -> ReadResponse? {
     switch vote {
-    case .read(let question): acceptors.answerAtOnce(question)
-    case .register(let question): ReadAnswer(acceptors.voteAtOnce(question))
+    case .read(let request): acceptors.answerAtOnce(request)
+    case .register(let request): ReadResponse(acceptors.voteAtOnce(request))
     case .prepareLayout, .acceptLayout: nil
     }
   }
 }
 
-extension DiskQuestion.Vote {
-  fileprivate func patience(_ limits: Limits) -> Duration {
+extension BatchedDiskRequest.Vote {
+  fileprivate func timeout(_ limits: Limits) -> Duration {
     switch self {
     case .read: Acceptors.promisePatience
-    case .register(let question) where question.request.descriptor == nil: Acceptors.promisePatience
+    case .register(let request) where request.request.registerValue == nil: Acceptors.promisePatience
     // The first layout needs all disks, so returning early would gain nothing. The round has its own timeout.
     case .acceptLayout(_, let layout) where layout.version == 1: limits.idleTimeout
     case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience

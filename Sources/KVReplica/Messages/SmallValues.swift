@@ -5,31 +5,31 @@ import KVStore
 extension PeerRequestHandler {
   /// Returns the requested values that are in memory here, if this node is their only owner and the sender has the same
   /// layout.
-  func smallValues(_ questions: [ReadQuestion]) -> [ValueAnswer] {
+  func smallValues(_ requests: [ReadRequest]) -> [SmallValueResponse] {
     let topology = current.value.topology
-    guard reports.twinName == nil else { return questions.map { _ in .alone } }
+    guard reports.twinName == nil else { return requests.map { _ in .fetchSeparately } }
     // The request comes from a node, but clients are waiting for these values.
     acceptors.peers.metrics.noteForeground()
     acceptors.peers.metrics.load.add(
       Traffic(), toDisk: MemberName.disk(of: current.value.configuration.nodeName))
-    return questions.map { question in
-      let slot = question.key.slot
-      guard layouts.epoch(of: slot.group) == question.epoch, topology.epoch(ofOneOwned: slot) == question.epoch,
+    return requests.map { request in
+      let slot = request.key.slot
+      guard layouts.epoch(of: slot.group) == request.epoch, topology.epoch(ofOneOwned: slot) == request.epoch,
         topology.owns(slot),
-        let (head, bytes) = acceptors.store.files.readCached(question.key, bytesMax: SizeForecast.smallBytesMax),
+        let (head, bytes) = acceptors.store.files.readCached(request.key, bytesMax: SmallValueForecast.smallBytesMax),
         head.versionRecord == nil
-      else { return .alone }
+      else { return .fetchSeparately }
       return .value(SmallValue(head, bytes))
     }
   }
 
   /// Returns the checksums and fields of this disk's copies of the keys, whether or not the copies are current.
-  func fields(of keys: [Key]) async -> [ValueAnswer] {
-    await acceptors.store.files.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .alone }
+  func fields(of keys: [Key]) async -> [SmallValueResponse] {
+    await acceptors.store.files.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .fetchSeparately }
   }
 }
 
-extension NodeQuestion {
+extension PeerRequest {
   /// Whether the message reads or deletes clients' data, which a node of another cluster must not do.
   var isAboutValues: Bool {
     switch self {

@@ -45,7 +45,7 @@ struct SpeedWatch: Worker {
   private func judge(isOwnSlow: Bool, at now: Instant) {
     let cluster = current.value
     // A very slow host occasionally misses a heartbeat, and must not count as healthy afterwards.
-    let answering = Set(reports.lately().map(\.name))
+    let answering = Set(reports.recent().map(\.name))
     let diskCount = host.diskCount
     let (before, names) = slow.state.withLock { state in
       state.own.diskCount = diskCount
@@ -68,9 +68,9 @@ struct SpeedWatch: Worker {
       let news = names.contains(name) ? "is much slower than the other hosts, and is asked last" : "is no longer slow"
       logger.info("\(name) \(news)", metadata: ["peer": "\(name)"])
     }
-    let told = names.union(cluster.topology.layout?.diskNames(ofHostsAmong: names) ?? [])
-    for peer in told.sorted().compactMap(cluster.topology.peer(named:)) {
-      _ = peers.backgroundTasks.take(about: nil) { [self] in await tell(peer, cluster) }
+    let reported = names.union(cluster.topology.layout?.diskNames(ofHostsAmong: names) ?? [])
+    for peer in reported.sorted().compactMap(cluster.topology.peer(named:)) {
+      _ = peers.backgroundTasks.submit(about: nil) { [self] in await notify(peer, cluster) }
     }
   }
 
@@ -84,7 +84,7 @@ struct SpeedWatch: Worker {
     }
     for host in names.compactMap(cluster.topology.peer(named:))
     where !peers.isLocal(host) && peers.health.state(of: host) < .silent {
-      _ = peers.backgroundTasks.take(about: nil) {
+      _ = peers.backgroundTasks.submit(about: nil) {
         for number in 1...Self.probeCount where Instant.now.since(now) < PeerSpeeds.period {
           guard await peers.ask(.reads([]), of: host, cluster) != nil else { return }
           _ = await IOExecutor.current.wait(until: now.advanced(by: PeerSpeeds.period * number / Self.probeCount))
@@ -95,7 +95,7 @@ struct SpeedWatch: Worker {
 
   /// Notifies a peer that it is slow, and records its backlog of missed writes, which is known partly there and partly
   /// here.
-  private func tell(_ peer: Peer, _ cluster: Cluster) async {
+  private func notify(_ peer: Peer, _ cluster: Cluster) async {
     let note = SlownessNote(
       isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
       syncMicroseconds: UInt32(clamping: host.usualSyncMicroseconds))
@@ -107,7 +107,7 @@ struct SpeedWatch: Worker {
     case .notUnderstood: break
     case .answer, .silence: return
     }
-    slow.state.withLock { [count] in $0.trends[peer.name, default: BacklogTrend()].take(count, at: .now) }
+    slow.state.withLock { [count] in $0.trends[peer.name, default: BacklogTrend()].record(count, at: .now) }
   }
 }
 

@@ -13,7 +13,7 @@ final class TransferTracker: Sendable {
   private let current: CurrentCluster
   private let store: Store
   /// For each key, the version that was requested last.
-  private let versions = Mutex(RecentlyUsed<(upload: VersionID, fanOut: FanOut)>(countMax: keysMax))
+  private let versions = Mutex(RecentlyUsed<(upload: BlobID, fanOut: FanOut)>(countMax: keysMax))
 
   init(layouts: LayoutStore, current: CurrentCluster, store: Store) {
     (self.layouts, self.current, self.store) = (layouts, current, store)
@@ -21,29 +21,29 @@ final class TransferTracker: Sendable {
 
   /// Handles a host's notification about a transfer. Returns nil if this host does not have the version; the sender
   /// then asks the next owner.
-  func take(_ note: TransferNote) async -> NodeAnswer? {
+  func handle(_ note: TransferNote) async -> PeerResponse? {
     let topology = current.value.topology
     if note.event == .damaged { store.cache.distrust(note.key) }
-    guard topology.peer(named: note.host) != nil, let layout = topology.layout else { return .noted }
+    guard topology.peer(named: note.host) != nil, let layout = topology.layout else { return .acknowledged }
     guard note.event == .wanted else {
       versions.withLock { versions in
-        guard var version = versions.find(note.key), version.upload == note.upload else { return }
+        guard var version = versions.find(note.key), version.upload == note.blob else { return }
         version.fanOut.note(note.event, at: note.host, owner: topology.nodeName)
         _ = versions.insert(version, note.key)
       }
-      return .noted
+      return .acknowledged
     }
-    guard let head = await store.blobs.head(of: note.upload, note.key) else { return nil }
-    guard head.fields.mayBeCached else { return .noted }
+    guard let head = await store.blobs.head(of: note.blob, note.key) else { return nil }
+    guard head.fields.mayBeCached else { return .acknowledged }
     let others = layout.coordinators(of: note.key.slot).filter {
       $0.name != topology.nodeName && !layouts.isSilent($0.member)
     }
     return versions.withLock { versions in
-      var fanOut = versions.find(note.key).flatMap { $0.upload == note.upload ? $0.fanOut : nil } ?? FanOut()
+      var fanOut = versions.find(note.key).flatMap { $0.upload == note.blob ? $0.fanOut : nil } ?? FanOut()
       let source = fanOut.source(
         for: note.host, owners: [topology.nodeName] + others.map(\.name), valueBytes: head.byteCount, at: .now)
-      _ = versions.insert((note.upload, fanOut), note.key)
-      return source.map { .source($0) } ?? .noted
+      _ = versions.insert((note.blob, fanOut), note.key)
+      return source.map { .source($0) } ?? .acknowledged
     }
   }
 }

@@ -18,21 +18,21 @@ extension LayoutProposer {
       return highest
     }
     let (lostVotes, heard) = (reports.lostVotes, layouts.hellos)
-    let question = RenewalQuestion(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
+    let request = RenewalRequest(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
     var renewal = LayoutRenewal(
-      at: ballot, of: question.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 },
+      at: ballot, of: request.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 },
       lostVotes: lostVotes, heard: heard)
-    return await carry(ballot, { _ in renewal.start() }, { renewal.step($0) }) { effect, group in
+    return await drive(ballot, { _ in renewal.start() }, { renewal.step($0) }) { effect, group in
       switch effect {
       case .prepare(let members):
         for name in Set(members.map(\.name)).sorted() {
-          group.addTask(executorPreference: network) { await promise(for: question, of: name) }
+          group.addTask(executorPreference: network) { await promise(for: request, of: name) }
         }
       case .renewed(let accepted, let layout):
         // A layout that was learned meanwhile may have members that were not asked.
         guard layouts.known?.members == known.members else { return ballot }
-        if reports.lostVotes.canSpare(question.disk, in: layouts.known ?? known, heard: heard) {
-          await layouts.beginAnew()
+        if reports.lostVotes.canSpare(request.disk, in: layouts.known ?? known, heard: heard) {
+          await layouts.rejoinAsEmptyDisk()
         } else {
           await layouts.voter.renew(at: ballot, accepted: accepted, layout)
         }
@@ -53,15 +53,15 @@ extension LayoutProposer {
 
   /// Requests a host's promise. An ordinary PREPARE is sent first, since earlier releases understand nothing else. A
   /// host that refuses it may also have been restored, and is then sent the renewal request.
-  private func promise(for question: RenewalQuestion, of name: String) async -> LayoutRound.Event {
+  private func promise(for request: RenewalRequest, of name: String) async -> LayoutRound.Event {
     let cluster = current.value
     // The host may know a later layout than any backup has accepted.
     await peerRequests.catchUp(with: name, cluster)
-    if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(question.ballot), of: name, cluster) {
+    if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(request.ballot), of: name, cluster) {
       // A restored disk that does not yet know of its restore would otherwise count as one that has kept its votes.
       return reports.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
     }
-    guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(question), of: name, cluster) else {
+    guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(request), of: name, cluster) else {
       return .timedOut
     }
     reports.withLostVotes { $0.noteRestored(disk) }

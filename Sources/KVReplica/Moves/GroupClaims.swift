@@ -38,7 +38,7 @@ final class GroupClaims: Sendable {
 
   /// Claims the first of `goals` that no other task is moving and that is not backing off. The caller must call
   /// `finish` afterwards.
-  package func take(from goals: [SyncedGroup], at now: Instant) -> SyncedGroup? {
+  package func claim(from goals: [SyncedGroup], at now: Instant) -> SyncedGroup? {
     state.withLock { state in
       let goal = goals.first { goal in
         guard !state.taken.contains(goal.group) else { return false }

@@ -45,23 +45,23 @@ struct GroupMover: Worker {
     var (hasNews, now) = (await reviewShortage(), Instant.now)
     while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
       let member = current.value.topology.ownMember,
-      let goal = claims.take(from: goals(layout), at: now)
+      let goal = claims.claim(from: goals(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
       claims.finish(goal, attempt, at: now)
-      hasNews = hasNews || attempt == .arrived || moves.lacksRoom
+      hasNews = hasNews || attempt == .arrived || moves.lacksSpace
     }
     // Notify the proposer now, so that it need not wait for the next regular heartbeat.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
-    if moves.lacksRoom { pace = min(pace, Self.shortagePace) }
+    if moves.lacksSpace { pace = min(pace, Self.shortagePace) }
   }
 
   private func reviewShortage() async -> Bool {
-    guard moves.lacksRoom else { return false }
+    guard moves.lacksSpace else { return false }
     // Wait for the sweep: the leftovers of a group that moves again would go to aside/, and occupy space there.
-    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await store.freeSpace.roomBytes() ?? 0 : 0
+    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await store.freeSpace.availableBytes() ?? 0 : 0
     return moves.reviewShortage(roomBytes: roomBytes)
   }
 
@@ -73,7 +73,7 @@ struct GroupMover: Worker {
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
     if layout.hasLastCopies, !claims.isRescued(goal) { return await rescue(Int(goal.group), to: member, layout) }
-    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await store.freeSpace.roomBytes() ?? 0)
+    let (group, began, roomBytes) = (Int(goal.group), Instant.now, await store.freeSpace.availableBytes() ?? 0)
     do throws(MoveObstacle) {
       try await bring(group, to: member, layout)
       moves.noteArrival(of: goal)
@@ -82,7 +82,7 @@ struct GroupMover: Worker {
     } catch {
       switch error {
       case .staleLayout: return .staleLayout
-      case .noRoom(let text): moves.noteLackOfRoom(text, for: goal, roomBytes: roomBytes, began: began)
+      case .noSpace(let text): moves.noteLackOfSpace(text, for: goal, roomBytes: roomBytes, began: began)
       case .blocked(let text):
         if layouts.known?.version == layout.version { moves.note(trouble: text, group: group) }
       }
@@ -116,18 +116,18 @@ struct GroupMover: Worker {
     keys.pace.makesMissingCopies.store(lacksCopies, ordering: .relaxed)
     while true {
       switch survey.next() {
-      case .ask(let questions):
-        for (source, answer) in await ask(questions, of: group, for: member, layout) {
+      case .ask(let requests):
+        for (source, answer) in await ask(requests, of: group, for: member, layout) {
           switch answer {
-          case .held(let page, let isLast)?: survey.take(page, isLast: isLast, from: source)
+          case .held(let page, let isLast)?: survey.record(page, isLast: isLast, from: source)
           // A disk that has replaced a source gives this response permanently.
           case .otherLayout? where !layouts.plan.departed(from: layout).contains(source):
             isOutdated = true
-            survey.fall(silent: source)
-          default: survey.fall(silent: source)
+            survey.markUnresponsive(silent: source)
+          default: survey.markUnresponsive(silent: source)
           }
         }
-      case .take(let findings): try await take(findings.filter(isWanted), layout)
+      case .apply(let findings): try await copyKeys(findings.filter(isWanted), layout)
       // The newer layout soon reaches both hosts.
       case .stuck where isOutdated: throw .staleLayout
       case .stuck(let silent):
@@ -144,30 +144,30 @@ struct GroupMover: Worker {
 
   /// Sends all listing requests concurrently, and returns each source's response.
   private func ask(
-    _ questions: [GroupSurvey.Question], of group: Int, for member: Member, _ layout: Layout
-  ) async -> [(source: Member, NodeAnswer?)] {
+    _ requests: [GroupSurvey.Request], of group: Int, for member: Member, _ layout: Layout
+  ) async -> [(source: Member, PeerResponse?)] {
     let cluster = current.value
-    return await questions.concurrentMap(on: network) { question in
-      let held = HeldQuestion(
-        version: layout.version, epoch: layout.groups[group].epoch, group: UInt8(group), behind: question.behind,
-        member: member, source: question.source)
-      return (question.source, await answer(to: held, member, cluster))
+    return await requests.concurrentMap(on: network) { request in
+      let held = HeldKeysRequest(
+        version: layout.version, epoch: layout.groups[group].epoch, group: UInt8(group), afterKey: request.behind,
+        member: member, source: request.source)
+      return (request.source, await answer(to: held, member, cluster))
     }
   }
 
-  private func answer(to question: HeldQuestion, _ member: Member, _ cluster: Cluster) async -> NodeAnswer? {
-    if question.source == member { return await peerRequests.take(.held(question)) }
-    return await keys.acceptors.peers.ask(.held(question), of: question.source, cluster)
+  private func answer(to request: HeldKeysRequest, _ member: Member, _ cluster: Cluster) async -> PeerResponse? {
+    if request.source == member { return await peerRequests.handle(.held(request)) }
+    return await keys.acceptors.peers.ask(.held(request), of: request.source, cluster)
   }
 
   /// Copies the keys, a few at a time. Starts no further key after one has failed.
-  private func take(_ findings: [GroupSurvey.Finding], _ layout: Layout) async throws(MoveObstacle) {
+  private func copyKeys(_ findings: [GroupSurvey.Finding], _ layout: Layout) async throws(MoveObstacle) {
     var rest = findings[...]
     let obstacle = await withTaskGroup(of: MoveObstacle?.self) { group in
       func begin() {
         guard let finding = rest.popFirst() else { return }
         group.addTask(executorPreference: network) {
-          do throws(MoveObstacle) { try await keys.take(finding, layout) } catch { return error }
+          do throws(MoveObstacle) { try await keys.copyKey(finding, layout) } catch { return error }
           return nil
         }
       }

@@ -15,11 +15,11 @@ struct GroupSweeper: Worker {
   private static let failurePauseMax = Duration.seconds(300)
 
   /// The owners' verdict on a key that is stored on this disk.
-  private enum Word {
+  private enum OwnerVerdict {
     /// A majority holds the local version, which has this ballot, or a later one.
     case taken(Ballot)
     /// A majority holds nothing, or an earlier version.
-    case lacked(AcceptedVersion)
+    case lacked(AcceptedValue)
     /// The version is damaged both here and on the owners.
     case lost(Ballot)
     /// The local copy no longer exists, or the bytes are damaged on an owner.
@@ -88,7 +88,7 @@ struct GroupSweeper: Worker {
       sweeps.add(group)
       (pace, delay) = (Self.retryPause, Self.retryPause)
     }
-    if !retried.isEmpty { stranded.countAgain() }
+    if !retried.isEmpty { stranded.invalidateCount() }
     sweeps.end()
     reports.news.signal()
     if failures.groups.isEmpty { failures = Failures() }
@@ -126,10 +126,10 @@ struct GroupSweeper: Worker {
     var isAnswered = true
     for key in keys {
       await outcome.attempt { () async throws(StoreError) in
-        switch try await word(about: key, layout) {
+        switch try await verdict(about: key, layout) {
         case .taken(let ballot): try await store.acceptor.remove(key, holding: ballot, if: isCurrent)
         case .lacked(let held) where sweeps.formerLists.hasOwned(key.slot, layouts.ownDisk):
-          if held.descriptor.kind == .deletion {
+          if held.registerValue.kind == .deletion {
             try await store.acceptor.remove(key, holding: held.ballot, if: isCurrent)
           } else if try await store.acceptor.setAside(key, holding: held.ballot, if: isCurrent) {
             asideCount += 1
@@ -148,7 +148,7 @@ struct GroupSweeper: Worker {
 
   /// Asks the key's owners about this disk's copy. The result is `.taken`, which allows the removal, only if a majority
   /// holds the same or a later version with its bytes.
-  private func word(about key: Key, _ layout: Layout) async throws(StoreError) -> Word {
+  private func verdict(about key: Key, _ layout: Layout) async throws(StoreError) -> OwnerVerdict {
     guard let held = try await acceptors.store.records.held(key) else { return .doubtful }
     var (taking, silent, unable, damaged) = (0, 0, 0, 0)
     let owners = layout.view(of: key.slot).owners
@@ -171,8 +171,8 @@ struct GroupSweeper: Worker {
 
   /// Returns whether an owner's version makes the local one redundant. A round that proposed an existing value again
   /// may have reached only this node. The other owners then hold the same bytes at an earlier ballot.
-  private static func isTaken(_ held: AcceptedVersion, by theirs: AcceptedVersion) -> Bool {
+  private static func isTaken(_ held: AcceptedValue, by theirs: AcceptedValue) -> Bool {
     theirs.ballot >= held.ballot
-      || theirs.descriptor.upload == held.descriptor.upload && theirs.descriptor.checksum == held.descriptor.checksum
+      || theirs.registerValue.blob == held.registerValue.blob && theirs.registerValue.checksum == held.registerValue.checksum
   }
 }

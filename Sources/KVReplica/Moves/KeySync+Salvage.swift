@@ -16,12 +16,12 @@ extension KeySync {
     guard let salvage = await selectSalvage(finding, layout) else { return false }
     var version = salvage.version ?? .unknown
     version.hasBytes = !salvage.holders.isEmpty
-    let bytes = await bring(HeldKey(key, version), from: salvage.holders)
+    let bytes = await stageBytes(HeldKey(key, version), from: salvage.holders)
     let group = key.slot.group
     let isStored = await acceptors.registers.salvage(version, of: key) {
       layouts.mayVote && layouts.epoch(of: group) == layout.groups[group].epoch
     }
-    if case .fetched = bytes { await store.blobs.dropUpload(version.descriptor.upload, of: key) }
+    if case .fetched = bytes { await store.blobs.dropUpload(version.registerValue.blob, of: key) }
     return isStored
   }
 

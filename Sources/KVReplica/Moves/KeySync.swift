@@ -10,7 +10,7 @@ enum MoveObstacle: Error {
   /// An obstacle that is reported to the administrator.
   case blocked(String)
   /// This disk is full. Moving other groups may free space.
-  case noRoom(String)
+  case noSpace(String)
 }
 
 /// The steps that bring this disk up to the chosen version of a key, for moves and for repair: `bring` stages the bytes, then `learn`
@@ -39,17 +39,17 @@ struct KeySync: Sendable {
   var store: Store { coordinator.store }
 
   /// Stages the bytes of a version, from the first other holder that sends them. The caller drops what was fetched.
-  func bring(_ held: HeldKey, from holders: [Member]) async -> Bytes {
+  func stageBytes(_ held: HeldKey, from holders: [Member]) async -> Bytes {
     let cluster = current.value
     do throws(StoreError) {
       if let own = try await store.records.held(held.key) {
         if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return .current }
-        if own.descriptor.upload == held.descriptor.upload, own.hasBytes { return .present }
+        if own.registerValue.blob == held.registerValue.blob, own.hasBytes { return .present }
       }
-      if try await store.blobs.findBytes(of: held.descriptor, held.key) { return .present }
+      if try await store.blobs.findBytes(of: held.registerValue, held.key) { return .present }
     } catch { return .failed(error) }
-    guard held.descriptor.kind == .value else { return .present }
-    for holder in holders where await acceptors.fetch(held.descriptor, of: held.key, from: holder, cluster, pace: pace)
+    guard held.registerValue.kind == .value else { return .present }
+    for holder in holders where await acceptors.fetch(held.registerValue, of: held.key, from: holder, cluster, pace: pace)
     {
       return .fetched(from: holder)
     }
@@ -59,12 +59,12 @@ struct KeySync: Sendable {
   /// Makes this disk accept a chosen version, under the layout in which the owners were asked (`datesLessons`). Returns
   /// nil if the disk has no vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
   func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil, mayLackBytes: Bool = false) async
-    -> RegisterAnswer?
+    -> RegisterResponse?
   {
-    var question = RegisterQuestion(
-      .learn(held.ballot, held.descriptor), held.key, layout, source: source, content: nil)
-    question.mayLackBytes = mayLackBytes
-    guard case .register(let answer, _) = await acceptors.take(question) else { return nil }
+    var request = KeyRequest(
+      .learn(held.ballot, held.registerValue), held.key, layout, source: source, content: nil)
+    request.mayLackBytes = mayLackBytes
+    guard case .register(let answer, _) = await acceptors.vote(request) else { return nil }
     return answer
   }
 }
@@ -80,24 +80,24 @@ extension KeySync {
   private typealias Chosen = (held: HeldKey, holders: [Member])
 
   /// Copies the key that a survey has found to this disk, and salvages it if that fails.
-  func take(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+  func copyKey(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
     // Salvage an unreadable key first, because its rounds could take over a minute to fail.
     if case .unreadable = finding, await salvage(finding, layout) { return }
-    do throws(MoveObstacle) { try await takeChosen(finding, layout) } catch {
-      if case .noRoom = error { throw error }
+    do throws(MoveObstacle) { try await copyChosen(finding, layout) } catch {
+      if case .noSpace = error { throw error }
       // A round also ends as stale if a replacement answers in the place of an owner.
       guard await salvage(finding, layout) else { throw error }
     }
   }
 
-  private func takeChosen(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
+  private func copyChosen(_ finding: GroupSurvey.Finding, _ layout: Layout) async throws(MoveObstacle) {
     let key = finding.key
     var chosen: Chosen? =
       if case .decided(let held, let holders) = finding { (held, holders) } else { try await settle(key, layout) }
     for _ in 0..<Self.attemptsMax {
       guard let (held, holders) = chosen else { return }
-      if try await take(held, from: holders, layout) { return }
-      if let reason = await store.freeSpace.lackOfRoom(for: held.descriptor.valueBytes),
+      if try await copyKey(held, from: holders, layout) { return }
+      if let reason = await store.freeSpace.reasonForNoSpace(for: held.registerValue.valueBytes),
         try await stayWithoutBytes(held, layout, reason)
       {
         return
@@ -108,9 +108,9 @@ extension KeySync {
   }
 
   /// Fetches and accepts a chosen version. Returns false if a round is needed, or no holder sends the bytes.
-  private func take(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
+  private func copyKey(_ held: HeldKey, from holders: [Member], _ layout: Layout) async throws(MoveObstacle) -> Bool {
     // Shuffle the holders, so that the first owner does not serve every fetch.
-    let bytes = await bring(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
+    let bytes = await stageBytes(held, from: holders.filter { !layout.lost.contains($0) }.shuffled())
     if case .current = bytes {
       // The old owners delete their copies once this disk reports the group, and a file is visible before its sync has
       // succeeded.
@@ -119,7 +119,7 @@ extension KeySync {
       return (try? await store.records.held(held.key))?.hasBytes ?? true
     }
     let answer = await learn(held, layout, source: bytes.source)
-    await store.blobs.dropUpload(held.descriptor.upload, of: held.key)
+    await store.blobs.dropUpload(held.registerValue.blob, of: held.key)
     switch answer {
     case .done?:
       if case .fetched = bytes { acceptors.peers.metrics.countMovedValue() }
@@ -139,12 +139,12 @@ extension KeySync {
     let view = layout.view(of: held.key.slot)
     guard let own = current.value.topology.ownMember, let next = view.nextOwners,
       view.mayStayWithoutBytes(own, holders: next.filter { $0 != own })
-    else { throw .noRoom(reason) }
+    else { throw .noSpace(reason) }
     var (holders, isAwaited) = ([Member](), false)
     for (member, reply) in await coordinator.answers(to: .read, held.key, of: next, layout) {
       if case .staleLayout = reply { throw .staleLayout }
       // An owner that does not have this layout yet will get it soon.
-      if case .aside = reply { isAwaited = true }
+      if case .abstained = reply { isAwaited = true }
       guard case .answer(.holds(let state), member) = reply else { continue }
       if state.ballot >= held.ballot, state.held?.hasBytes == true {
         holders.append(member)
@@ -153,7 +153,7 @@ extension KeySync {
       }
     }
     // A new owner that still lacks the bytes reports it itself if it cannot fetch them.
-    guard view.mayStayWithoutBytes(own, holders: holders) else { throw isAwaited ? .staleLayout : .noRoom(reason) }
+    guard view.mayStayWithoutBytes(own, holders: holders) else { throw isAwaited ? .staleLayout : .noSpace(reason) }
     guard await learn(held, layout, mayLackBytes: true) == .done else { return false }
     acceptors.missed.note(held.key)
     return true
@@ -181,8 +181,8 @@ extension KeySync {
       case .moved: throw .staleLayout
       case .refused, .notWritten, .unknown:
         let byteCount = current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
-        if attempt == Self.attemptsMax, let byteCount, let reason = await store.freeSpace.lackOfRoom(for: byteCount) {
-          throw .noRoom(reason)
+        if attempt == Self.attemptsMax, let byteCount, let reason = await store.freeSpace.reasonForNoSpace(for: byteCount) {
+          throw .noSpace(reason)
         }
       }
       let most = Self.pauseMilliseconds * attempt
@@ -195,5 +195,5 @@ extension KeySync {
 }
 
 extension HeldKey {
-  init(_ key: Key, _ held: AcceptedVersion) { self.init(key: key, ballot: held.ballot, descriptor: held.descriptor) }
+  init(_ key: Key, _ held: AcceptedValue) { self.init(key: key, ballot: held.ballot, registerValue: held.registerValue) }
 }

@@ -12,16 +12,16 @@ extension PeerClient {
     else { return nil }
     let answer = await withCheckedContinuation { continuation in
       valueReads.ask(
-        ReadQuestion(epoch: epoch, key: key), .init(to: owner.name, from: .current),
+        ReadRequest(epoch: epoch, key: key), .init(to: owner.name, from: .current),
         by: { await self.values($0, at: owner, cluster) }, { continuation.resume(returning: $0) })
     }
     guard case .value(let value)? = answer else { return nil }
     return value
   }
 
-  private func values(_ questions: [ReadQuestion], at owner: Peer, _ cluster: Cluster) async -> [ValueAnswer]? {
-    var answers: [ValueAnswer]?
-    if case .values(let values)? = await ask(.values(questions), of: owner, cluster) { answers = values }
+  private func values(_ requests: [ReadRequest], at owner: Peer, _ cluster: Cluster) async -> [SmallValueResponse]? {
+    var answers: [SmallValueResponse]?
+    if case .values(let values)? = await ask(.values(requests), of: owner, cluster) { answers = values }
     forecast.note(answers, from: owner.name)
     return answers
   }
@@ -29,7 +29,7 @@ extension PeerClient {
 
 /// Predicts whether a peer's next value is small. Only the owner knows the size, and requesting a large value in a
 /// batch wastes a round trip.
-package final class SizeForecast: Sendable {
+package final class SmallValueForecast: Sendable {
   /// The size limit of a small value. A full batch of such values fits in one response.
   static let smallBytesMax = 16 << 10
   /// The number of consecutive small values after which batching begins. Many more are required after a batch has
@@ -48,11 +48,11 @@ package final class SizeForecast: Sendable {
   }
 
   /// Records the responses to a batch. `answers` is nil if the batch failed.
-  func note(_ answers: [ValueAnswer]?, from peer: String) {
+  func note(_ answers: [SmallValueResponse]?, from peer: String) {
     guard let answers else { return streaks.withLock { $0[peer] = Self.streakMin - Self.streakMinAfterFailure } }
     // Stop batching if most values had to be requested twice, because they do not exist or are not in the owner's
     // memory.
-    if answers.count(where: { $0 == .alone }) > answers.count / 2 { streaks.withLock { $0[peer] = 0 } }
+    if answers.count(where: { $0 == .fetchSeparately }) > answers.count / 2 { streaks.withLock { $0[peer] = 0 } }
   }
 
   func clear() { streaks.withLock { $0 = [:] } }

@@ -5,9 +5,9 @@ import Synchronization
 
 /// The batches in which all disks of this host ask other owners for their votes about different keys.
 final class VoteBatches: Sendable {
-  typealias Votes = Batcher<DiskQuestion, DiskAnswer.Vote>
+  typealias Votes = Batcher<BatchedDiskRequest, BatchedDiskResponse.Vote>
   /// Receives a vote. Called exactly once, with nil if there is no response.
-  typealias Listener = @Sendable (ReadAnswer?) -> Void
+  typealias Listener = @Sendable (ReadResponse?) -> Void
 
   /// The size limit of a value in a batch. A full batch of such values fits in one message.
   private static let contentBytesMax = 16 << 10
@@ -38,11 +38,11 @@ final class VoteBatches: Sendable {
 
   /// Returns the batcher for a request, or nil if it must be sent alone. A batch waits for its slowest vote, so it must
   /// not contain one that may have to fetch a value.
-  fileprivate func batcher(for question: RegisterQuestion) -> Votes? {
-    switch question.request {
+  fileprivate func batcher(for request: KeyRequest) -> Votes? {
+    switch request.request {
     case .prepare: return promises
-    case .accept(_, let descriptor):
-      let isSmall = descriptor.kind == .deletion || question.content?.bytes.count ?? .max <= Self.contentBytesMax
+    case .accept(_, let registerValue):
+      let isSmall = registerValue.kind == .deletion || request.content?.bytes.count ?? .max <= Self.contentBytesMax
       return isSmall ? acceptances : nil
     case .read, .learn, .purge: return nil
     }
@@ -62,25 +62,25 @@ final class VoteBatches: Sendable {
 
 extension PeerClient {
   /// Asks another owner which version of a key it holds.
-  func read(_ question: ReadQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener)
+  func read(_ request: ReadRequest, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener)
   {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
-    ask(.read(question), of: peer, in: votes.reads, cluster, listener)
+    ask(.read(request), of: peer, in: votes.reads, cluster, listener)
   }
 
   /// Requests another owner's vote, batched with concurrent requests if possible.
   func vote(
-    _ question: RegisterQuestion, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener
+    _ request: KeyRequest, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener
   ) {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
-    guard let batcher = votes.batcher(for: question), !watch.lacks(.voteBatches, peer) else {
-      return voteAlone(question, of: member, peer, cluster, listener)
+    guard let batcher = votes.batcher(for: request), !watch.lacks(.voteBatches, peer) else {
+      return voteAlone(request, of: member, peer, cluster, listener)
     }
     guard votes.begin(at: member) else { return listener(nil) }
-    ask(.register(question), of: peer, in: batcher, cluster) { answer in
+    ask(.register(request), of: peer, in: batcher, cluster) { answer in
       self.votes.end(at: member)
       // Votes are idempotent, so the request can be sent again.
-      if answer == .busy { self.voteAlone(question, of: member, peer, cluster, listener) } else { listener(answer) }
+      if answer == .busy { self.voteAlone(request, of: member, peer, cluster, listener) } else { listener(answer) }
     }
   }
 
@@ -91,43 +91,43 @@ extension PeerClient {
   }
 
   /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.
-  func votes(on questions: [DiskQuestion], at host: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
+  func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]? {
     let began = Instant.now
-    let reply = await reply(to: .disks(questions), of: host, cluster)
-    if case .notUnderstood = reply { return questions.map { _ in .late } }
-    guard case .answer(.disks(let answers)) = reply, answers.count == questions.count else { return nil }
+    let reply = await reply(to: .disks(requests), of: host, cluster)
+    if case .notUnderstood = reply { return requests.map { _ in .late } }
+    guard case .answer(.disks(let answers)) = reply, answers.count == requests.count else { return nil }
     let transit = max(Instant.now.since(began) - .microseconds(answers.lazy.map(\.microseconds).max() ?? 0), .zero)
     slow.note(.answer, of: host, waited: transit)
-    for (question, answer) in zip(questions, answers) {
+    for (request, answer) in zip(requests, answers) {
       guard case .key(let vote) = answer.vote else { continue }
-      let disk = host.disk(question.diskNumber)
-      if vote != .busy { watch.reacted(disk) }
-      let isStoring = if case .register(let asked) = question.vote { asked.request.descriptor != nil } else { false }
+      let disk = host.disk(request.diskNumber)
+      if vote != .busy { watch.noteResponse(disk) }
+      let isStoring = if case .register(let asked) = request.vote { asked.request.registerValue != nil } else { false }
       slow.note(isStoring ? .acceptance : .answer, of: disk, waited: transit + .microseconds(answer.microseconds))
     }
     return answers.map(\.vote)
   }
 
   private func ask(
-    _ vote: DiskQuestion.Vote, of peer: Peer, in batcher: VoteBatches.Votes, _ cluster: Cluster,
+    _ vote: BatchedDiskRequest.Vote, of peer: Peer, in batcher: VoteBatches.Votes, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Listener
   ) {
     let isShared = peer.diskNumber > 0 && sharesMessages(peer)
     let route = VoteBatches.Votes.Route(to: isShared ? peer.host : peer.name, isOfAllDisks: isShared, from: .current)
-    batcher.ask(DiskQuestion(vote, ofDisk: peer.diskNumber), route) { questions in
+    batcher.ask(BatchedDiskRequest(vote, ofDisk: peer.diskNumber), route) { requests in
       isShared
-        ? await self.votes(on: questions, at: peer.disk(0), cluster)
-        : await self.votes(on: questions.map(\.vote), ofOne: peer, cluster)
+        ? await self.votes(on: requests, at: peer.disk(0), cluster)
+        : await self.votes(on: requests.map(\.vote), ofOne: peer, cluster)
     } _: { vote in
       if case .key(let answer)? = vote { listener(answer) } else { listener(nil) }
     }
   }
 
   /// Requests a batch of votes from one disk. The batch must contain either only reads or no reads.
-  private func votes(on votes: [DiskQuestion.Vote], ofOne disk: Peer, _ cluster: Cluster) async -> [DiskAnswer.Vote]? {
-    if votes.count == 1 { return [DiskAnswer.Vote(await ask(votes[0].alone, of: disk, cluster))] }
-    let reads = votes.compactMap { if case .read(let question) = $0 { question } else { nil } }
-    let others = votes.compactMap { if case .register(let question) = $0 { question } else { nil } }
+  private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]? {
+    if votes.count == 1 { return [BatchedDiskResponse.Vote(await ask(votes[0].unbatched, of: disk, cluster))] }
+    let reads = votes.compactMap { if case .read(let request) = $0 { request } else { nil } }
+    let others = votes.compactMap { if case .register(let request) = $0 { request } else { nil } }
     switch await reply(to: others.isEmpty ? .reads(reads) : .registers(others), of: disk, cluster) {
     case .answer(.reads(let answers)): return answers.map { .key($0) }
     case .answer, .silence: return nil
@@ -136,22 +136,22 @@ extension PeerClient {
   }
 
   private func voteAlone(
-    _ question: RegisterQuestion, of member: Member, _ peer: Peer, _ cluster: Cluster,
+    _ request: KeyRequest, of member: Member, _ peer: Peer, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Listener
   ) {
-    let send: BackgroundTasks.Errand = { listener(ReadAnswer(await self.ask(.register(question), of: peer, cluster))) }
+    let send: BackgroundTasks.Job = { listener(ReadResponse(await self.ask(.register(request), of: peer, cluster))) }
     // A request to a suspect peer fails at once, and must not queue behind requests that hang.
     let isTaken =
       watch.isSuspect(peer)
-      ? backgroundTasks.take(about: member, send)
-      : votes.alone.add(to: .init(member: member, mayFetch: question.lacksContent), send)
+      ? backgroundTasks.submit(about: member, send)
+      : votes.alone.add(to: .init(member: member, mayFetch: request.lacksContent), send)
     if !isTaken { listener(nil) }
   }
 }
 
-extension ReadAnswer {
+extension ReadResponse {
   /// Converts the response to a single vote into the form that a batch uses. Fails if the response is not a vote.
-  init?(_ answer: NodeAnswer?) {
+  init?(_ answer: PeerResponse?) {
     switch answer {
     case .register(let answer, let member)?: self = .register(answer, member)
     case .otherLayout(let version)?: self = .otherLayout(version)
@@ -160,13 +160,13 @@ extension ReadAnswer {
   }
 }
 
-extension DiskAnswer.Vote {
+extension BatchedDiskResponse.Vote {
   /// Converts the response to a request that was sent alone.
-  init(_ answer: NodeAnswer?) {
+  init(_ answer: PeerResponse?) {
     switch answer {
     case .layout(let vote, let disk)?: self = .layout(vote, disk)
     case .reads(let answers)?: self = answers.first.map(Self.key) ?? .absent
-    default: self = ReadAnswer(answer).map(Self.key) ?? .absent
+    default: self = ReadResponse(answer).map(Self.key) ?? .absent
     }
   }
 }

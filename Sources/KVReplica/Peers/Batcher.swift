@@ -8,11 +8,11 @@ import Synchronization
 /// A request is sent at once while fewer than two messages are in flight; otherwise it joins the next batch. It never
 /// joins a message that has already been sent, whose response may predate an acknowledged write. A slow message stops
 /// counting towards the limit, so that the file it waits for does not delay other requests.
-final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
+final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable {
   /// Receives a response. Called exactly once, with nil if there is no response.
-  typealias Listener = @Sendable (Answer?) -> Void
+  typealias Listener = @Sendable (Response?) -> Void
   /// Sends one message, and returns a response for each request, or nil if the peer did not respond.
-  typealias Sender = @Sendable ([Question]) async -> [Answer]?
+  typealias Sender = @Sendable ([Request]) async -> [Response]?
 
   /// Identifies the requests that may share a message. Each executor has its own routes, because waking another thread
   /// costs more than batching saves.
@@ -35,15 +35,15 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
 
   /// The requests of one message, with their listeners.
   private struct Batch {
-    let questions: [Question]
+    let requests: [Request]
     /// The listeners of each request, in the order of `questions`.
     let listeners: [[Listener]]
     let send: Sender
 
     var readerCount: Int { listeners.reduce(0) { $0 + $1.count } }
 
-    func deliver(_ answers: [Answer]?) {
-      let answers = answers?.count == questions.count ? answers : nil
+    func deliver(_ answers: [Response]?) {
+      let answers = answers?.count == requests.count ? answers : nil
       for index in listeners.indices { for listener in listeners[index] { listener(answers?[index]) } }
     }
   }
@@ -51,8 +51,8 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   /// The waiting requests and in-flight messages of one route.
   private struct Queue {
     /// The waiting requests in order of arrival, without duplicates.
-    private var waiting: [Question] = []
-    private var listeners: [Question: [Listener]] = [:]
+    private var waiting: [Request] = []
+    private var listeners: [Request: [Listener]] = [:]
     private var readerCount = 0
     /// The sender of the latest request, which has the newest snapshot of the cluster.
     private var send: Sender?
@@ -66,10 +66,10 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
     var isHeldUp: Bool { !waiting.isEmpty && startingTask == nil }
 
     /// Queues a request. Returns false if the queue is full.
-    mutating func add(_ question: Question, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
+    mutating func add(_ request: Request, _ send: @escaping Sender, _ listener: @escaping Listener) -> Bool {
       guard readerCount < waitingMax else { return false }
-      if listeners[question] == nil { waiting.append(question) }
-      listeners[question, default: []].append(listener)
+      if listeners[request] == nil { waiting.append(request) }
+      listeners[request, default: []].append(listener)
       readerCount += 1
       self.send = send
       return true
@@ -87,12 +87,12 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
       return lastTask
     }
 
-    mutating func take() -> Batch? {
+    mutating func popBatch() -> Batch? {
       guard let send, !waiting.isEmpty else { return nil }
-      let questions = Array(waiting.prefix(ReadQuestion.countMax))
-      waiting.removeFirst(questions.count)
+      let requests = Array(waiting.prefix(ReadRequest.countMax))
+      waiting.removeFirst(requests.count)
       let batch = Batch(
-        questions: questions, listeners: questions.map { listeners.removeValue(forKey: $0) ?? [] }, send: send)
+        requests: requests, listeners: requests.map { listeners.removeValue(forKey: $0) ?? [] }, send: send)
       readerCount -= batch.readerCount
       return batch
     }
@@ -100,21 +100,21 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
 
   private let backgroundTasks: BackgroundTasks
   private let readersMin: Int
-  private let patience: Duration
+  private let timeout: Duration
   private let queues = Mutex<[Route: Queue]>([:])
   private let watched = Mutex<Set<Route>>([])
 
   /// A batch with fewer than `readersMin` listeners is not sent, and its listeners get nil. A message counts as slow
   /// after `patience`.
-  init(backgroundTasks: BackgroundTasks, readersMin: Int = 1, patience: Duration = .milliseconds(20)) {
-    (self.backgroundTasks, self.readersMin, self.patience) = (backgroundTasks, readersMin, patience)
+  init(backgroundTasks: BackgroundTasks, readersMin: Int = 1, timeout: Duration = .milliseconds(20)) {
+    (self.backgroundTasks, self.readersMin, self.timeout) = (backgroundTasks, readersMin, timeout)
   }
 
   /// Adds a request to the route's next batch.
-  func ask(_ question: Question, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
+  func ask(_ request: Request, _ route: Route, by send: @escaping Sender, _ listener: @escaping Listener) {
     let (isQueued, task, isHeldUp) = queues.withLock { queues -> (Bool, Int?, Bool) in
-      guard queues[route, default: Queue()].add(question, send, listener) else { return (false, nil, false) }
-      return (true, queues[route]?.beginTask(.now, patience: patience), queues[route]?.isHeldUp == true)
+      guard queues[route, default: Queue()].add(request, send, listener) else { return (false, nil, false) }
+      return (true, queues[route]?.beginTask(.now, patience: timeout), queues[route]?.isHeldUp == true)
     }
     guard isQueued else { return listener(nil) }
     if let task { start(task, route) } else if isHeldUp { watch(route) }
@@ -125,10 +125,10 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   private func watch(_ route: Route) {
     guard watched.withLock({ $0.insert(route).inserted }) else { return }
     let isStarted = backgroundTasks.spawn { [self] in
-      let wakeup = await IOExecutor.current.wait(until: .after(patience))
+      let wakeup = await IOExecutor.current.wait(until: .after(timeout))
       _ = watched.withLock { $0.remove(route) }
       guard wakeup == .timedOut, queues.withLock({ $0[route]?.isHeldUp }) == true else { return }
-      if let task = queues.withLock({ $0[route]?.beginTask(.now, patience: patience) }) {
+      if let task = queues.withLock({ $0[route]?.beginTask(.now, patience: timeout) }) {
         start(task, route)
       } else {
         watch(route)
@@ -142,7 +142,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
       // Yield, so that client requests that have already arrived can join the batch.
       await IOExecutor.yield()
       while let batch = self.next(route, for: task) {
-        batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.questions))
+        batch.deliver(batch.readerCount < self.readersMin ? nil : await batch.send(batch.requests))
       }
     }
     // The node is stopping.
@@ -153,7 +153,7 @@ final class Batcher<Question: Hashable & Sendable, Answer: Sendable>: Sendable {
   private func next(_ route: Route, for task: Int) -> Batch? {
     queues.withLock { queues in
       guard var queue = queues.removeValue(forKey: route) else { return nil }
-      let batch = queue.take()
+      let batch = queue.popBatch()
       queue.inFlight[task] = batch == nil ? nil : .now
       if queue.startingTask == task { queue.startingTask = nil }
       if !queue.inFlight.isEmpty { queues[route] = queue }

@@ -6,9 +6,9 @@ import Synchronization
 /// A disk of this host, as the target of messages.
 package protocol LocalMember: AnyObject, Sendable {
   /// Handles a message. Returns nil if the disk cannot answer.
-  nonisolated(nonsending) func take(_ question: NodeQuestion) async -> NodeAnswer?
+  nonisolated(nonsending) func handle(_ request: PeerRequest) async -> PeerResponse?
   /// Returns the vote if it is available without waiting for the disk, and otherwise nil.
-  func answerAtOnce(_ vote: DiskQuestion.Vote) -> ReadAnswer?
+  func answerAtOnce(_ vote: BatchedDiskRequest.Vote) -> ReadResponse?
 }
 
 /// Runs calls to this host's own disks. A system call on a hung disk cannot be cancelled, so each call runs as a
@@ -48,7 +48,7 @@ package final class LocalCalls: Sendable {
 extension PeerLink {
   /// Starts a call to the disk. Fails at once if the disk is suspect because earlier calls timed out.
   package func startCall(_ call: @escaping @Sendable () async -> Void) throws(ExchangeError) {
-    try checkReacts()
+    try checkNotSuspect()
     guard peers.calls.start(atDisk: peer.diskNumber, limits, call) else {
       throw failed(.turnedAway(reason: "too many requests wait for it"))
     }
@@ -60,7 +60,7 @@ extension PeerLink {
   {
     switch await messages.next(until: .after(timeout ?? limits.idleTimeout)) {
     case .message(let message):
-      peers.watch.reacted(peer)
+      peers.watch.noteResponse(peer)
       return message
     case .timedOut:
       noteSilence(after: timeout)

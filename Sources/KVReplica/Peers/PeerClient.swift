@@ -24,9 +24,9 @@ package final class PeerClient: Sendable {
   let dial: Dialer
   /// Runs batches, and requests that outlive their callers.
   let backgroundTasks: BackgroundTasks
-  let valueReads: Batcher<ReadQuestion, ValueAnswer>
+  let valueReads: Batcher<ReadRequest, SmallValueResponse>
   let votes: VoteBatches
-  package let forecast = SizeForecast()
+  package let forecast = SmallValueForecast()
 
   /// Connects to the first of the addresses that responds within `timeout`, and returns a stream with the given idle
   /// timeout.
@@ -79,7 +79,7 @@ package final class PeerClient: Sendable {
 }
 
 /// A request to another node whose response is a text.
-package struct PeerQuestion: Sendable {
+package struct PeerTextRequest: Sendable {
   /// The subject that error messages name, such as `LIST`.
   package let subject: String
   package let head: HTTPRequestHead
@@ -91,29 +91,29 @@ package struct PeerQuestion: Sendable {
 }
 
 /// Sends text requests to other nodes. This is a protocol so that tests can replace it.
-package protocol PeerQuestions: Sendable {
+package protocol PeerTextClient: Sendable {
   /// Sends the request, and returns the body of the response.
-  func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8]
+  func ask(_ request: PeerTextRequest, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8]
   /// Returns the error to throw for a response that violates the protocol.
-  func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError
+  func malformed(_ error: HTTPSyntaxError, _ request: PeerTextRequest, of peer: Peer) -> ExchangeError
   /// Returns whether the named host is much slower than the others.
   func isSlow(_ name: String) -> Bool
 }
 
-extension PeerQuestions {
+extension PeerTextClient {
   package func isSlow(_ name: String) -> Bool { false }
 }
 
-extension PeerClient: PeerQuestions {
+extension PeerClient: PeerTextClient {
   package func isSlow(_ name: String) -> Bool { slow.isSlow(name) }
 
-  package func ask(_ question: PeerQuestion, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
-    let link = PeerLink(peers: self, peer: peer, limits: limits, subject: question.subject)
-    return try await link.text(question.head, bytesMax: question.answerBytesMax)
+  package func ask(_ request: PeerTextRequest, of peer: Peer, _ limits: Limits) async throws(ExchangeError) -> [UInt8] {
+    let link = PeerLink(peers: self, peer: peer, limits: limits, subject: request.subject)
+    return try await link.text(request.head, bytesMax: request.answerBytesMax)
   }
 
-  package func malformed(_ error: HTTPSyntaxError, _ question: PeerQuestion, of peer: Peer) -> ExchangeError {
+  package func malformed(_ error: HTTPSyntaxError, _ request: PeerTextRequest, of peer: Peer) -> ExchangeError {
     metrics.countFailure(of: peer.name, .malformed)
-    return .refused(PeerError.malformed(error).failure(question.subject, peer))
+    return .refused(PeerError.malformed(error).failure(request.subject, peer))
   }
 }

@@ -16,7 +16,7 @@ package struct PeerConnection: ~Copyable, Sendable {
   package var answerTimeout: Duration?
   private let acknowledgementTimeout: Duration
   private let signing: PeerSigning?
-  private var isPatient = false
+  private var usesIdleTimeout = false
 
   /// Sent data must be acknowledged by TCP within `acknowledgementTimeout`. A node that has been cut off acknowledges
   /// nothing, and should be detected as quickly as one that cannot be connected to.
@@ -30,8 +30,8 @@ package struct PeerConnection: ~Copyable, Sendable {
 
   /// Extends the acknowledgement timeout to the idle timeout while a value is transferred. The peer may read slowly,
   /// and a closed TCP window also counts as silence.
-  package mutating func bePatient() {
-    isPatient = true
+  package mutating func useIdleTimeout() {
+    usesIdleTimeout = true
     stream.setAcknowledgementTimeout(stream.idleTimeout)
   }
 
@@ -62,7 +62,7 @@ package struct PeerConnection: ~Copyable, Sendable {
   nonisolated(nonsending) package mutating func receiveHead() async throws(PeerError) -> HTTPResponseHead {
     let answer: Result<HTTPResponseHead, HTTPSyntaxError>?
     do throws(StreamError) {
-      answer = try await Messages().response(from: &stream, within: .whole(answerTimeout ?? stream.idleTimeout))
+      answer = try await HeadReader().response(from: &stream, within: .whole(answerTimeout ?? stream.idleTimeout))
     } catch {
       // A node that was killed closes the connection without a TLS close notification.
       if case .tls(let reason) = error, reason.isUnannouncedEnd, stream.unread.isEmpty { throw .closed }
@@ -96,11 +96,11 @@ package struct PeerConnection: ~Copyable, Sendable {
   }
 
   /// Prevents the reuse of the connection, because the owner was not sent the whole value.
-  package mutating func spoil() { isReusable = false }
+  package mutating func markNotReusable() { isReusable = false }
 
   /// Returns the stream for reuse by another exchange.
   package consuming func release() -> Stream {
-    if isPatient { stream.setAcknowledgementTimeout(acknowledgementTimeout) }
+    if usesIdleTimeout { stream.setAcknowledgementTimeout(acknowledgementTimeout) }
     return stream
   }
 
@@ -134,7 +134,7 @@ extension PeerError {
   init(_ error: BodyError) {
     switch error {
     case .stream(let error): self = .stream(error)
-    case .brokenOff: self = .malformed(.bad("the answer breaks off"))
+    case .truncated: self = .malformed(.bad("the answer breaks off"))
     case .malformed(let error): self = .malformed(error)
     }
   }

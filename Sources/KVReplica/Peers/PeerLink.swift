@@ -14,12 +14,12 @@ package struct PeerLink: Sendable {
   package let subject: String
   /// Whether this is a background request rather than a client's. Its failure affects the peer's health, but is not
   /// counted as a failed request.
-  package var isLook = false
+  package var isBackground = false
   package let isLocal: Bool
 
-  package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isLook: Bool = false) {
+  package init(peers: PeerClient, peer: Peer, limits: Limits, subject: String, isBackground: Bool = false) {
     (self.peers, self.peer, self.limits) = (peers, peer, limits)
-    (self.subject, self.isLook, isLocal) = (subject, isLook, peers.isLocal(peer))
+    (self.subject, self.isBackground, isLocal) = (subject, isBackground, peers.isLocal(peer))
   }
 
   private var pool: PeerPool { isLocal ? peers.local.pool : peers.pool }
@@ -27,17 +27,17 @@ package struct PeerLink: Sendable {
   /// Returns a connection to the peer. A pooled connection is used only if the request can be repeated, since it may
   /// turn out to be dead. Fails at once if the peer is suspect.
   nonisolated(nonsending) package func connect(isRepeatable: Bool) async throws(ExchangeError) -> PeerConnection {
-    try checkReacts()
-    if isRepeatable, var stream = pool.take(peer.address, tls: isLocal ? nil : peers.tls()) {
+    try checkNotSuspect()
+    if isRepeatable, var stream = pool.borrow(peer.address, tls: isLocal ? nil : peers.tls()) {
       // The connection may have been opened for a request with a different timeout.
       stream.idleTimeout = limits.idleTimeout
       return connection(stream, isReused: true)
     }
-    return try await connectAnew()
+    return try await openConnection()
   }
 
-  func checkReacts() throws(ExchangeError) {
-    if let obstacle = peers.watch.obstacle(to: peer, isLook: isLook) {
+  func checkNotSuspect() throws(ExchangeError) {
+    if let obstacle = peers.watch.obstacle(to: peer, isLook: isBackground) {
       throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
   }
@@ -45,7 +45,7 @@ package struct PeerLink: Sendable {
   func noteSilence(after timeout: Duration?) {
     // A short timeout is used when other owners can be asked, and says nothing about the peer's health.
     if let timeout, timeout < limits.connectTimeout { return }
-    peers.watch.keptWaiting(peer, reason: "no answer to \(subject)")
+    peers.watch.noteTimeout(peer, reason: "no answer to \(subject)")
     // The other pooled connections lead to the same silent peer, and each would cost a request the same wait.
     pool.clear(peer.address)
   }
@@ -62,7 +62,7 @@ package struct PeerLink: Sendable {
     } catch {
       guard connection.isReused && error.mayBeStale else { throw failed(error) }
     }
-    connection = try await connectAnew()
+    connection = try await openConnection()
     do throws(PeerError) { return try await watched(&connection, head, body) } catch { throw failed(error) }
   }
 
@@ -79,7 +79,7 @@ package struct PeerLink: Sendable {
     while true {
       let head = try await receiveHead(&connection)
       // Other requests to the peer may have timed out meanwhile.
-      peers.watch.reacted(peer)
+      peers.watch.noteResponse(peer)
       guard head.status == 102 else { return head }
       try await wait()
     }
@@ -143,7 +143,7 @@ package struct PeerLink: Sendable {
   package func count(_ failure: PeerFailure) {
     // A listing cancels the requests that it no longer needs.
     if !failure.isAnswer, !Task.isCancelled { peers.watch.failed(peer) }
-    if isLook {
+    if isBackground {
       peers.metrics.recordAnswer(of: peer.name, failure.isAnswer)
     } else {
       peers.metrics.countFailure(of: peer.name, failure)
@@ -162,13 +162,13 @@ package struct PeerLink: Sendable {
   ) async throws(PeerError) -> HTTPResponseHead {
     do throws(PeerError) {
       let answer = try await connection.ask(head, body)
-      peers.watch.reacted(peer)
+      peers.watch.noteResponse(peer)
       return answer
     } catch {
       if error.isSilence {
         noteSilence(after: connection.answerTimeout)
       } else if error.isReaction {
-        peers.watch.reacted(peer)
+        peers.watch.noteResponse(peer)
       }
       throw error
     }
@@ -180,7 +180,7 @@ package struct PeerLink: Sendable {
       signing: isLocal ? nil : peers.signing(for: peer))
   }
 
-  private func connectAnew() async throws(ExchangeError) -> PeerConnection {
+  private func openConnection() async throws(ExchangeError) -> PeerConnection {
     let started = Instant.now
     let reason: String
     var (isAccepted, isSilent) = (false, false)
@@ -198,12 +198,12 @@ package struct PeerLink: Sendable {
       return connection(stream, isReused: false)
     } catch let error as StreamError where error == .timedOut {
       reason = "no answer within \(limits.connectTimeout) (ConnectTimeout=)"
-      peers.watch.keptWaiting(peer, reason: reason)
+      peers.watch.noteTimeout(peer, reason: reason)
       // The kernel still accepts connections for a process that hangs.
       isSilent = isAccepted
     } catch {
       reason = "\(error)"
-      if let error = error as? StreamError, error != .stopped { peers.watch.reacted(peer) }
+      if let error = error as? StreamError, error != .stopped { peers.watch.noteResponse(peer) }
     }
     var failure = Failure(.unavailable, "\(subject): \(peer) cannot be reached: \(reason)")
     if isSilent { failure.peerCause = .silence }

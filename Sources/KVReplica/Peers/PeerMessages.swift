@@ -8,30 +8,30 @@ import KVWire
 /// Sending the messages that only nodes exchange.
 extension PeerClient {
   /// Sends a message to a peer. Returns nil if there is no usable response; callers retry such messages.
-  nonisolated(nonsending) package func ask(_ question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async
-    -> NodeAnswer?
+  nonisolated(nonsending) package func ask(_ request: PeerRequest, of peer: Peer, _ cluster: Cluster) async
+    -> PeerResponse?
   {
-    switch await reply(to: question, of: peer, cluster) {
+    switch await reply(to: request, of: peer, cluster) {
     case .answer(let answer): answer
     case .notUnderstood, .silence: nil
     }
   }
 
   /// Sends a message to a member's disk. Returns nil if there is no usable response.
-  nonisolated(nonsending) package func ask(_ question: NodeQuestion, of member: Member, _ cluster: Cluster) async
-    -> NodeAnswer?
+  nonisolated(nonsending) package func ask(_ request: PeerRequest, of member: Member, _ cluster: Cluster) async
+    -> PeerResponse?
   {
     guard let peer = cluster.topology.peer(of: member) else { return nil }
-    return await ask(question, of: peer, cluster)
+    return await ask(request, of: peer, cluster)
   }
 
   /// Returns those of a member's uploads for which it may still run a round. A host that does not respond is assumed to
   /// have none in progress, and a host whose release cannot report them is assumed to have all.
-  func inProgress(_ uploads: [VersionID], of member: Member, _ cluster: Cluster) async -> [VersionID] {
+  func inProgress(_ uploads: [BlobID], of member: Member, _ cluster: Cluster) async -> [BlobID] {
     guard let peer = cluster.topology.peer(of: member) else { return [] }
-    var found: [VersionID] = []
-    for start in stride(from: 0, to: uploads.count, by: VersionID.listedMax) {
-      switch await reply(to: .uploads(Array(uploads[start...].prefix(VersionID.listedMax))), of: peer, cluster) {
+    var found: [BlobID] = []
+    for start in stride(from: 0, to: uploads.count, by: BlobID.listedMax) {
+      switch await reply(to: .uploads(Array(uploads[start...].prefix(BlobID.listedMax))), of: peer, cluster) {
       case .answer(.uploads(let named)): found += named
       case .notUnderstood: return uploads
       case .answer, .silence: return found
@@ -40,48 +40,48 @@ extension PeerClient {
     return found
   }
 
-  nonisolated(nonsending) func reply(to question: NodeQuestion, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
-    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isLook: true)
+  nonisolated(nonsending) func reply(to request: PeerRequest, of peer: Peer, _ cluster: Cluster) async -> NodeReply {
+    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "MESSAGE", isBackground: true)
     let began = Instant.now
     let reply =
-      link.isLocal && question.isForReplica
-      ? await call(question, link, within: question.timeout(cluster.limits)) : await send(question, link, cluster)
-    if case .answer(let answer) = reply, let (measure, byteCount) = question.measure(of: answer) {
+      link.isLocal && request.isForReplica
+      ? await call(request, link, within: request.timeout(cluster.limits)) : await send(request, link, cluster)
+    if case .answer(let answer) = reply, let (measure, byteCount) = request.measure(of: answer) {
       slow.note(measure, of: peer, waited: Instant.now.since(began), byteCount: byteCount)
     }
     return reply
   }
 
-  nonisolated(nonsending) private func call(_ question: NodeQuestion, _ link: PeerLink, within timeout: Duration?) async
+  nonisolated(nonsending) private func call(_ request: PeerRequest, _ link: PeerLink, within timeout: Duration?) async
     -> NodeReply
   {
     guard let handler = calls.handler(link.peer.diskNumber),
-      let answer = try? await link.call(within: timeout, { await handler.take(question) })
+      let answer = try? await link.call(within: timeout, { await handler.handle(request) })
     else { return .silence }
     return .answer(answer)
   }
 
-  nonisolated(nonsending) private func send(_ question: NodeQuestion, _ link: PeerLink, _ cluster: Cluster) async
+  nonisolated(nonsending) private func send(_ request: PeerRequest, _ link: PeerLink, _ cluster: Cluster) async
     -> NodeReply
   {
-    let (body, peer) = (question.bytes, link.peer)
+    let (body, peer) = (request.bytes, link.peer)
     let head = messageHead(body, to: peer, cluster)
     let answer: [UInt8]
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
-      connection.answerTimeout = question.timeout(cluster.limits)
-      answer = try await link.text(head, body, bytesMax: NodeAnswer.writtenBytesMax, over: connection)
+      connection.answerTimeout = request.timeout(cluster.limits)
+      answer = try await link.text(head, body, bytesMax: PeerResponse.writtenBytesMax, over: connection)
       metrics.recordAnswer(of: peer.name, true)
       watch.answered(peer, refusal: nil)
-      if question.hello != nil { watch.greeted(peer, failure: nil) }
+      if request.hello != nil { watch.noteHeartbeat(peer, failure: nil) }
     } catch {
       guard case .refused(let failure) = error else { return .silence }
       if failure.peerCause == .accessDenied { watch.answered(peer, refusal: failure.reason(about: link.subject)) }
-      if failure.showsLack(of: question.feature) { return .notUnderstood }
-      if question.hello != nil { watch.greeted(peer, failure: failure.reason(about: link.subject)) }
+      if failure.showsLack(of: request.feature) { return .notUnderstood }
+      if request.hello != nil { watch.noteHeartbeat(peer, failure: failure.reason(about: link.subject)) }
       return .silence
     }
-    do throws(ByteReader.Malformed) { return .answer(try NodeAnswer(answer)) } catch {
+    do throws(ByteReader.Malformed) { return .answer(try PeerResponse(answer)) } catch {
       link.count(.malformed)
       return .silence
     }
@@ -89,30 +89,30 @@ extension PeerClient {
 
   /// Delegates a write to another node. The write is sent only after the node has confirmed that it is listening,
   /// because a hung node might execute it much later, when it resumes.
-  nonisolated(nonsending) package func order(_ order: WriteOrder, by version: UInt64, of peer: Peer, _ cluster: Cluster)
-    async -> OrderReply
+  nonisolated(nonsending) package func delegate(_ order: WriteCommand, by version: UInt64, of peer: Peer, _ cluster: Cluster)
+    async -> CommandReply
   {
-    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isLook: true)
+    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isBackground: true)
     // The owners may have to fetch a value that is not included in the message.
-    let isFetched = order.content == nil && order.descriptor.kind == .value
+    let isFetched = order.content == nil && order.registerValue.kind == .value
     let timeout = isFetched ? nil : cluster.limits.connectTimeout * 2
     let began = Instant.now
     defer { slow.noteWait(Instant.now.since(began), for: peer) }
-    let answer: NodeAnswer?
+    let answer: PeerResponse?
     if link.isLocal {
-      let answers = Mailbox<NodeAnswer?>()
+      let answers = Mailbox<PeerResponse?>()
       guard let disk = calls.handler(peer.diskNumber),
-        (try? link.startCall { answers.put(await disk.take(.write(order))) }) != nil
+        (try? link.startCall { answers.put(await disk.handle(.write(order))) }) != nil
       else { return .notAsked }
       answer = try? await link.next(of: answers, within: timeout)
     } else {
-      let body = NodeQuestion.write(order).bytes
+      let body = PeerRequest.write(order).bytes
       let head = messageHead(body, to: peer, cluster, asksFirst: true)
-      guard var connection = await hearing(head, link, cluster) else { return .notAsked }
+      guard var connection = await connectExpectingContinue(head, link, cluster) else { return .notAsked }
       connection.answerTimeout = timeout
       do throws(PeerError) {
-        let bytes = try await connection.exchange(body, head, bytesMax: NodeAnswer.writtenBytesMax)
-        answer = try? NodeAnswer(bytes)
+        let bytes = try await connection.exchange(body, head, bytesMax: PeerResponse.writtenBytesMax)
+        answer = try? PeerResponse(bytes)
       } catch {
         link.count(error.kind)
         return .silence
@@ -129,12 +129,12 @@ extension PeerClient {
 
   /// Sends the head, and returns a connection on which the peer waits for the body. Returns nil if the peer does not
   /// respond with 100.
-  nonisolated(nonsending) private func hearing(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async
+  nonisolated(nonsending) private func connectExpectingContinue(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async
     -> PeerConnection?
   {
     do throws(ExchangeError) {
       var connection = try await link.connect(isRepeatable: true)
-      connection.answerTimeout = min(Self.hearingTimeout, cluster.limits.connectTimeout)
+      connection.answerTimeout = min(Self.continueTimeout, cluster.limits.connectTimeout)
       guard try await link.ask(head, &connection).status == 100 else { return nil }
       return connection
     } catch {
@@ -143,10 +143,10 @@ extension PeerClient {
   }
 
   /// The time within which a node must confirm that it is listening.
-  fileprivate static let hearingTimeout = Duration.seconds(1)
+  fileprivate static let continueTimeout = Duration.seconds(1)
 }
 
-extension NodeQuestion {
+extension PeerRequest {
   /// The protocol feature that a host needs to understand this message. Messages without a fallback report `.layouts`.
   fileprivate var feature: ProtocolLevel.Feature {
     switch self {
@@ -154,7 +154,7 @@ extension NodeQuestion {
     case .registers: .voteBatches
     case .disks: .hostBatches
     case .slow: .slownessNotes
-    case .greeting: .disks
+    case .heartbeat: .disks
     case .settings, .tokenUses: .settings
     default: .layouts
     }
@@ -162,19 +162,19 @@ extension NodeQuestion {
 
   /// Returns the speed measure that this response's latency samples, and the number of bytes involved. Returns nil if
   /// the latency depends too much on other factors.
-  fileprivate func measure(of answer: NodeAnswer) -> (SpeedMeasure, byteCount: Int)? {
-    let vote: RegisterQuestion?
+  fileprivate func measure(of answer: PeerResponse) -> (SpeedMeasure, byteCount: Int)? {
+    let vote: KeyRequest?
     switch (self, answer) {
-    case (.hello, _), (.greeting, _), (.reads, _): return (.answer, 0)
+    case (.hello, _), (.heartbeat, _), (.reads, _): return (.answer, 0)
     case (.register, .register(.lacksBytes, _)), (.register, .register(.unable, _)): return nil
-    case (.register(let question), .register): vote = question
-    case (.registers(let questions), _): vote = questions.first
+    case (.register(let request), .register): vote = request
+    case (.registers(let requests), _): vote = requests.first
     default: return nil
     }
     switch vote?.request {
     case .prepare: return (.answer, 0)
-    case .accept(_, let descriptor):
-      return vote?.lacksContent == true ? (.largeAcceptance, descriptor.valueBytes) : (.acceptance, 0)
+    case .accept(_, let registerValue):
+      return vote?.lacksContent == true ? (.largeAcceptance, registerValue.valueBytes) : (.acceptance, 0)
     default: return nil
     }
   }
@@ -185,16 +185,16 @@ extension NodeQuestion {
   /// Returns the timeout for the response, or nil for the full `IdleTimeout=`.
   fileprivate func timeout(_ limits: Limits) -> Duration? {
     // The caller can fall back to a relayed GET for these values.
-    if case .values = self { return min(PeerClient.hearingTimeout, limits.connectTimeout) }
+    if case .values = self { return min(PeerClient.continueTimeout, limits.connectTimeout) }
     return mayTakeLong ? nil : limits.connectTimeout
   }
 
   /// Whether the receiver may have to fetch a value, or scan many keys, before it responds.
   private var mayTakeLong: Bool {
     switch self {
-    case .register(let question): question.request.descriptor != nil
-    case .registers(let questions): questions.contains { $0.request.descriptor != nil }
-    case .disks(let questions): questions.contains { $0.vote.alone.mayTakeLong }
+    case .register(let request): request.request.registerValue != nil
+    case .registers(let requests): requests.contains { $0.request.registerValue != nil }
+    case .disks(let requests): requests.contains { $0.vote.unbatched.mayTakeLong }
     case .held, .digests, .sharedDigests, .states, .delete: true
     // The round has its own timeout.
     case .acceptLayout: true
@@ -205,14 +205,14 @@ extension NodeQuestion {
 
 /// The result of sending a message to another node.
 enum NodeReply: Sendable {
-  case answer(NodeAnswer)
+  case answer(PeerResponse)
   /// The node runs a release that does not know this message.
   case notUnderstood
   case silence
 }
 
 /// The result of delegating a write to another node.
-package enum OrderReply: Sendable {
+package enum CommandReply: Sendable {
   case report(WriteReport)
   /// The write was never sent to the peer, or the peer rejected it unexecuted because its layout is behind.
   case notAsked

@@ -18,7 +18,7 @@ package final class PeerPool: Sendable {
   private let idleTimeout: Duration
   private let idle = Mutex<[PeerAddress: [Idle]]>([:])
   /// The TLS sessions that new connections resume, which saves the exchange of certificates.
-  private let earlier = Mutex<[PeerAddress: TLSResumption]>([:])
+  private let resumptions = Mutex<[PeerAddress: TLSResumption]>([:])
 
   /// The default timeout is shorter than the default time for which nodes wait for another request, so that few pooled
   /// connections are found closed.
@@ -28,7 +28,7 @@ package final class PeerPool: Sendable {
   ///
   /// Connections whose encryption differs from `tls` are closed. They can exist because a transfer returns its
   /// connection when it ends, possibly after a reload.
-  package func take(_ address: PeerAddress, tls: TLSContext? = nil) -> Stream? {
+  package func borrow(_ address: PeerAddress, tls: TLSContext? = nil) -> Stream? {
     while let candidate = idle.withLock({ $0[address]?.popLast() }) {
       let stream = candidate.stream.take()
       guard Instant.now.since(candidate.since) < idleTimeout else {
@@ -55,10 +55,10 @@ package final class PeerPool: Sendable {
   }
 
   /// Stores the TLS session that the next connection to the node can resume.
-  func keep(_ resumption: TLSResumption, _ address: PeerAddress) { earlier.withLock { $0[address] = resumption } }
+  func keep(_ resumption: TLSResumption, _ address: PeerAddress) { resumptions.withLock { $0[address] = resumption } }
 
   /// Returns the TLS session that the next connection to the node can resume.
-  func resumption(_ address: PeerAddress) -> TLSResumption? { earlier.withLock(\.self)[address] }
+  func resumption(_ address: PeerAddress) -> TLSResumption? { resumptions.withLock(\.self)[address] }
 
   /// Closes the connections that have been idle too long. They are useless here, and count towards the peer's
   /// connection limit.
@@ -78,7 +78,7 @@ package final class PeerPool: Sendable {
 
   /// Closes every idle connection, because the peer list has changed.
   package func clear() {
-    earlier.withLock { $0 = [:] }
+    resumptions.withLock { $0 = [:] }
     _ = idle.withLock { idle in
       let all = idle
       idle = [:]

@@ -102,7 +102,7 @@ package final class PeerWatch: Sendable {
   package func heardAt(_ peer: Peer) -> Instant? { state.withLock { $0.heardAt[peer.address] } }
 
   /// Records that the node responded to a request, if only by refusing the connection.
-  func reacted(_ peer: Peer) {
+  func noteResponse(_ peer: Peer) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
       if !state.failures.isEmpty { state.failures[Disk(peer)] = nil }
@@ -113,7 +113,7 @@ package final class PeerWatch: Sendable {
   }
 
   /// Records that the node has sent a heartbeat of its own.
-  func spoke(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.spoke() } }
+  func noteIncomingHeartbeat(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.sentMessage() } }
 
   /// Records that the node answered a message (`refusal` is nil), or why it rejected this node as a member.
   func answered(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
@@ -122,7 +122,7 @@ package final class PeerWatch: Sendable {
   package func refusal(by peer: Peer) -> String? { state.withLock { $0.refusals[peer.address] } }
 
   /// Records that the node answered a heartbeat (`failure` is nil), or why it did not.
-  func greeted(_ peer: Peer, failure: String?) {
+  func noteHeartbeat(_ peer: Peer, failure: String?) {
     state.withLock { state in
       state.outages[peer.address] = failure.map { (state.outages[peer.address]?.since ?? .now, $0) }
     }
@@ -136,10 +136,10 @@ package final class PeerWatch: Sendable {
   }
 
   /// Records that a request to the node timed out.
-  func keptWaiting(_ peer: Peer, reason: String) {
+  func noteTimeout(_ peer: Peer, reason: String) {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
-      return state.suspicions[Disk(peer), default: PeerSuspicion()].keptWaiting(at: .now, reason: reason)
+      return state.suspicions[Disk(peer), default: PeerSuspicion()].timedOut(at: .now, reason: reason)
     }
     guard case .suspected(let pause) = change else { return }
     logger.warning(

@@ -47,7 +47,7 @@ package final class SlowPeers: Sendable {
     package let extraPatience: Duration
 
     fileprivate init(_ peers: SlowPeers, _ peer: Peer, isTrial: Bool) {
-      (self.peers, self.peer, extraPatience) = (peers, peer, isTrial ? WaitMeter.pieceWait : .zero)
+      (self.peers, self.peer, extraPatience) = (peers, peer, isTrial ? WaitMeter.waitPerSample : .zero)
     }
 
     deinit {
@@ -111,8 +111,8 @@ package final class SlowPeers: Sendable {
 
   /// Returns whether the next request of this kind should treat a slow peer as healthy, to test whether it has
   /// recovered.
-  func takeTrial(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
-    state.withLock { $0.speeds.takeTrial(measure, of: peer.name, at: .now) }
+  func claimTrial(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
+    state.withLock { $0.speeds.claimTrial(measure, of: peer.name, at: .now) }
   }
 
   /// Returns how long to wait for a host after a majority has finished in `elapsed`.
@@ -144,7 +144,7 @@ package final class SlowPeers: Sendable {
       let isBusy = state.offerCounts[name] ?? 0 >= Self.offersMax || now < state.nextOffers[name] ?? now
       if isBusy, !isNeeded, state.names.contains(name), !state.isAwaited(name) { return nil }
       state.offerCounts[name, default: 0] += 1
-      return state.speeds.takeTrial(.upload, of: name, at: now)
+      return state.speeds.claimTrial(.upload, of: name, at: now)
     }
     return isTrial.map { Offer(self, peer, isTrial: $0) }
   }
@@ -158,8 +158,8 @@ package final class SlowPeers: Sendable {
 
   /// Records that another host considers this host, or one of its disks, slow. `syncMicroseconds` is the usual sync
   /// time of the named disk.
-  func take(_ note: SlownessNote, about name: String, syncMicroseconds: Int) {
-    state.withLock { $0.own.take(note, about: name, syncMicroseconds: syncMicroseconds, at: .now) }
+  func record(_ note: SlownessNote, about name: String, syncMicroseconds: Int) {
+    state.withLock { $0.own.record(note, about: name, syncMicroseconds: syncMicroseconds, at: .now) }
   }
 
   /// Returns the problems to report for one of this host's additional disks.

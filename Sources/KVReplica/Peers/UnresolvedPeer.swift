@@ -4,7 +4,7 @@ import KVLinux
 /// A peer whose host name does not resolve, with the error.
 package struct UnresolvedPeer: CustomStringConvertible, Sendable {
   /// The maximum number of peers that are reported individually.
-  private static let toldMax = 10
+  private static let reportedMax = 10
   private static let threadCount = 8
 
   package let peer: Peer
@@ -15,7 +15,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
 
   /// Resolves the names in the peer list, and passes the messages about failures to `tell`. The lookups run
   /// concurrently and time out like a connection, so a name server that is down causes only a short delay.
-  package static func look(_ configuration: Configuration, _ tell: @escaping @Sendable (String) -> Void) {
+  package static func check(_ configuration: Configuration, _ tell: @escaping @Sendable (String) -> Void) {
     let peers = configuration.peers.filter { if case .name = $0.address.host { true } else { false } }
     guard !peers.isEmpty else { return }
     do throws(SystemError) {
@@ -30,7 +30,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
 
   /// Returns a message for each of the first few peers, and one summary for the rest.
   package static func lines(_ unresolved: [UnresolvedPeer]) -> [String] {
-    let lines = unresolved.prefix(toldMax).map(\.description)
+    let lines = unresolved.prefix(reportedMax).map(\.description)
     let rest = unresolved.count - lines.count
     return rest == 0 ? lines : lines + ["[Peers] \(Counted(rest, "more name")) cannot be resolved either"]
   }

@@ -5,11 +5,11 @@ import KVCore
 extension Acceptors {
   /// Returns the version that each owner of a key holds, excluding disks that are permanently gone. Returns nil if any
   /// owner does not respond.
-  package func holdings(of key: Key) async -> [AcceptedVersion?]? {
+  package func holdings(of key: Key) async -> [AcceptedValue?]? {
     guard let layout = layouts.known else { return nil }
-    let (lostVotes, heard) = (layouts.heard.lostVotes, layouts.hellos)
+    let (lostVotes, heard) = (layouts.reports.lostVotes, layouts.hellos)
     let gone = layout.members.filter { lostVotes.isGone($0, of: layout, heard: heard) }.map(\.member)
-    var holdings: [AcceptedVersion?] = []
+    var holdings: [AcceptedValue?] = []
     for voter in layout.view(of: key.slot).voters where !gone.contains(voter) {
       guard case .answer(.holds(let state), voter) = await ask(.read, key, of: voter, layout, source: nil) else {
         return nil
@@ -24,6 +24,6 @@ extension Acceptors {
   package func isUnanimous(about key: Key) async -> Bool {
     guard layouts.known?.hasCopies == true else { return true }
     guard let holdings = await holdings(of: key) else { return false }
-    return Set(holdings.map { $0?.descriptor.kind == .value ? $0?.descriptor.upload : nil }).count == 1
+    return Set(holdings.map { $0?.registerValue.kind == .value ? $0?.registerValue.blob : nil }).count == 1
   }
 }

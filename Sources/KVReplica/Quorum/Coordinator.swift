@@ -20,7 +20,7 @@ package final class Coordinator: Sendable {
   let readings = ReadCoalescer()
   package var missed: RepairQueue { acceptors.missed }
   /// Serializes this node's rounds for each key, since two concurrent rounds would only outbid each other.
-  let turns = KeyLocks()
+  let keyLocks = KeyLocks()
 
   init(
     acceptors: Acceptors, layouts: LayoutStore, current: CurrentCluster, store: Store, network: IOExecutor,
@@ -72,25 +72,25 @@ package final class Coordinator: Sendable {
   nonisolated(nonsending) package func run(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false
   ) async -> Result {
-    await turns.withTurn(of: key) {
-      await runInTurn(purpose, key, layout, bytes, mayBeWritten: mayBeWritten)
+    await keyLocks.withLock(of: key) {
+      await runWhileLocked(purpose, key, layout, bytes, mayBeWritten: mayBeWritten)
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
   /// Makes the owners accept a chosen value again. The caller must hold the key's lock. Returns false if too few owners
   /// accepted it.
-  nonisolated(nonsending) func confirmInTurn(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
-    let result = await runInTurn(.renewal(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
+  nonisolated(nonsending) func confirmWhileLocked(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
+    let result = await runWhileLocked(.renewal(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
     return if case .chosen = result.outcome { true } else { false }
   }
 
-  nonisolated(nonsending) private func runInTurn(
+  nonisolated(nonsending) private func runWhileLocked(
     _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
   ) async -> Result {
     // A disk that may have been restored must not reuse a ballot. The caller retries after `.moved`.
     guard layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
     var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
-    var talk = RoundTalk(self, key, layout)
+    var talk = RoundTransport(self, key, layout)
     var (effects, proposedBytes, unsupplied) = (round.start(), 0, [Member: Int]())
     while true {
       guard !effects.isEmpty else {
@@ -112,8 +112,8 @@ package final class Coordinator: Sendable {
         guard let ballot = await ballot(above: highest, attempt) else { return Result(round) }
         effects += round.step(.begin(ballot))
       case .send(let request, let members):
-        proposedBytes = request.descriptor?.valueBytes ?? 0
-        let isWrite = request.descriptor?.upload == purpose.write?.upload
+        proposedBytes = request.registerValue?.valueBytes ?? 0
+        let isWrite = request.registerValue?.blob == purpose.write?.blob
         talk.send(request, to: members, isWrite ? bytes : Bytes(source: round.holder), isWrite: isWrite)
       case .sendWithoutBytes(let request, let members):
         talk.send(request, to: members, Bytes(source: nil, mayLackBytes: true), isWrite: false)
@@ -123,11 +123,11 @@ package final class Coordinator: Sendable {
         effects += round.step(.unsupplied(member))
         talk.giveUpSilentOwners()
       case .finish(let outcome):
-        if case .chosen(let held?) = outcome, held.descriptor.isTombstone { missed.noteDeleted(key) }
+        if case .chosen(let held?) = outcome, held.registerValue.isTombstone { missed.noteDeleted(key) }
         if case .chosen(let held?) = outcome, purpose.write != nil { await talk.awaitSpread(of: held) }
         if case .chosen = outcome { await talk.awaitLaggards() }
         // An owner that abstains may be able to vote in a moment.
-        let isPassing = outcome == .notWritten && talk.hasAside
+        let isPassing = outcome == .notWritten && talk.hasAbstention
         var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
         (result.withoutBytes, result.wasOutbid, result.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)
         return result

@@ -27,11 +27,11 @@ struct HistoryBallot {
 
   /// The value that was found in a register.
   struct Found {
-    let descriptor: ValueVersion
+    let registerValue: RegisterValue
     /// An owner that has the bytes.
     let holder: Member?
 
-    var record: VersionRecord? { descriptor.versionRecord }
+    var record: VersionRecord? { registerValue.versionRecord }
     /// If no owner has the bytes, a mark takes their place.
     var bytes: Coordinator.Bytes { Coordinator.Bytes(source: holder, mayLackBytes: holder == nil) }
   }
@@ -56,9 +56,9 @@ struct HistoryBallot {
     let first = round.step(.begin(ballot))
     switch try await run(&round, first, key, .none) {
     case .finish(.chosen(let held)):
-      return (held.map { Found(descriptor: $0.descriptor, holder: round.holder) }, round.foundBallot)
-    case .send(.accept(_, let descriptor), _):
-      try await accept(descriptor, for: key, Found(descriptor: descriptor, holder: round.holder).bytes, isNew: false)
+      return (held.map { Found(registerValue: $0.registerValue, holder: round.holder) }, round.foundBallot)
+    case .send(.accept(_, let registerValue), _):
+      try await accept(registerValue, for: key, Found(registerValue: registerValue, holder: round.holder).bytes, isNew: false)
       throw .spent
     default: preconditionFailure("promises lead to nothing else")
     }
@@ -66,9 +66,9 @@ struct HistoryBallot {
 
   /// Makes a quorum accept a version. `isNew` is false if that changes nothing that clients can see.
   nonisolated(nonsending) func accept(
-    _ descriptor: ValueVersion, for key: Key, _ bytes: Coordinator.Bytes, isNew: Bool
+    _ registerValue: RegisterValue, for key: Key, _ bytes: Coordinator.Bytes, isNew: Bool
   ) async throws(Interruption) {
-    var round = Round(Round.Purpose(write: descriptor), layout.view(of: key.slot))
+    var round = Round(Round.Purpose(write: registerValue), layout.view(of: key.slot))
     let first = round.start(proposingAt: ballot, acceptingMarks: acceptsMarks)
     do throws(Interruption) { _ = try await run(&round, first, key, bytes, isProposing: true) } catch {
       switch error {
@@ -82,7 +82,7 @@ struct HistoryBallot {
 
   /// Schedules the purge of the tombstone that was written at this ballot. A sole owner purges it at once, since it
   /// runs no repair.
-  nonisolated(nonsending) func forget(_ key: Key) async {
+  nonisolated(nonsending) func purgeTombstone(_ key: Key) async {
     let view = layout.view(of: key.slot)
     guard view.voters.count == 1, !view.isMoving else { return coordinator.missed.noteDeleted(key) }
     _ = await coordinator.answers(to: .purge(ballot), key, of: view.voters, layout)
@@ -92,7 +92,7 @@ struct HistoryBallot {
   nonisolated(nonsending) private func run(
     _ round: inout Round, _ first: [Round.Effect], _ key: Key, _ bytes: Coordinator.Bytes, isProposing: Bool = false
   ) async throws(Interruption) -> Round.Effect {
-    var (talk, effects) = (RoundTalk(coordinator, key, layout), first)
+    var (talk, effects) = (RoundTransport(coordinator, key, layout), first)
     while true {
       guard !effects.isEmpty else {
         effects = round.step(await talk.next() ?? .moved)
@@ -104,7 +104,7 @@ struct HistoryBallot {
       case .send(let request, let members): talk.send(request, to: members, bytes, isWrite: isProposing)
       case .supply(_, let member): effects += round.step(.unsupplied(member))
       case .wantBallot(let highest, _):
-        throw .failed(above: highest, isTried: round.mayBeWritten, hasAside: talk.hasAside)
+        throw .failed(above: highest, isTried: round.mayBeWritten, hasAside: talk.hasAbstention)
       case .finish(.moved): throw .moved(isTried: round.mayBeWritten)
       case .finish:
         if isProposing, case .finish(.chosen(let held?)) = effect { await talk.awaitSpread(of: held) }

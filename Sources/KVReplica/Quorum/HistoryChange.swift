@@ -19,7 +19,7 @@ struct HistoryChange {
 
   let coordinator: Coordinator
   let layout: Layout
-  let order: Writes.Order
+  let command: Writes.Command
   let bytes: Coordinator.Bytes
   /// The client's key.
   let key: Key
@@ -35,7 +35,7 @@ struct HistoryChange {
   var deleted: [Key] = []
 
   /// Whether the change deletes something. A lock change also carries a deletion's descriptor, but does not count.
-  private var isRemoving: Bool { if case .lock? = order.change { false } else { order.isDeletion } }
+  private var isRemoving: Bool { if case .lock? = command.change { false } else { command.isDeletion } }
 
   nonisolated(nonsending) mutating func run() async -> WriteReport {
     var (highest, failedCount, spentCount, hasAside) = (Ballot.none, 0, 0, false)
@@ -47,7 +47,7 @@ struct HistoryChange {
       (highest, deleted) = (ballot, [])
       do throws(Interruption) {
         let report = try await attempt(registers)
-        for key in deleted { await registers.forget(key) }
+        for key in deleted { await registers.purgeTombstone(key) }
         return report
       } catch {
         if error.isTried, !mayBeWritten { (mayBeWritten, triedBallot) = (true, ballot) }
@@ -71,9 +71,9 @@ struct HistoryChange {
     // Compare ballots, not versions: a version becomes current again if its successor is removed.
     let isUndecided = triedBallot.map { foundBallot < $0 } ?? false
     let report =
-      switch order.change ?? .write(VersionTerms()) {
+      switch command.change ?? .write(VersionTerms()) {
       case .write(let terms) where terms.amends: try await amend(current, registers)
-      case .write where order.key != key: WriteReport.declined(.absent)
+      case .write where command.key != key: WriteReport.declined(.absent)
       case .write(let terms): try await write(terms, over: current, isUndecided: isUndecided, registers)
       case .remove(let removal): try await remove(removal, current, registers)
       case .lock(let number, let change, let bypasses): try await lock(number, change, bypasses, current, registers)
@@ -81,7 +81,7 @@ struct HistoryChange {
     // A removal that finds its version gone has reached its goal. Any other refusal may have been caused by an earlier
     // attempt.
     guard mayBeWritten, case .declined(let refusal) = report else { return report }
-    if case .remove? = order.change, refusal != .locked { return report }
+    if case .remove? = command.change, refusal != .locked { return report }
     return .unknown
   }
 
@@ -96,14 +96,14 @@ struct HistoryChange {
   nonisolated(nonsending) mutating func fence(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
   {
     guard let current else { return try await delete(key, registers, isNew: false) }
-    try await registers.accept(current.descriptor, for: key, current.bytes, isNew: false)
+    try await registers.accept(current.registerValue, for: key, current.bytes, isNew: false)
   }
 
   nonisolated(nonsending) mutating func delete(_ key: Key, _ registers: HistoryBallot, isNew: Bool)
     async throws(Interruption)
   {
     try await registers.accept(
-      .deletion(order.descriptor.upload, registers.nowNanoseconds), for: key, .none, isNew: isNew)
+      .deletion(command.registerValue.blob, registers.nowNanoseconds), for: key, .none, isNew: isNew)
     deleted.append(key)
   }
 }
@@ -116,22 +116,22 @@ extension HistoryChange {
     _ terms: VersionTerms, over current: Found?, isUndecided: Bool, _ registers: HistoryBallot
   ) async throws(Interruption) -> WriteReport {
     if !isUndecided, let report = try await earlierOutcome(current, of: key, registers) { return report }
-    let isRepeat = current.map { order.descriptor.repeats($0.descriptor) } == true
+    let isRepeat = current.map { command.registerValue.repeats($0.registerValue) } == true
     if !isRepeat, let refusal = refusal(terms, current) { return refusal }
-    let (number, previous, isDeletion) = (VersionNumber(registers.ballot), current?.record, order.isDeletion)
+    let (number, previous, isDeletion) = (VersionID(registers.ballot), current?.record, command.isDeletion)
     let now = registers.nowNanoseconds / 1_000_000
     var record = policy.record(number, after: previous, isMarker: isDeletion, atMilliseconds: now, terms)
     if record == nil, previous != nil, mayLackRules { return .notWritten }
     record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     // A follower adds versions also while versioning is suspended.
-    if let current, let record, !current.descriptor.isTombstone, policy.keeps(previous) || !record.isNull {
+    if let current, let record, !current.registerValue.isTombstone, policy.keeps(previous) || !record.isNull {
       // A keep rule counts by this cluster's clocks, whatever time a follower states.
       let isKeptFromNow = terms.original != nil && policy.keepSeconds != nil
       try await keep(current, until: isKeptFromNow ? now : record.storedAtMilliseconds, registers)
     }
     let committedAt = record.map { min($0.storedAtMilliseconds, .max / 1_000_000) * 1_000_000 }
-    let written = order.descriptor.with(record, committedAtNanoseconds: committedAt)
+    let written = command.registerValue.with(record, committedAtNanoseconds: committedAt)
     try await registers.accept(written, for: key, bytes, isNew: true)
     if written.isTombstone { deleted.append(key) }
     if let superseded = previous?.nullNumber, superseded != record?.nullNumber, policy.keepSeconds == nil {
@@ -143,8 +143,8 @@ extension HistoryChange {
 
   private func refusal(_ terms: VersionTerms, _ current: Found?) -> WriteReport? {
     guard terms.allow(after: current?.record) else { return .declined(.outdated) }
-    let isNeedless = order.isDeletion && current?.value == nil && !(terms.marksAbsent && policy.versioning != nil)
-    return !isNeedless && order.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
+    let isNeedless = command.isDeletion && current?.value == nil && !(terms.marksAbsent && policy.versioning != nil)
+    return !isNeedless && command.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
   }
 
   /// Returns the outcome of an earlier attempt of this write, or of the client's earlier request. Returns nil if the
@@ -152,15 +152,15 @@ extension HistoryChange {
   nonisolated(nonsending) func earlierOutcome(_ found: Found?, of key: Key, _ registers: HistoryBallot)
     async throws(Interruption) -> WriteReport?
   {
-    let isOwn = found?.descriptor.upload == order.descriptor.upload
-    guard let found, isOwn || !mayBeWritten && order.descriptor.repeats(found.descriptor) else {
+    let isOwn = found?.registerValue.blob == command.registerValue.blob
+    guard let found, isOwn || !mayBeWritten && command.registerValue.repeats(found.registerValue) else {
       return mayBeWritten ? .unknown : nil
     }
-    guard isOwn || found.descriptor.hasContent(of: order.descriptor) else { return .repeatedOtherwise }
+    guard isOwn || found.registerValue.hasContent(of: command.registerValue) else { return .idempotencyConflict }
     // If no owner has the earlier write's bytes, write again with the identical bytes of this request.
     guard isOwn || found.holder != nil else { return nil }
     // A write is acknowledged only if a quorum has its bytes.
-    try await registers.accept(found.descriptor, for: key, isOwn ? bytes : found.bytes, isNew: false)
+    try await registers.accept(found.registerValue, for: key, isOwn ? bytes : found.bytes, isNew: false)
     return found.record.map { .versioned($0, isNew: isOwn) } ?? (isOwn ? .done(existed: nil) : .doneBefore)
   }
 
@@ -170,16 +170,16 @@ extension HistoryChange {
   {
     guard var record = current.record, let old = key.oldVersion(record.number) else {
       // The version's id must be chosen first, or two attempts would keep it under two different ids.
-      let numbered = current.descriptor.with(current.firstRecord(at: registers.ballot))
+      let numbered = current.registerValue.with(current.firstRecord(at: registers.ballot))
       try await registers.accept(numbered, for: key, current.bytes, isNew: false)
       throw .spent
     }
     (record.replacedAtMilliseconds, record.nullNumber) = (time, nil)
     let bytes = record.isMarker ? .empty : current.bytes
-    try await registers.accept(current.descriptor.asOldVersion(record), for: old, bytes, isNew: false)
+    try await registers.accept(current.registerValue.asOldVersion(record), for: old, bytes, isNew: false)
   }
 
-  nonisolated(nonsending) private mutating func removeSuperseded(_ number: VersionNumber, _ registers: HistoryBallot)
+  nonisolated(nonsending) private mutating func removeSuperseded(_ number: VersionID, _ registers: HistoryBallot)
     async throws(Interruption)
   {
     guard let old = key.oldVersion(number), try await registers.chosen(old)?.record?.lock.isEmpty == true else {
@@ -195,11 +195,11 @@ extension HistoryBallot {
 
 extension HistoryBallot.Found {
   /// The descriptor if it is a value, or nil for a deletion.
-  var value: ValueVersion? { descriptor.kind == .value ? descriptor : nil }
+  var value: RegisterValue? { registerValue.kind == .value ? registerValue : nil }
 
   /// Returns the record for a value that was stored before its key had versions.
   func firstRecord(at ballot: Ballot) -> VersionRecord {
-    var record = VersionRecord(number: VersionNumber(ballot), storedAtMilliseconds: descriptor.committedAtMilliseconds)
+    var record = VersionRecord(number: VersionID(ballot), storedAtMilliseconds: registerValue.committedAtMilliseconds)
     (record.isNull, record.nullNumber) = (true, record.number)
     return record
   }
@@ -209,36 +209,36 @@ extension Coordinator.Bytes {
   fileprivate static let empty = Coordinator.Bytes(source: nil, content: SmallContent(bytes: [], fields: ValueFields()))
 }
 
-extension ValueVersion {
+extension RegisterValue {
   var committedAtMilliseconds: Int64 { max(committedAtNanoseconds, 0) / 1_000_000 }
 
   /// Returns the record of an old version, or a substitute if it has none because its file was copied without
   /// attributes.
-  package func record(asOldVersion number: VersionNumber) -> VersionRecord {
+  package func record(asOldVersion number: VersionID) -> VersionRecord {
     versionRecord ?? VersionRecord(number: number, storedAtMilliseconds: committedAtMilliseconds)
   }
 
   /// Returns a copy that refers to the same bytes, with a different version record.
-  func with(_ record: VersionRecord?, committedAtNanoseconds time: Int64? = nil) -> ValueVersion {
-    ValueVersion(
-      upload: upload, kind: kind, valueBytes: valueBytes, committedAtNanoseconds: time ?? committedAtNanoseconds,
+  func with(_ record: VersionRecord?, committedAtNanoseconds time: Int64? = nil) -> RegisterValue {
+    RegisterValue(
+      blob: blob, kind: kind, valueBytes: valueBytes, committedAtNanoseconds: time ?? committedAtNanoseconds,
       checksum: checksum, request: request, versionRecord: record)
   }
 
   /// Returns this version in the form that an old-version key stores. A delete marker becomes an empty value, so that
   /// it is listed and is not a tombstone.
-  fileprivate func asOldVersion(_ record: VersionRecord) -> ValueVersion {
-    ValueVersion(
-      upload: upload, kind: .value, valueBytes: valueBytes, committedAtNanoseconds: committedAtNanoseconds,
+  fileprivate func asOldVersion(_ record: VersionRecord) -> RegisterValue {
+    RegisterValue(
+      blob: blob, kind: .value, valueBytes: valueBytes, committedAtNanoseconds: committedAtNanoseconds,
       checksum: record.isMarker ? Checksum().value : checksum, versionRecord: record)
   }
 
   /// Returns a tombstone, or a delete marker if `record` is given.
-  package static func deletion(_ upload: VersionID, _ nanoseconds: Int64, _ record: VersionRecord? = nil)
-    -> ValueVersion
+  package static func deletion(_ blob: BlobID, _ nanoseconds: Int64, _ record: VersionRecord? = nil)
+    -> RegisterValue
   {
-    ValueVersion(
-      upload: upload, kind: .deletion, valueBytes: 0, committedAtNanoseconds: nanoseconds,
+    RegisterValue(
+      blob: blob, kind: .deletion, valueBytes: 0, committedAtNanoseconds: nanoseconds,
       checksum: ValueChecksum(high: 0, low: 0), versionRecord: record)
   }
 }

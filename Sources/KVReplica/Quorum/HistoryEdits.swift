@@ -12,15 +12,15 @@ extension HistoryChange {
 
   /// Finds the version with the given id, or returns nil if there is none. A nil id means a current value that has no
   /// record.
-  nonisolated(nonsending) private func target(_ number: VersionNumber?, _ current: Found?, _ registers: HistoryBallot)
+  nonisolated(nonsending) private func target(_ number: VersionID?, _ current: Found?, _ registers: HistoryBallot)
     async throws(Interruption) -> Target?
   {
-    if let current, !current.descriptor.isTombstone, current.record?.number == number {
+    if let current, !current.registerValue.isTombstone, current.record?.number == number {
       return Target(key: key, found: current, record: current.record ?? current.firstRecord(at: registers.ballot))
     }
     guard let number, let old = key.oldVersion(number), let found = try await registers.chosen(old), found.value != nil
     else { return nil }
-    return Target(key: old, found: found, record: found.descriptor.record(asOldVersion: number))
+    return Target(key: old, found: found, record: found.registerValue.record(asOldVersion: number))
   }
 
   nonisolated(nonsending) mutating func remove(_ removal: VersionRemoval, _ current: Found?, _ registers: HistoryBallot)
@@ -30,7 +30,7 @@ extension HistoryChange {
       // A value without a record may have been given one meanwhile.
       return .declined(removal.number == nil ? .outdated : .absent)
     }
-    guard order.condition.holds(target.found.value) else { return .refused(exists: true) }
+    guard command.condition.holds(target.found.value) else { return .refused(exists: true) }
     if target.record.lock.forbidsRemoval(at: passedTime(), bypassesGovernance: removal.bypassesGovernance) {
       return .declined(.locked)
     }
@@ -45,7 +45,7 @@ extension HistoryChange {
       guard let predecessor = try await self.target(number, current, registers) else { return .declined(.outdated) }
       // Fence the predecessor, so that a removal that some owners have accepted can no longer take effect.
       try await registers.accept(
-        predecessor.found.descriptor, for: predecessor.key, predecessor.found.bytes, isNew: false)
+        predecessor.found.registerValue, for: predecessor.key, predecessor.found.bytes, isNew: false)
       try await deleteKeptCopy(of: target, registers)
       try await registers.accept(
         Self.promoted(predecessor, after: target), for: key, predecessor.found.bytes, isNew: true)
@@ -65,16 +65,16 @@ extension HistoryChange {
     mayBeWritten = true
   }
 
-  private static func promoted(_ predecessor: Target, after removed: Target) -> ValueVersion {
-    var (record, descriptor) = (predecessor.record, predecessor.found.descriptor)
+  private static func promoted(_ predecessor: Target, after removed: Target) -> RegisterValue {
+    var (record, registerValue) = (predecessor.record, predecessor.found.registerValue)
     record.replacedAtMilliseconds = nil
     record.nullNumber = removed.record.nullNumber == removed.record.number ? nil : removed.record.nullNumber
-    if record.isMarker { descriptor = .deletion(descriptor.upload, descriptor.committedAtNanoseconds) }
-    return descriptor.with(record)
+    if record.isMarker { registerValue = .deletion(registerValue.blob, registerValue.committedAtNanoseconds) }
+    return registerValue.with(record)
   }
 
   nonisolated(nonsending) mutating func lock(
-    _ number: VersionNumber?, _ change: VersionLock.Change, _ bypassesGovernance: Bool, _ current: Found?,
+    _ number: VersionID?, _ change: VersionLock.Change, _ bypassesGovernance: Bool, _ current: Found?,
     _ registers: HistoryBallot
   ) async throws(Interruption) -> WriteReport {
     guard let target = try await target(number, current, registers), !target.record.isMarker else {
@@ -89,7 +89,7 @@ extension HistoryChange {
     if mayBeWritten, lock != record.lock { return .unknown }
     record.lock = lock
     if target.key != key { try await fence(current, registers) }
-    try await registers.accept(target.found.descriptor.with(record), for: target.key, target.found.bytes, isNew: true)
+    try await registers.accept(target.found.registerValue.with(record), for: target.key, target.found.bytes, isNew: true)
     return .versioned(record, isNew: true)
   }
 
@@ -97,15 +97,15 @@ extension HistoryChange {
   nonisolated(nonsending) mutating func amend(_ current: Found?, _ registers: HistoryBallot) async throws(Interruption)
     -> WriteReport
   {
-    let isOld = order.key != key
-    let found = isOld ? try await registers.chosen(order.key) : current
-    if let report = try await earlierOutcome(found, of: order.key, registers) { return report }
-    guard let value = found?.value, value.hasContent(of: order.descriptor), order.condition.holds(value),
-      !isOld || order.key.versionOf?.number != current?.record?.number
+    let isOld = command.key != key
+    let found = isOld ? try await registers.chosen(command.key) : current
+    if let report = try await earlierOutcome(found, of: command.key, registers) { return report }
+    guard let value = found?.value, value.hasContent(of: command.registerValue), command.condition.holds(value),
+      !isOld || command.key.versionOf?.number != current?.record?.number
     else { return .refused(exists: found?.value != nil) }
     if isOld { try await fence(current, registers) }
-    let amended = order.descriptor.with(value.versionRecord, committedAtNanoseconds: value.committedAtNanoseconds)
-    try await registers.accept(amended, for: order.key, bytes, isNew: true)
+    let amended = command.registerValue.with(value.versionRecord, committedAtNanoseconds: value.committedAtNanoseconds)
+    try await registers.accept(amended, for: command.key, bytes, isNew: true)
     return value.versionRecord.map { .versioned($0, isNew: true) } ?? .done(existed: true)
   }
 }

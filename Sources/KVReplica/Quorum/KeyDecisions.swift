@@ -5,7 +5,7 @@ import KVLinux
 /// The result of determining a key's chosen value.
 package enum Decision: Sendable {
   /// The chosen value, or nil if there is none, and the owners that may have its bytes.
-  case chosen(AcceptedVersion?, holders: [Member])
+  case chosen(AcceptedValue?, holders: [Member])
   /// Too few owners answer.
   case unavailable
   /// The owners that respond did not reach a decision.
@@ -25,8 +25,8 @@ extension Coordinator: KeyDecisions {
 
   package func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
-    let question = ReadCoalescer.Question(key: key, layoutVersion: layout.version)
-    return try await readings.decision(about: question) { () async throws(StaleLayout) in
+    let request = ReadCoalescer.ReadKey(key: key, layoutVersion: layout.version)
+    return try await readings.decision(about: request) { () async throws(StaleLayout) in
       for _ in 0..<Self.readingsMax {
         switch try await read(key, layout, cluster) {
         case .chosen(let held, let holders, _): return .chosen(held, holders: holders)

@@ -7,7 +7,7 @@ import KVLinux
 /// stopped waiting.
 struct QuorumCall<Answer: Sendable> {
   /// The result of waiting for a response.
-  enum News {
+  enum WaitResult {
     case answer(Answer)
     /// The deadline for the responses has passed.
     case timedOut
@@ -17,30 +17,30 @@ struct QuorumCall<Answer: Sendable> {
 
   typealias Listener = @Sendable (Answer) -> Void
   /// Sends the request to one owner, and calls the listener exactly once with the response.
-  typealias Question = (Member, @escaping Listener) -> Void
+  typealias Sender = (Member, @escaping Listener) -> Void
 
   /// How long the owners that are asked first may take by default before the others are asked as well.
-  static var patience: Duration { .milliseconds(20) }
+  static var stragglerTimeout: Duration { .milliseconds(20) }
 
   private let answers = Mailbox<Answer>()
   private var deadline = Instant.after(.zero)
   /// The owners that have not been asked yet.
-  private var others: (members: [Member], timeout: Duration, question: Question)?
+  private var others: (members: [Member], timeout: Duration, question: Sender)?
 
   /// Sends the request to `members` now, and to `others` after `patience` or when `askOthers` is called.
   mutating func ask(
-    _ members: [Member], then others: [Member] = [], after patience: Duration = patience, within timeout: Duration,
-    _ question: @escaping Question
+    _ members: [Member], then others: [Member] = [], after patience: Duration = stragglerTimeout, within timeout: Duration,
+    _ request: @escaping Sender
   ) {
-    self.others = others.isEmpty ? nil : (others, timeout, question)
-    for member in members { question(member) { [answers] in answers.put($0) } }
+    self.others = others.isEmpty ? nil : (others, timeout, request)
+    for member in members { request(member) { [answers] in answers.put($0) } }
     deadline = .after(others.isEmpty ? timeout : patience)
   }
 
   /// Asks the owners that have not been asked yet.
   mutating func askOthers() {
-    guard let (members, timeout, question) = others.take() else { return }
-    ask(members, within: timeout, question)
+    guard let (members, timeout, request) = others.take() else { return }
+    ask(members, within: timeout, request)
   }
 
   /// Cancels the pending request to the owners that have not been asked yet.
@@ -50,10 +50,10 @@ struct QuorumCall<Answer: Sendable> {
   mutating func end(after duration: Duration) { (others, deadline) = (nil, .after(duration)) }
 
   /// Injects a response, as if an owner had sent it.
-  func tell(_ answer: Answer) { answers.put(answer) }
+  func inject(_ answer: Answer) { answers.put(answer) }
 
   /// Waits for the next response until the deadline.
-  nonisolated(nonsending) mutating func next() async -> News {
+  nonisolated(nonsending) mutating func next() async -> WaitResult {
     while true {
       switch await answers.next(until: deadline) {
       case .message(let answer): return .answer(answer)
@@ -71,16 +71,16 @@ extension Coordinator {
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
-    var question = RegisterQuestion(request, key, layout, source: bytes.source, content: bytes.content)
-    question.mayLackBytes = bytes.mayLackBytes
+    var message = KeyRequest(request, key, layout, source: bytes.source, content: bytes.content)
+    message.mayLackBytes = bytes.mayLackBytes
     let cluster = current.value
     let listener: VoteBatches.Listener = { tell(.init($0, of: member, layout)) }
     guard member == cluster.topology.ownMember else {
-      return acceptors.peers.vote(question, of: member, cluster, listener)
+      return acceptors.peers.vote(message, of: member, cluster, listener)
     }
-    if let answer = acceptors.voteAtOnce(question) { return listener(ReadAnswer(answer)) }
-    let isTaken = backgroundTasks.take(about: member) { [question] in
-      listener(ReadAnswer(await self.acceptors.voteOnDisk(question)))
+    if let answer = acceptors.voteAtOnce(message) { return listener(ReadResponse(answer)) }
+    let isTaken = backgroundTasks.submit(about: member) { [message] in
+      listener(ReadResponse(await self.acceptors.voteOnDisk(message)))
     }
     if !isTaken { tell(.silence) }
   }

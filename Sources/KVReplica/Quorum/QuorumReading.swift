@@ -6,10 +6,10 @@ extension Coordinator {
   /// Reads a key's state from a quorum of its owners. The remaining owners are asked too if the first ones disagree or
   /// are slow.
   package nonisolated(nonsending) func read(_ key: Key, _ layout: Layout, _ cluster: Cluster) async throws(StaleLayout)
-    -> Reading.Outcome
+    -> QuorumRead.Outcome
   {
     let view = layout.view(of: key.slot)
-    var reading = Reading(view)
+    var reading = QuorumRead(view)
     let own = cluster.topology.ownMember
     let (asked, others) = view.firstAsked(
       by: own, avoiding: acceptors.peers.health.unhealthy(among: view.voters, cluster.topology))
@@ -25,8 +25,8 @@ extension Coordinator {
       case .answer((.staleLayout, _)): throw StaleLayout()
       case .answer(let (reply, member)):
         replyCount += 1
-        if case .aside = reply { hasAside = true }
-        if let outcome = reading.take(reply, of: member) {
+        if case .abstained = reply { hasAside = true }
+        if let outcome = reading.record(reply, of: member) {
           if case .chosen(_, _, let behind) = outcome, let member = behind.first,
             cluster.topology.owns(key.slot)
           {
@@ -50,14 +50,14 @@ extension Coordinator {
     _ key: Key, _ member: Member, _ layout: Layout, _ cluster: Cluster,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
-    let question = ReadQuestion(epoch: layout.groups[key.slot.group].epoch, key: key)
+    let request = ReadRequest(epoch: layout.groups[key.slot.group].epoch, key: key)
     if member == cluster.topology.ownMember {
-      guard let answer = acceptors.answerAtOnce(question) else {
+      guard let answer = acceptors.answerAtOnce(request) else {
         return ask(.read, key, of: member, layout, .none, tell)
       }
       return tell(.init(answer, of: member, layout))
     }
-    acceptors.peers.read(question, of: member, cluster) { [self] answer in
+    acceptors.peers.read(request, of: member, cluster) { [self] answer in
       if case .busy? = answer { return ask(.read, key, of: member, layout, .none, tell) }
       tell(.init(answer, of: member, layout))
     }
@@ -83,10 +83,10 @@ extension [Member] {
   }
 }
 
-extension Reading {
+extension QuorumRead {
   /// Records one owner's reply. Returns the outcome, or nil if more replies are needed.
-  fileprivate mutating func take(_ reply: Acceptors.Reply, of asked: Member) -> Outcome? {
-    guard case .answer(let answer, let member) = reply else { return take(.unable, asked: asked, member: asked) }
-    return take(answer, asked: asked, member: member)
+  fileprivate mutating func record(_ reply: Acceptors.Reply, of asked: Member) -> Outcome? {
+    guard case .answer(let answer, let member) = reply else { return record(.unable, asked: asked, member: asked) }
+    return record(answer, asked: asked, member: member)
   }
 }

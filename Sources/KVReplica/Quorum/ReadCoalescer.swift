@@ -8,54 +8,54 @@ import Synchronization
 final class ReadCoalescer: Sendable {
   /// Identifies the reads that may be coalesced. It includes the layout version, because readers with different layouts
   /// ask different owners.
-  struct Question: Hashable, Sendable {
+  struct ReadKey: Hashable, Sendable {
     package let key: Key
     package let layoutVersion: UInt64
   }
 
   /// Whether a reader must run the read itself, or has received another reader's result.
-  private enum Turn {
+  private enum Role {
     /// This reader runs the read for all waiting readers.
-    case asks
-    case told(Result<Decision, StaleLayout>)
+    case leader
+    case follower(Result<Decision, StaleLayout>)
   }
 
-  private typealias Joint = JointQuestion<CheckedContinuation<Turn, Never>>
+  private typealias Joint = CoalescedRead<CheckedContinuation<Role, Never>>
 
   /// The reads in progress, with their waiting readers.
-  private let questions = Mutex<[Question: Joint]>([:])
+  private let reads = Mutex<[ReadKey: Joint]>([:])
 
   /// Returns the result of `decide`, which either this reader or a concurrent one runs.
   package nonisolated(nonsending) func decision(
-    about question: Question, _ decide: nonisolated(nonsending) () async throws(StaleLayout) -> Decision
+    about request: ReadKey, _ decide: nonisolated(nonsending) () async throws(StaleLayout) -> Decision
   ) async throws(StaleLayout) -> Decision {
-    if case .told(let decision) = await turn(question) { return try decision.get() }
-    questions.withLock { $0[question]?.begin() }
+    if case .follower(let decision) = await turn(request) { return try decision.get() }
+    reads.withLock { $0[request]?.begin() }
     let decision: Result<Decision, StaleLayout>
     do throws(StaleLayout) { decision = .success(try await decide()) } catch { decision = .failure(error) }
-    let ended = questions.withLock { questions in
-      let ended = questions[question]?.end()
-      if questions[question]?.isTaken == false { questions[question] = nil }
+    let ended = reads.withLock { requests in
+      let ended = requests[request]?.end()
+      if requests[request]?.hasLeader == false { requests[request] = nil }
       return ended
     }
-    for each in ended?.told ?? [] { each.resume(returning: .told(decision)) }
-    ended?.next?.resume(returning: .asks)
+    for each in ended?.told ?? [] { each.resume(returning: .follower(decision)) }
+    ended?.next?.resume(returning: .leader)
     return try decision.get()
   }
 
   /// Returns the number of readers that are waiting for the next read.
-  package func waitingCount(for question: Question) -> Int { questions.withLock { $0[question]?.waitingCount ?? 0 } }
+  package func waitingCount(for request: ReadKey) -> Int { reads.withLock { $0[request]?.waitingCount ?? 0 } }
 
-  nonisolated(nonsending) private func turn(_ question: Question) async -> Turn {
-    if questions.withLock({ $0[question, default: Joint()].take() }) { return .asks }
+  nonisolated(nonsending) private func turn(_ request: ReadKey) async -> Role {
+    if reads.withLock({ $0[request, default: Joint()].tryToLead() }) { return .leader }
     return await withCheckedContinuation { continuation in
       // The reader that was running the read may have finished by now.
-      let isFree = questions.withLock { questions in
-        if questions[question, default: Joint()].take() { return true }
-        questions[question]?.wait(continuation)
+      let isFree = reads.withLock { requests in
+        if requests[request, default: Joint()].tryToLead() { return true }
+        requests[request]?.wait(continuation)
         return false
       }
-      if isFree { continuation.resume(returning: .asks) }
+      if isFree { continuation.resume(returning: .leader) }
     }
   }
 }

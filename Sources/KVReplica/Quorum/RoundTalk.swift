@@ -6,7 +6,7 @@ import KVLinux
 ///
 /// The first PREPARE goes only to a quorum, and to the other owners if one of those refuses or is slow. Later PREPAREs
 /// go to all owners. An ACCEPT goes to all at once, or in the order that `AcceptOrder` specifies.
-struct RoundTalk {
+struct RoundTransport {
   /// How long slow owners are waited for once a healthy one has outbid a request.
   private static let outbidPatience = Duration.milliseconds(250)
 
@@ -29,9 +29,9 @@ struct RoundTalk {
   /// The last ACCEPT, if it proposes the existing value again.
   private var confirmation: RegisterRequest?
   /// The write's current ACCEPT, with its bytes and the order in which the owners get it.
-  private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptOrder)?
+  private var acceptance: (request: RegisterRequest, bytes: Coordinator.Bytes, order: AcceptSequence)?
   /// Whether an owner has abstained.
-  private(set) var hasAside = false
+  private(set) var hasAbstention = false
   /// Whether another round has outbid this one.
   private(set) var wasOutbid = false
 
@@ -55,9 +55,9 @@ struct RoundTalk {
       if layout.hasMajorityInOnePlace, case .accept = request, request != spread?.request {
         spread = SpreadWait(request, key, layout, coordinator)
       }
-      confirmation = isWrite || request.descriptor == nil ? nil : request
+      confirmation = isWrite || request.registerValue == nil ? nil : request
       guard isWrite, case .accept = request else { return ask(request, members, bytes) }
-      let order = AcceptOrder(members, by: layout.view(of: key.slot))
+      let order = AcceptSequence(members, by: layout.view(of: key.slot))
       let spared = acceptance == nil ? dispensable(among: order.first) : []
       (acceptance, unanswered) = ((request, bytes, order), members.filter(slow.contains))
       return propose(request, to: order.first, sparing: spared, bytes)
@@ -97,14 +97,14 @@ struct RoundTalk {
   mutating func giveUpSilentOwners() {
     guard let request = confirmation.take() else { return }
     for member in layout.view(of: key.slot).voters where coordinator.layouts.isSilent(member) {
-      call.tell(Self.news(.silence, request, member))
+      call.inject(Self.news(.silence, request, member))
     }
   }
 
   /// Waits until an owner on another host or in another zone also has the write, as long as such an owner responds.
-  nonisolated(nonsending) mutating func awaitSpread(of chosen: AcceptedVersion) async {
+  nonisolated(nonsending) mutating func awaitSpread(of chosen: AcceptedValue) async {
     guard layout.hasMajorityInOnePlace else { return }
-    let request = RegisterRequest.accept(chosen.ballot, chosen.descriptor)
+    let request = RegisterRequest.accept(chosen.ballot, chosen.registerValue)
     // A retry may find its value chosen, and send no ACCEPT.
     if request != spread?.request { return await SpreadWait(request, key, layout, coordinator).awaitRepair() }
     while spread?.awaitsAnswer == true {
@@ -130,7 +130,7 @@ struct RoundTalk {
   nonisolated(nonsending) mutating func next() async -> Round.Event? {
     switch await call.next() {
     case .answer(let (event, isAside)):
-      hasAside = hasAside || isAside
+      hasAbstention = hasAbstention || isAside
       spread?.note(event, isAside: isAside)
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
       switch event {
@@ -157,16 +157,16 @@ struct RoundTalk {
     }
   }
 
-  private mutating func goOn(after answer: RegisterAnswer, asked: Member, member: Member) {
+  private mutating func goOn(after answer: RegisterResponse, asked: Member, member: Member) {
     guard let (request, bytes, _) = acceptance else { return }
     // No bytes are supplied to an owner that has failed to fetch them.
-    switch acceptance?.order.take(answer == .lacksBytes ? .unable : answer, asked: asked, member: member) {
+    switch acceptance?.order.record(answer == .lacksBytes ? .unable : answer, asked: asked, member: member) {
     case .wait?, nil: return
     case .ask(let others)?: ask(request, others, bytes)
-    case .spare(let others)?:
+    case .skip(let others)?:
       // A request that was not sent counts as refused.
       for other in others {
-        call.tell(
+        call.inject(
           (.answer(.outbid(highest: .none, accepted: .none), to: request, asked: other, member: other), isAside: false))
       }
     }
@@ -174,12 +174,12 @@ struct RoundTalk {
 
   private mutating func ask(
     _ request: RegisterRequest, _ members: [Member], then others: [Member] = [],
-    after patience: Duration = QuorumCall<News>.patience, _ bytes: Coordinator.Bytes
+    after patience: Duration = QuorumCall<News>.stragglerTimeout, _ bytes: Coordinator.Bytes
   ) {
     call.ask(members, then: others, after: patience, within: timeout(of: request)) {
       [coordinator, key, layout, slow] member, tell in
       // A healthy owner may take long to fetch a large value.
-      let isWatched = request.descriptor != nil && (bytes.content != nil || slow.contains(member))
+      let isWatched = request.registerValue != nil && (bytes.content != nil || slow.contains(member))
       let peers = isWatched ? coordinator.acceptors.peers.slow : nil
       let byteCount = bytes.content?.bytes.count ?? 0
       peers?.beginAccept(at: member, byteCount: byteCount)
@@ -196,7 +196,7 @@ struct RoundTalk {
     case .answer(let answer, let member): (.answer(answer, to: request, asked: asked, member: member), false)
     case .staleLayout: (.moved, false)
     case .silence: (.answer(.unable, to: request, asked: asked, member: asked), false)
-    case .aside: (.answer(.unable, to: request, asked: asked, member: asked), true)
+    case .abstained: (.answer(.unable, to: request, asked: asked, member: asked), true)
     }
   }
 
@@ -204,7 +204,7 @@ struct RoundTalk {
   /// value.
   private func timeout(of request: RegisterRequest) -> Duration {
     let limits = coordinator.current.value.limits
-    return request.descriptor == nil ? limits.connectTimeout : limits.idleTimeout
+    return request.registerValue == nil ? limits.connectTimeout : limits.idleTimeout
   }
 }
 

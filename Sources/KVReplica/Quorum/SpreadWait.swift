@@ -19,7 +19,7 @@ struct SpreadWait {
   private let layouts: LayoutStore
   private let current: CurrentCluster
   private let deadline: Instant
-  private var answers: [Member: RegisterAnswer] = [:]
+  private var answers: [Member: RegisterResponse] = [:]
   private var isStale = false
 
   /// Starts the wait. Call this when the ACCEPT is sent.
@@ -29,7 +29,7 @@ struct SpreadWait {
     let limits = current.value.limits
     // The host that delegated the write waits twice as long.
     deadline = .after(
-      request.descriptor?.valueBytes ?? 0 > SmallContent.bytesMax ? limits.idleTimeout / 2 : limits.connectTimeout)
+      request.registerValue?.valueBytes ?? 0 > SmallContent.bytesMax ? limits.idleTimeout / 2 : limits.connectTimeout)
   }
 
   /// Records an owner's response. `isAside` is true if the owner has not learned the layout yet.
@@ -78,18 +78,18 @@ struct SpreadWait {
       case .answer(.holds(let state), _) where state.ballot >= ballot && state.held?.hasBytes == true:
         holders.append(member)
       case .answer(.holds, _): behind.append(member)
-      case .staleLayout, .aside: isStale = true
+      case .staleLayout, .abstained: isStale = true
       case .answer, .silence: break
       }
     }
     guard let member = awaited(beside: holders, layout).first(where: reached.writable.contains) else {
       return holders.isEmpty && isStale ? false : nil
     }
-    _ = await coordinator.acceptors.peers.ask(.look(key), of: member, current.value)
+    _ = await coordinator.acceptors.peers.ask(.repair(key), of: member, current.value)
     // This disk's own repair would wait for the key's lock, which the write holds. Confirm only once, since a further
     // round would outbid the one that fetches the bytes.
     if !isConfirmed, member == current.value.topology.ownMember {
-      isConfirmed = await coordinator.confirmInTurn(key, atLeast: ballot, layout)
+      isConfirmed = await coordinator.confirmWhileLocked(key, atLeast: ballot, layout)
     }
     return behind.contains(member)
   }

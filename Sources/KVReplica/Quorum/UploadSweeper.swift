@@ -21,13 +21,13 @@ struct UploadSweeper: Worker {
   mutating func step() async {
     let now = Instant.now
     // The next step retries. A failing disk is reported by the store's health check.
-    guard (try? store.staging.look(for: &waiting, at: now)) != nil else { return }
+    guard (try? store.staging.scan(for: &waiting, at: now)) != nil else { return }
     let inProgress = await inProgress(waiting.uploads(seenBefore: now))
     waiting.renew(inProgress, at: now)
     _ = store.staging.removeExpired(waiting, at: now)
   }
 
-  private func inProgress(_ uploads: Set<VersionID>) async -> Set<VersionID> {
+  private func inProgress(_ uploads: Set<BlobID>) async -> Set<BlobID> {
     if uploads.isEmpty { return [] }
     let cluster = current.value
     let others = Dictionary(grouping: uploads.filter { $0.member != cluster.topology.ownMember }, by: \.member)

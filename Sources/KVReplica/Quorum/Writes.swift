@@ -9,9 +9,9 @@ import Synchronization
 /// received the request, because rounds of several nodes for one key would outbid each other.
 package struct Writes: Sendable {
   /// A write to be decided, with its conditions.
-  package struct Order: Sendable {
+  package struct Command: Sendable {
     package let key: Key
-    package let descriptor: ValueVersion
+    package let registerValue: RegisterValue
     /// The bytes of a small value. If nil, any bytes are staged on this node.
     package let content: SmallContent?
     package let preconditions: Preconditions
@@ -19,13 +19,13 @@ package struct Writes: Sendable {
     package let change: VersionChange?
 
     package init(
-      key: Key, descriptor: ValueVersion, content: SmallContent?, preconditions: Preconditions, change: VersionChange?
+      key: Key, registerValue: RegisterValue, content: SmallContent?, preconditions: Preconditions, change: VersionChange?
     ) {
-      (self.key, self.descriptor, self.content, self.preconditions) = (key, descriptor, content, preconditions)
+      (self.key, self.registerValue, self.content, self.preconditions) = (key, registerValue, content, preconditions)
       self.change = change
     }
 
-    var isDeletion: Bool { descriptor.kind == .deletion }
+    var isDeletion: Bool { registerValue.kind == .deletion }
     var condition: WriteCondition { WriteCondition(preconditions, for: isDeletion ? .delete : .put) }
 
     /// Whether the write involves the key's versions, rather than only its value.
@@ -44,7 +44,7 @@ package struct Writes: Sendable {
 
   /// Submits a write to the owners, and retries it if the layout changes. Never returns `.moved`. `prepare` is called
   /// before each attempt; it may take long, and the layout may change meanwhile.
-  nonisolated(nonsending) package func decide(_ order: Order, preparing prepare: (Cluster) async -> Void) async
+  nonisolated(nonsending) package func decide(_ order: Command, preparing prepare: (Cluster) async -> Void) async
     -> WriteReport
   {
     var mayBeWritten = false
@@ -61,7 +61,7 @@ package struct Writes: Sendable {
 
   /// Offers the write to one owner after another. An owner that does not respond may still have written it, whereas an
   /// owner that reports `.notWritten` has not and never will.
-  nonisolated(nonsending) private func decide(_ order: Order, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool)
+  nonisolated(nonsending) private func decide(_ order: Command, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool)
     async -> WriteReport
   {
     var mayBeWritten = mayBeWritten
@@ -81,8 +81,8 @@ package struct Writes: Sendable {
   }
 
   nonisolated(nonsending) private func ask(
-    _ owner: Member, _ order: Order, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool
-  ) async -> OrderReply {
+    _ owner: Member, _ order: Command, _ layout: Layout, _ own: Member?, _ mayBeWritten: Bool
+  ) async -> CommandReply {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
       let bytes = Coordinator.Bytes(source: owner, content: order.content)
@@ -91,11 +91,11 @@ package struct Writes: Sendable {
     let cluster = current.value
     guard let peer = cluster.topology.peer(of: owner), isHeard(owner, layout) else { return .notAsked }
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
-    let asked = WriteOrder(
-      epoch: layout.groups[order.key.slot.group].epoch, key: order.key, descriptor: order.descriptor,
+    let asked = WriteCommand(
+      epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
       source: own ?? owner, content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
       change: order.change)
-    return await coordinator.acceptors.peers.order(asked, by: layout.version, of: peer, cluster)
+    return await coordinator.acceptors.peers.delegate(asked, by: layout.version, of: peer, cluster)
   }
 
   /// Returns whether the owner's disk has reported recently. Other owners are not worth asking: a hung host accepts
@@ -105,7 +105,7 @@ package struct Writes: Sendable {
   }
 
   /// Runs the round for a write that another node has delegated. That node must have the same layout.
-  nonisolated(nonsending) package func take(_ order: WriteOrder) async -> NodeAnswer? {
+  nonisolated(nonsending) package func handle(_ order: WriteCommand) async -> PeerResponse? {
     let group = order.key.slot.group
     guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,
       let own = current.value.topology.ownMember, layout.view(of: order.key.slot).hasVoter(own)
@@ -114,8 +114,8 @@ package struct Writes: Sendable {
     do throws(HTTPSyntaxError) { preconditions = try Preconditions(lines: order.conditions, now: .now) } catch {
       return nil
     }
-    let mine = Order(
-      key: order.key, descriptor: order.descriptor, content: order.content, preconditions: preconditions,
+    let mine = Command(
+      key: order.key, registerValue: order.registerValue, content: order.content, preconditions: preconditions,
       change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
     return .written(await run(mine, layout, bytes, mayBeWritten: order.mayBeWritten))
@@ -123,7 +123,7 @@ package struct Writes: Sendable {
 
   /// Runs the round for a write on this node. A deletion of an absent key writes nothing.
   nonisolated(nonsending) private func run(
-    _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
+    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     guard await settingsGate.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
@@ -133,19 +133,19 @@ package struct Writes: Sendable {
     }
     let (isDeletion, condition) = (order.isDeletion, order.condition)
     let seen = Mutex<Bool?>(nil)
-    let purpose = Round.Purpose(write: order.descriptor) { present in
+    let purpose = Round.Purpose(write: order.registerValue) { present in
       seen.withLock { $0 = present != nil }
       return (present != nil || !isDeletion) && condition.holds(present)
     }
     let result = await coordinator.run(purpose, order.key, layout, bytes, mayBeWritten: mayBeWritten)
     switch result.outcome {
-    case .refused(let held?) where held.descriptor.versionRecord != nil:
+    case .refused(let held?) where held.registerValue.versionRecord != nil:
       return await changeHistory(order, layout, bytes, mayBeWritten: result.mayBeWritten)
-    case .chosen(let held?) where held.descriptor.upload != order.descriptor.upload: return .doneBefore
-    case .refused(let held?) where order.descriptor.repeats(held.descriptor): return .repeatedOtherwise
+    case .chosen(let held?) where held.registerValue.blob != order.registerValue.blob: return .doneBefore
+    case .refused(let held?) where order.registerValue.repeats(held.registerValue): return .idempotencyConflict
     // A deletion is made only where there is a value.
     case .chosen: return .done(existed: isDeletion ? true : seen.withLock { $0 })
-    case .refused(let held): return .refused(exists: held?.descriptor.kind == .value)
+    case .refused(let held): return .refused(exists: held?.registerValue.kind == .value)
     case .notWritten: return .notWritten
     case .unknown: return .unknown
     case .moved: return .moved(mayBeWritten: result.mayBeWritten)
@@ -153,14 +153,14 @@ package struct Writes: Sendable {
   }
 
   nonisolated(nonsending) private func changeHistory(
-    _ order: Order, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
+    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
     let key = order.key.versionOf?.key ?? order.key
     await settings.compareClocks()
     let mayLackRules = await mayLackRules(for: key)
-    return await coordinator.turns.withTurn(of: key) { [self] in
+    return await coordinator.keyLocks.withLock(of: key) { [self] in
       var change = HistoryChange(
-        coordinator: coordinator, layout: layout, order: order, bytes: bytes, key: key,
+        coordinator: coordinator, layout: layout, command: order, bytes: bytes, key: key,
         policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.passedTime },
         mayBeWritten: mayBeWritten)
       return await change.run()
@@ -183,11 +183,11 @@ package struct Writes: Sendable {
 
 extension WriteCondition {
   /// Returns whether the condition holds for the value that the key's owners agree on.
-  package func holds(_ present: ValueVersion?) -> Bool {
-    let state = present.map { descriptor in
+  package func holds(_ present: RegisterValue?) -> Bool {
+    let state = present.map { registerValue in
       ValueState(
-        checksum: descriptor.checksum,
-        modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), version: descriptor.upload)
+        checksum: registerValue.checksum,
+        modifiedAt: HTTPDate(nanosecondsSince1970: registerValue.committedAtNanoseconds), version: registerValue.blob)
     }
     do throws(StoreError) {
       try check(state)

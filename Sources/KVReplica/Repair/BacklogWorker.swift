@@ -23,9 +23,9 @@ struct BacklogWorker: Worker {
   mutating func step() async {
     await retryIfRoom()
     while !Task.isCancelled, let layout = layouts.known, layout.hasCopies, layouts.mayVote,
-      let key = record.queue.take(silent: layouts.silentMembers(of: layout))
+      let key = record.queue.popDue(silent: layouts.silentMembers(of: layout))
     {
-      await look(at: key, layout)
+      await attemptRepair(at: key, layout)
     }
     if layouts.known?.hasCopies == false { record.queue.withBacklog { $0 = RepairBacklog() } }
     noteSilentHosts()
@@ -34,11 +34,11 @@ struct BacklogWorker: Worker {
   }
 
   private func retryIfRoom() async {
-    guard record.lackingRoomCount > 0, let roomBytes = await store.freeSpace.roomBytes() else { return }
-    record.queue.withBacklog { $0.haveRoom(for: roomBytes, at: .now) }
+    guard record.lackingRoomCount > 0, let roomBytes = await store.freeSpace.availableBytes() else { return }
+    record.queue.withBacklog { $0.resumeWithFreeSpace(for: roomBytes, at: .now) }
   }
 
-  private func look(at key: Key, _ layout: Layout) async {
+  private func attemptRepair(at key: Key, _ layout: Layout) async {
     let outcome = await repair.repair(key, layout)
     record.obstacle = obstacle(outcome, layout)
     let news = record.queue.withBacklog { $0.finish(key, outcome, at: .now) }
@@ -71,7 +71,7 @@ struct BacklogWorker: Worker {
 
 extension RepairStatus {
   /// Queues the key for another attempt unless its repair is done. Returns whether it was queued.
-  func leave(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
+  func requeue(_ key: Key, _ outcome: KeyRepair.Outcome) -> Bool {
     let now = Instant.now
     let (kind, due): (RepairBacklog.Kind, Instant)
     var waitingFor: Set<Member> = []

@@ -53,16 +53,16 @@ struct ComparisonWorker: Worker {
     silentBefore.formUnion(summary.leftOut)
     if isDue { due = .after(Self.comparisonPause) }
     if summary.isCutShort { due = min(due, .after(Self.retryPause)) }
-    if isDue, summary.leftOut.isEmpty, !summary.isCutShort { comparison.record.queue.withBacklog { $0.compared() } }
+    if isDue, summary.leftOut.isEmpty, !summary.isCutShort { comparison.record.queue.withBacklog { $0.markComplete() } }
     if isAfterRestore {
       layouts.state.withLock { $0.needsComparison = summary.isCutShort }
       dueAfterRestore = .after(pauseAfterRestore)
       pauseAfterRestore = summary.isCutShort ? min(pauseAfterRestore * 2, Self.retryPause) : Self.restoredRetryPause
     }
-    tell(summary)
+    log(summary)
   }
 
-  private func tell(_ summary: GroupComparison.Summary) {
+  private func log(_ summary: GroupComparison.Summary) {
     guard summary.repaired > 0 || summary.forgotten > 0 else { return }
     comparison.repair.logger.notice(
       "copies were compared with other hosts' and repaired",

@@ -40,7 +40,7 @@ struct GroupComparison: Sendable {
   package func pass(with wanted: Set<Member>?) async -> Summary {
     let before = record.counts
     var summary = Summary()
-    var told: Told = [:]
+    var reported: PartnerDigests = [:]
     defer { record.progress = nil }
     for group in 0..<Slot.groupCount {
       guard !Task.isCancelled, let layout = layouts.known, let own = current.value.topology.ownMember else {
@@ -63,32 +63,32 @@ struct GroupComparison: Sendable {
           summary.leftOut.insert(partner)
           continue
         }
-        if let shared, await number(of: group, at: partner, for: own, layout, &told) == shared[partner] ?? 0 {
+        if let shared, await number(of: group, at: partner, for: own, layout, &reported) == shared[partner] ?? 0 {
           continue
         }
         await compare(group, slots, &digest, with: partner, layout, &summary)
       }
-      await forgetDeletions(of: group, own, views, layout, &summary)
+      await purgeTombstones(of: group, own, views, layout, &summary)
       await rest(after: Instant.now.since(began))
     }
     let counts = record.counts
-    (summary.repaired, summary.forgotten) = (counts.mended - before.mended, counts.forgotten - before.forgotten)
+    (summary.repaired, summary.forgotten) = (counts.repaired - before.repaired, counts.purged - before.purged)
     record.countPass()
     return summary
   }
 
   /// The `SharedDigests` that each partner has reported during this pass. The list is empty if the partner did not
   /// report them.
-  private typealias Told = [Member: (version: UInt64, numbers: [UInt64])]
+  private typealias PartnerDigests = [Member: (version: UInt64, numbers: [UInt64])]
 
-  private func number(of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ told: inout Told) async
+  private func number(of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ reported: inout PartnerDigests) async
     -> UInt64?
   {
-    if told[partner] == nil {
+    if reported[partner] == nil {
       let answer = await ask(.sharedDigests(version: layout.version, of: partner, with: own), partner)
-      told[partner] = if case .sharedDigests(let numbers)? = answer { (layout.version, numbers) } else { (0, []) }
+      reported[partner] = if case .sharedDigests(let numbers)? = answer { (layout.version, numbers) } else { (0, []) }
     }
-    guard let (version, numbers) = told[partner], layout.groups[group].epoch <= version, group < numbers.count else {
+    guard let (version, numbers) = reported[partner], layout.groups[group].epoch <= version, group < numbers.count else {
       return nil
     }
     return numbers[group]
@@ -120,9 +120,9 @@ struct GroupComparison: Sendable {
       summary.isCutShort = true
       return
     }
-    let question = GroupQuestion(
+    let request = GroupRequest(
       version: layout.version, epoch: layout.groups[group].epoch, group: UInt8(group), member: partner)
-    guard case .digests(let digest)? = await ask(.digests(question), partner) else {
+    guard case .digests(let digest)? = await ask(.digests(request), partner) else {
       summary.isCutShort = true
       return
     }
@@ -131,12 +131,12 @@ struct GroupComparison: Sendable {
     kept = nil
     var behind: Key?
     while !Task.isCancelled {
-      guard case .states(let page, let isLast)? = await ask(.states(question, differing, behind: behind), partner)
+      guard case .states(let page, let isLast)? = await ask(.states(request, differing, behind: behind), partner)
       else {
         summary.isCutShort = true
         return
       }
-      summary.left += await mend(await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
+      summary.left += await repairKeys(await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
       // A page that does not advance violates the protocol, and would be requested forever.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }
@@ -144,8 +144,8 @@ struct GroupComparison: Sendable {
     }
   }
 
-  private func ask(_ question: NodeQuestion, _ partner: Member) async -> NodeAnswer? {
-    await repair.coordinator.acceptors.peers.ask(question, of: partner, current.value)
+  private func ask(_ request: PeerRequest, _ partner: Member) async -> PeerResponse? {
+    await repair.coordinator.acceptors.peers.ask(request, of: partner, current.value)
   }
 
   /// Returns this disk's summary of a group, or nil after a disk error, which the store's health check reports.
@@ -154,17 +154,17 @@ struct GroupComparison: Sendable {
   }
 
   /// Repairs keys, a few at a time. Returns the number that are left for later.
-  private func mend(_ keys: [Key], _ layout: Layout) async -> Int {
+  private func repairKeys(_ keys: [Key], _ layout: Layout) async -> Int {
     await keys.concurrentMap(atOnce: Self.width, on: network) { key in
       if Task.isCancelled { return 1 }
       let outcome = await repair.repair(key, layout)
-      return record.leave(key, outcome) ? 1 : 0
+      return record.requeue(key, outcome) ? 1 : 0
     }.reduce(0, +)
   }
 
   /// Purges the tombstones that are old enough, for the keys of which this disk is the first owner and no owner is
   /// silent.
-  private func forgetDeletions(
+  private func purgeTombstones(
     of group: Int, _ own: Member, _ views: [View], _ layout: Layout, _ summary: inout Summary
   ) async {
     for _ in 0..<Self.listingsMax {
@@ -173,7 +173,7 @@ struct GroupComparison: Sendable {
         let owners = views[key.slot.place].owners
         return owners.first == own && !owners.contains { layouts.isSilent($0) }
       }
-      let left = await mend(due, layout)
+      let left = await repairKeys(due, layout)
       summary.left += left
       guard left < due.count, contents.isFull else { return }
     }

@@ -17,25 +17,25 @@ struct KeyRepair: Sendable {
   let record: RepairStatus
   let logger: Logger
   /// Serializes the repairs of each key, so that its bytes are fetched only once.
-  private let turns = KeyLocks()
+  private let keyLocks = KeyLocks()
 
   var coordinator: Coordinator { sync.coordinator }
   private var acceptors: Acceptors { coordinator.acceptors }
 
   /// Repairs a key under `layout`. The result is sent to the owners under that layout, never under a newer one.
   func repair(_ key: Key, _ layout: Layout) async -> Outcome {
-    await turns.withTurn(of: key) { await repairInTurn(key, layout) } ?? .postponed
+    await keyLocks.withLock(of: key) { await repairWhileLocked(key, layout) } ?? .postponed
   }
 
-  private func repairInTurn(_ key: Key, _ layout: Layout) async -> Outcome {
+  private func repairWhileLocked(_ key: Key, _ layout: Layout) async -> Outcome {
     // Keep fetched bytes until the end, because a round may finish before this node's disk has taken part.
-    var fetched: Set<VersionID> = []
+    var fetched: Set<BlobID> = []
     let outcome = await repair(key, layout, &fetched)
     for upload in fetched { await coordinator.store.blobs.dropUpload(upload, of: key) }
     return outcome
   }
 
-  private func repair(_ key: Key, _ layout: Layout, _ fetched: inout Set<VersionID>) async -> Outcome {
+  private func repair(_ key: Key, _ layout: Layout, _ fetched: inout Set<BlobID>) async -> Outcome {
     let view = layout.view(of: key.slot)
     var toldOthers = false
     var trouble = "its owners do not come to hold the same"
@@ -51,12 +51,12 @@ struct KeyRepair: Sendable {
         if behind.contains(own) {
           // Return after a failure, so that one repair does not fetch a large value twice.
           let failure = await learn(HeldKey(key, held), from: holders, over: reading.held(by: own), layout, &fetched)
-          if let failure { return await outcome(failing: failure, held.descriptor) }
+          if let failure { return await outcome(failing: failure, held.registerValue) }
         } else if toldOthers {
           return .done
         } else {
           // An owner that cannot learn the version at once queues the key for its own repair.
-          let replies = await coordinator.answers(to: .learn(held.ballot, held.descriptor), key, of: behind, layout)
+          let replies = await coordinator.answers(to: .learn(held.ballot, held.registerValue), key, of: behind, layout)
           let silent = behind.filter { replies[$0]?.isSilence == true }
           guard silent.isEmpty else { return .waiting(for: silent) }
           toldOthers = true
@@ -72,8 +72,8 @@ struct KeyRepair: Sendable {
     return .failed(trouble)
   }
 
-  private func outcome(failing reason: String, _ version: ValueVersion) async -> Outcome {
-    guard version.kind == .value, let lack = await coordinator.store.freeSpace.lackOfRoom(for: version.valueBytes)
+  private func outcome(failing reason: String, _ version: RegisterValue) async -> Outcome {
+    guard version.kind == .value, let lack = await coordinator.store.freeSpace.reasonForNoSpace(for: version.valueBytes)
     else {
       return .failed(reason)
     }
@@ -83,26 +83,26 @@ struct KeyRepair: Sendable {
   /// Finishes the repair of a key on which all responding owners agree, and purges its tombstone if that is due.
   private func settled(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
     if !reading.silent.isEmpty, reading.highest != nil { return .waiting(for: reading.silent) }
-    guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.descriptor else { return .done }
+    guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.registerValue else { return .done }
     let age = Duration.nanoseconds(Instant.wallNanoseconds - deletion.committedAtNanoseconds)
     // A timestamp from a clock that is far ahead must not keep the tombstone forever.
     if age >= .zero - RepairQueue.deletionAge, age < RepairQueue.deletionAge {
       return .notBefore(.after(RepairQueue.deletionAge - max(age, .zero)))
     }
-    return await forget(ballot, key, layout, view)
+    return await purge(ballot, key, layout, view)
   }
 
   // MARK: Missed versions
 
   /// Makes this disk accept a chosen version. Returns the reason for a failure, or nil on success.
   private func learn(
-    _ missed: HeldKey, from holders: [Member], over had: AcceptedVersion?, _ layout: Layout,
-    _ fetched: inout Set<VersionID>
+    _ missed: HeldKey, from holders: [Member], over had: AcceptedValue?, _ layout: Layout,
+    _ fetched: inout Set<BlobID>
   ) async -> String? {
     let obstacle = await bring(missed, from: holders, &fetched)
     switch await sync.learn(missed, layout) {
     case .done?:
-      record.countMended()
+      record.countRepaired()
       if let had, !had.hasBytes, had.ballot == missed.ballot {
         logger.warning("a damaged value was replaced by another owner's copy", metadata: ["key": "\(missed.key)"])
       }
@@ -116,10 +116,10 @@ struct KeyRepair: Sendable {
   }
 
   /// Stages the bytes of a missed version. Returns the reason for a failure, or nil on success.
-  private func bring(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<VersionID>) async -> String? {
-    guard missed.descriptor.kind == .value else { return nil }
-    switch await sync.bring(missed, from: holders) {
-    case .fetched: fetched.insert(missed.descriptor.upload)
+  private func bring(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<BlobID>) async -> String? {
+    guard missed.registerValue.kind == .value else { return nil }
+    switch await sync.stageBytes(missed, from: holders) {
+    case .fetched: fetched.insert(missed.registerValue.blob)
     case .present, .current: break
     case .missing: return "no intact copy is available"
     case .failed(let error): return error.reason
@@ -132,14 +132,14 @@ struct KeyRepair: Sendable {
   /// Runs a round for a key whose owners hold different versions. Returns the reason for a failure, or nil on success.
   private func settle(
     _ key: Key, _ layout: Layout, _ own: Member, _ reading: OwnersReading, isFirst: Bool,
-    _ fetched: inout Set<VersionID>
+    _ fetched: inout Set<BlobID>
   ) async -> String? {
     guard let highest = reading.highest else { return await decide(key, layout, .certainty) }
     let holders = reading.holders(of: highest.ballot)
     if !holders.contains(own) {
       // Ask the holders to repair the key too: a round that a holder runs is certain to see the version, because its
       // own vote comes first.
-      if !isFirst { await haveLook(key, holders) }
+      if !isFirst { await requestRepair(key, holders) }
       if let obstacle = await bring(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
     }
     return await decide(key, layout, .certainty(ofAtLeast: highest.ballot))
@@ -148,18 +148,18 @@ struct KeyRepair: Sendable {
   private func decide(_ key: Key, _ layout: Layout, _ purpose: Round.Purpose) async -> String? {
     switch await coordinator.run(purpose, key, layout).outcome {
     case .chosen:
-      record.countMended()
+      record.countRepaired()
       return nil
     case .moved: return "the layout is changing"
     case .refused, .notWritten, .unknown: return "too few of its owners agree"
     }
   }
 
-  private func haveLook(_ key: Key, _ members: [Member]) async {
+  private func requestRepair(_ key: Key, _ members: [Member]) async {
     let cluster = current.value
     for member in members {
       // An owner that misses this message finds the difference in its next comparison.
-      _ = await acceptors.peers.ask(.look(key), of: member, cluster)
+      _ = await acceptors.peers.ask(.repair(key), of: member, cluster)
     }
   }
 
@@ -168,8 +168,8 @@ struct KeyRepair: Sendable {
   /// Purges a tombstone, after all owners have promised a higher ballot while they hold it. An earlier round may have a
   /// promise from an owner that did not hold the tombstone yet. After the new promises, no owner accepts anything from
   /// that round, so the purge is safe.
-  private func forget(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
-    await coordinator.turns.withTurn(of: key) {
+  private func purge(_ deletion: Ballot, _ key: Key, _ layout: Layout, _ view: View) async -> Outcome {
+    await coordinator.keyLocks.withLock(of: key) {
       guard let promises = await promises(above: deletion, key, layout, view) else {
         return .failed("this node's disk gives no ballot")
       }
@@ -179,7 +179,7 @@ struct KeyRepair: Sendable {
       }
       guard missing.isEmpty else { return .waiting(for: missing) }
       let answers = await coordinator.answers(to: .purge(deletion), key, of: view.voters, layout)
-      record.countForgotten()
+      record.countPurged()
       // An owner that has not purged the tombstone keeps an empty file, which the next comparison handles.
       let late = view.voters.filter { voter in
         if case .answer(.done, member: voter) = answers[voter] { return false }

@@ -14,9 +14,9 @@ package final class RepairStatus: Sendable {
   /// The totals of repair work since the node started.
   package struct Counts: Equatable, Sendable {
     /// The number of repaired values and deletions, which this disk had missed or whose bytes were damaged.
-    var mended = 0
+    var repaired = 0
     var fetchedBytes = 0
-    var forgotten = 0
+    var purged = 0
     var passes = 0
   }
 
@@ -25,9 +25,9 @@ package final class RepairStatus: Sendable {
 
   package init(_ queue: RepairQueue) { self.queue = queue }
 
-  func countMended() { state.withLock { $0.counts.mended += 1 } }
+  func countRepaired() { state.withLock { $0.counts.repaired += 1 } }
   func countFetched(byteCount: Int) { state.withLock { $0.counts.fetchedBytes += byteCount } }
-  func countForgotten() { state.withLock { $0.counts.forgotten += 1 } }
+  func countPurged() { state.withLock { $0.counts.purged += 1 } }
   func countPass() { state.withLock { $0.counts.passes += 1 } }
 
   package var counts: Counts { state.withLock { $0.counts } }
@@ -80,13 +80,13 @@ extension [RepairStatus] {
     text.single(
       "kvnode_repaired_values_total", .counter,
       "Values and deletions that this node had missed, or whose bytes were damaged.",
-      sum(\.counts.mended))
+      sum(\.counts.repaired))
     text.single(
       "kvnode_repaired_bytes_total", .counter, "Bytes of values that were fetched to repair them.",
       sum(\.counts.fetchedBytes))
     text.single(
       "kvnode_forgotten_deletions_total", .counter, "Deletions that all owners held and this node had them forget.",
-      sum(\.counts.forgotten))
+      sum(\.counts.purged))
     text.single(
       "kvnode_comparisons_total", .counter, "Times that what this node has was compared with what other owners have.",
       sum(\.counts.passes))

@@ -61,7 +61,7 @@ struct StallWatch: Worker {
   }
 
   private mutating func stalledDecision(_ layout: Layout) -> String? {
-    guard !layouts.isFurtherDisk else { return nil }
+    guard !layouts.isAdditionalDisk else { return nil }
     let plan = layouts.plan
     guard decision.observe(plan.following(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now) else {
       return nil
@@ -73,7 +73,7 @@ struct StallWatch: Worker {
     let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.behindSince })
     // Bytes that are fetched for repeatedly failing attempts do not count as progress.
     let byteCount = repair.obstacle == nil ? counts.fetchedBytes : 0
-    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.mended, byteCount] }, at: .now) else {
+    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.repaired, byteCount] }, at: .now) else {
       return nil
     }
     return "the repair of \(Counted(repair.behindCount, "key")) waits: \(repair.obstacle ?? "the log has the reason")"

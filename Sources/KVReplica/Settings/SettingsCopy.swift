@@ -41,7 +41,7 @@ package final class SettingsCopy: Sendable {
     // The disks may have a later record.
     if isRestored, !current.value.configuration.diskPatterns.isEmpty { file.isUnknown = true }
     state = Mutex(State(wanted: file, saved: file, restoredEra: isRestored ? file.version.stamp.era : nil))
-    if file.version != .none { current.take(file.version.settings) }
+    if file.version != .none { current.install(file.version.settings) }
   }
 
   package var version: SettingsVersion { state.withLock { $0.wanted.version } }
@@ -51,7 +51,7 @@ package final class SettingsCopy: Sendable {
 
   func noteVersions() {
     state.withLock { $0.hasSeenVersions = true }
-    doubtIfEmpty()
+    markUnknownIfEmpty()
   }
 
   /// Whether the cluster may have rules that this host has lost. Reading the settings record, or another host's copy,
@@ -77,7 +77,7 @@ package final class SettingsCopy: Sendable {
   }
 
   /// Marks the settings as unknown if this copy is empty. Called on a sign that the host has lost its copy.
-  func doubtIfEmpty() {
+  func markUnknownIfEmpty() {
     state.withLock { if $0.wanted.version == .none { $0.wanted.isUnknown = true } }
     changes.signal()
   }
@@ -116,12 +116,12 @@ package final class SettingsCopy: Sendable {
         return nil
       }
       state.wanted.isUnknown = false
-      current.take(version.settings)
+      current.install(version.settings)
       return exchange(&state.wanted.version, with: version)
     }
     if let earlier {
       // Every host logs the changes, so that they are on record even if the host that made them is killed.
-      for (change, author) in version.news(since: earlier) { logger.record(change, by: author) }
+      for (change, author) in version.unloggedChanges(since: earlier) { logger.record(change, by: author) }
       changes.signal()
     }
     return isDurable ? true : await save()
@@ -139,7 +139,7 @@ package final class SettingsCopy: Sendable {
   func forget() -> Bool {
     let hadSettings = state.withLock { state in
       state.generation += 1
-      current.take(SharedSettings())
+      current.install(SharedSettings())
       return !exchange(&state.wanted.version, with: .none).settings.isEmpty
     }
     if hadSettings {

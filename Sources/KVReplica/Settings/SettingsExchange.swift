@@ -9,7 +9,7 @@ import Synchronization
 /// In a small, healthy cluster the heartbeats do all of that, and this type sends nothing.
 package final class SettingsExchange: Sendable {
   /// How long a request waits for a host that may have later settings, and a change for a host to store it.
-  private static let patience = Duration.seconds(3)
+  private static let timeout = Duration.seconds(3)
   /// How long a write waits for the clocks of up to `comparedHostsMax` other hosts.
   private static let clockPatience = Duration.seconds(1)
   private static let comparedHostsMax = 4
@@ -135,9 +135,9 @@ package final class SettingsExchange: Sendable {
 
   /// Records a report from a host of this cluster. `askedAt` is set if the report is a response. `note` is nil for an
   /// earlier release.
-  func hear(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
+  func record(_ note: SettingsNote?, of host: String, askedAt: Instant?) {
     let own = copy.version.stamp
-    let told = note?.stamp ?? own
+    let reported = note?.stamp ?? own
     update { state in
       guard let view = state.view, view.otherNames.contains(host) else { return }
       if let note { state.clocks.note(note.clockNanoseconds, of: host, at: .now) }
@@ -146,20 +146,20 @@ package final class SettingsExchange: Sendable {
           note.clockNanoseconds, of: host, askedAt: askedAt, own: Instant.wallNanoseconds, at: .now)
       }
       if !view.storing.others.contains(host) {
-        state.unproven = max(state.unproven, told)
-      } else if own < told {
+        state.unproven = max(state.unproven, reported)
+      } else if own < reported {
         state.ahead.insert(host)
-      } else if let askedAt, view.storing.includesOwn || own == told {
+      } else if let askedAt, view.storing.includesOwn || own == reported {
         state.lease.vouch(host, askedAt: askedAt)
       }
     }
-    if own < told { news.signal() }
+    if own < reported { news.signal() }
   }
 
   /// Handles a request from a host of this cluster. Returns nil if the settings that it sent cannot be stored.
   func answer(_ note: SettingsNote, of host: String) async -> SettingsNote? {
     if let version = note.version, await !copy.adopt(version) { return nil }
-    hear(note, of: host, askedAt: nil)
+    record(note, of: host, askedAt: nil)
     var (answer, version) = (self.note, copy.version)
     if note.stamp < version.stamp { answer.version = version }
     return answer
@@ -172,7 +172,7 @@ package final class SettingsExchange: Sendable {
       guard cluster.topology.layout != nil else { return [Peer]() }
       let names = state.ahead.union(state.lease.due(among: StoringHosts(cluster.topology), at: .now))
       let due = cluster.topology.otherPeers.filter { names.contains($0.name) && state.asking[$0.name] == nil }
-      for peer in due { state.asking[peer.name] = peers.watch.isSuspect(peer) ? .now : .after(Self.patience) }
+      for peer in due { state.asking[peer.name] = peers.watch.isSuspect(peer) ? .now : .after(Self.timeout) }
       return due
     }
     for peer in due {
@@ -183,7 +183,7 @@ package final class SettingsExchange: Sendable {
         }
         answered.signal()
       }
-      let isTaken = peers.backgroundTasks.take(about: nil) { [self] in
+      let isTaken = peers.backgroundTasks.submit(about: nil) { [self] in
         _ = await ask(note, of: peer, cluster)
         end()
       }
@@ -208,14 +208,14 @@ package final class SettingsExchange: Sendable {
   }
 
   /// Exchanges settings with a host. Returns false unless it responded and supports settings.
-  private func ask(_ question: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
+  private func ask(_ request: SettingsNote, of peer: Peer, _ cluster: Cluster) async -> Bool {
     let askedAt = Instant.now
-    switch await peers.reply(to: .settings(question), of: peer, cluster) {
+    switch await peers.reply(to: .settings(request), of: peer, cluster) {
     case .answer(.settings(let note)):
       if let version = note.version, storing.others.contains(peer.name) { await copy.adopt(version) }
-      hear(note, of: peer.name, askedAt: askedAt)
+      record(note, of: peer.name, askedAt: askedAt)
       return true
-    case .notUnderstood: hear(nil, of: peer.name, askedAt: askedAt)
+    case .notUnderstood: record(nil, of: peer.name, askedAt: askedAt)
     case .answer, .silence: break
     }
     return false
@@ -287,7 +287,7 @@ package final class SettingsExchange: Sendable {
   {
     let hosts = cluster.topology.isAlone ? [] : cluster.topology.otherPeers
     let answers = await peers.backgroundTasks.complete(
-      [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.patience
+      [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.timeout
     ) { await ask(hosts[$0]) }
     return (answers.compactMap(\.self), zip(hosts, answers).filter { $1 == nil }.map(\.0.name))
   }

@@ -5,18 +5,18 @@ import KVHTTP
 package struct S3Answer {
   private static let metadataPrefix = "x-amz-meta-"
 
-  private let asked: HTTPRequestHead
+  private let requestHead: HTTPRequestHead
   /// The parsed request, or nil if its head could not be parsed.
   private let request: S3Request?
   private let requestID: String
   private let nodeName: String
 
   package init(to asked: HTTPRequestHead, _ request: S3Request?, requestID: String, nodeName: String) {
-    (self.asked, self.request, self.requestID, self.nodeName) = (asked, request, requestID, nodeName)
+    (self.requestHead, self.request, self.requestID, self.nodeName) = (asked, request, requestID, nodeName)
   }
 
   /// The read options of a GetObject or HeadObject request; nil for other actions.
-  private var reading: S3Reading? {
+  private var reading: S3ReadOptions? {
     switch request?.action {
     case .getObject(let reading), .headObject(let reading): reading
     default: nil
@@ -36,16 +36,16 @@ package struct S3Answer {
     case .value(let value):
       // For an empty value, S3 refuses a range with a first offset. Plain HTTP and suffix ranges get the whole, empty
       // value.
-      if value.byteCount == 0, case .from? = asked.fields["Range"].flatMap({ ByteRange(parsing: $0) }) {
+      if value.byteCount == 0, case .from? = requestHead.fields["Range"].flatMap({ ByteRange(parsing: $0) }) {
         return parts(.rangeNotSatisfiable(byteCount: 0), now: now)
       }
       return (head(of: value, now: now), [])
     case .notModified(let value):
       var fields: HTTPFields = [:]
-      appendWhatTellsVersions(value, S3Object(value), now: now, to: &fields)
+      appendValidators(value, S3Object(value), now: now, to: &fields)
       // Caches update their stored response with these headers (RFC 9110 section 15.4.5).
       var kept: HTTPFields = [:]
-      appendKept(value.fields, to: &kept)
+      appendStoredFields(value.fields, to: &kept)
       for name in ["Cache-Control", "Expires"] { if let text = kept[name] { fields.append(name, text) } }
       return (HTTPResponseHead(status: 304, fields: fields), [])
     case .deleted: return (HTTPResponseHead(status: 204), [])
@@ -67,16 +67,16 @@ package struct S3Answer {
         "Allow", error.details[.deleteMarkerField] == nil ? "GET, HEAD, PUT, POST, DELETE, OPTIONS" : "DELETE")
     }
     for name in S3Error.Detail.fields { if let text = error.details[name] { fields.append(name.rawValue, text) } }
-    let document = error.completed(for: asked, request).document(
-      resource: String(decoding: asked.target.path, as: UTF8.self), requestID: requestID, nodeName: nodeName)
+    let document = error.completed(for: requestHead, request).document(
+      resource: String(decoding: requestHead.target.path, as: UTF8.self), requestID: requestID, nodeName: nodeName)
     return (HTTPResponseHead(status: error.status, fields: fields), document)
   }
 
   private func head(of value: ValueHead, now: HTTPDate) -> HTTPResponseHead {
     let object = S3Object(value)
     var fields: HTTPFields = ["Content-Length": "\(value.offsets.count)"]
-    appendKept(value.fields, to: &fields)
-    appendWhatTellsVersions(value, object, now: now, to: &fields)
+    appendStoredFields(value.fields, to: &fields)
+    appendValidators(value, object, now: now, to: &fields)
     fields.append("Accept-Ranges", "bytes")
     value.versionRecord?.lock.appendForS3(to: &fields)
     if reading?.wantsChecksum == true { checksum(of: value, object)?.append(to: &fields) }
@@ -99,7 +99,7 @@ package struct S3Answer {
   }
 
   /// Appends the object's stored headers, replacing those that the request overrides.
-  private func appendKept(_ kept: ValueFields, to fields: inout HTTPFields) {
+  private func appendStoredFields(_ kept: ValueFields, to fields: inout HTTPFields) {
     var all: HTTPFields = [:]
     kept.append(to: &all)
     let overrides = reading?.overrides ?? []
@@ -113,7 +113,7 @@ package struct S3Answer {
     for override in overrides { fields.append(override.name, override.value) }
   }
 
-  private func appendWhatTellsVersions(
+  private func appendValidators(
     _ value: ValueHead, _ object: S3Object, now: HTTPDate, to fields: inout HTTPFields
   ) {
     fields.append("Last-Modified", bytesMax: HTTPDate.byteCount) { min(value.modifiedAt, now).write(to: &$0) }
@@ -122,10 +122,10 @@ package struct S3Answer {
   }
 
   /// Returns the request headers that are stored with the object, under the names that the store uses.
-  package static func kept(of head: HTTPRequestHead) -> HTTPFields { kept(of: head.fields) }
+  package static func storedFields(of head: HTTPRequestHead) -> HTTPFields { storedFields(of: head.fields) }
 
   /// Returns the headers to store with an object, taken from any message, such as another store's response.
-  package static func kept(of fields: HTTPFields) -> HTTPFields {
+  package static func storedFields(of fields: HTTPFields) -> HTTPFields {
     var kept: HTTPFields = [:]
     for name in ["Content-Type"] + ValueFields.names where name != ValueFields.s3Name && name != "Content-Encoding" {
       if let value = fields[name] { kept.append(name, value) }
@@ -161,7 +161,7 @@ extension S3Error.Code {
       case .tooLarge: .entityTooLarge
       case .headTooLarge: .metadataTooLarge
       case .misdirected, .unavailable: .serviceUnavailable
-      case .repeatedOtherwise, .conflict: .operationAborted
+      case .idempotencyConflict, .conflict: .operationAborted
       case .storeFailed: .internalError
       case .notImplemented: .notImplemented
       case .diskFull: .insufficientStorage

@@ -34,7 +34,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
   /// Returns whether `wanted` requests only the fixed configuration that every bucket already has.
   package func isInForce(_ wanted: XMLElement) -> Bool {
     func says(_ root: String, _ allowed: [String: [String]] = [:]) -> Bool {
-      wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.word) ?? false }
+      wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.trimmedText) ?? false }
     }
     switch self {
     case .accelerate: return says("AccelerateConfiguration", ["Status": ["Suspended"]])
@@ -44,7 +44,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
     case .ownershipControls:
       // Objects have no owners or access lists of their own.
       return wanted.name == "OwnershipControls" && wanted.children.count == 1
-        && wanted["Rule"]?["ObjectOwnership"]?.word == "BucketOwnerEnforced"
+        && wanted["Rule"]?["ObjectOwnership"]?.trimmedText == "BucketOwnerEnforced"
     case .location, .policyStatus, .policy, .lifecycle, .cors, .publicAccessBlock, .encryption, .objectLock, .website,
       .replication, .versioning:
       return false

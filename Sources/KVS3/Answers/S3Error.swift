@@ -12,7 +12,7 @@ package struct S3Error: Error, Equatable, Sendable, CustomStringConvertible {
   package init(_ code: Code, _ message: String? = nil, details: [Detail: String] = [:]) {
     self.code = code
     self.details = details
-    self.message = message ?? code.usualMessage
+    self.message = message ?? code.defaultMessage
   }
 
   /// Creates the error for a client's document that is not well-formed XML.
@@ -128,7 +128,7 @@ extension S3Error.Code {
   }
 
   /// The default message, used when no more specific one is given.
-  fileprivate var usualMessage: String {
+  fileprivate var defaultMessage: String {
     switch self {
     case .accessDenied: "Access Denied"
     case .badDigest: "The digest that you stated is not that of what came."

@@ -116,7 +116,7 @@ extension S3UploadListing {
   }
 }
 
-extension S3AttributesQuestion {
+extension S3AttributesRequest {
   /// Returns the GetObjectAttributes response. Parts are reported only for multipart objects. `parts` holds all parts,
   /// or is empty if only their count is known.
   package func document(

@@ -136,7 +136,7 @@ package struct XMLWriter: Sendable {
 
   private mutating func append(_ text: String) {
     // Text that needs no percent-encoding in a path needs no XML escaping either.
-    if PercentCoding.isOwnPath(text.utf8.span) { return bytes += text.utf8 }
+    if PercentCoding.needsNoEncoding(text.utf8.span) { return bytes += text.utf8 }
     for scalar in text.unicodeScalars {
       switch scalar {
       case "&": bytes += "&amp;".utf8

@@ -55,7 +55,7 @@ package struct S3AccessList: Equatable, Sendable {
     else { throw malformed }
     var grants: [Grant] = []
     for element in elements {
-      guard let permission = element["Permission"].flatMap({ Permission(rawValue: $0.word) }),
+      guard let permission = element["Permission"].flatMap({ Permission(rawValue: $0.trimmedText) }),
         let grantee = element["Grantee"].flatMap({ Grantee($0) })
       else { throw malformed }
       grants.append(Grant(grantee: grantee, permission: permission))
@@ -98,7 +98,7 @@ extension S3AccessList.Grantee {
       self = .user(user)
       return
     }
-    switch element["URI"]?.word {
+    switch element["URI"]?.trimmedText {
     case "\(Self.groups)AllUsers": self = .everyone
     case "\(Self.groups)AuthenticatedUsers": self = .authenticated
     default: return nil
@@ -121,7 +121,7 @@ extension S3AccessList.Grantee {
 
 extension S3Owner {
   fileprivate init?(_ element: XMLElement) {
-    guard let id = element["ID"]?.word, !id.isEmpty else { return nil }
-    self.init(id: id, displayName: element["DisplayName"]?.word ?? id)
+    guard let id = element["ID"]?.trimmedText, !id.isEmpty else { return nil }
+    self.init(id: id, displayName: element["DisplayName"]?.trimmedText ?? id)
   }
 }

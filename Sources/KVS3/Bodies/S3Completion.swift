@@ -59,11 +59,11 @@ package struct S3Completion: Equatable, Sendable {
 
 extension S3Completion.Part {
   fileprivate init(_ element: XMLElement) throws(S3Error) {
-    guard let number = element["PartNumber"].flatMap({ Int(decimalDigits: $0.word) }), let tag = element["ETag"] else {
+    guard let number = element["PartNumber"].flatMap({ Int(decimalDigits: $0.trimmedText) }), let tag = element["ETag"] else {
       throw S3Error(.malformedXML, "a part without PartNumber or ETag")
     }
     self.number = number
-    self.tag = tag.word.filter { $0 != "\"" }
+    self.tag = tag.trimmedText.filter { $0 != "\"" }
     checksum = try S3Checksum(in: element)
   }
 }
@@ -73,16 +73,16 @@ extension S3Checksum {
   /// algorithms.
   fileprivate init?(in element: XMLElement) throws(S3Error) {
     let prefix = "Checksum"
-    let stated = element.children.filter { $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.word.isEmpty }
+    let stated = element.children.filter { $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.trimmedText.isEmpty }
     guard let first = stated.first else { return nil }
     guard stated.count == 1 else { throw S3Error(.invalidRequest, "a \(element.name) has more than one checksum") }
-    self.init(try Algorithm(first.name, after: prefix, in: element.name), text: first.word)
+    self.init(try Algorithm(first.name, after: prefix, in: element.name), text: first.trimmedText)
   }
 }
 
 extension XMLElement {
   /// The element's text without leading and trailing whitespace, for values in which whitespace is not significant.
-  package var word: String {
+  package var trimmedText: String {
     let isBlank = { (character: Character) in character.isWhitespace }
     return String(text.drop(while: isBlank).reversed().drop(while: isBlank).reversed())
   }

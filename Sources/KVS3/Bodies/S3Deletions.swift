@@ -17,18 +17,18 @@ package struct S3Deletions: Sendable {
     guard document.name == "Delete", (1...Self.keysMax).contains(elements.count) else {
       throw S3Error(.malformedXML, "the document is not a Delete of 1 to \(Self.keysMax) objects")
     }
-    isQuiet = document["Quiet"]?.word == "true"
+    isQuiet = document["Quiet"]?.trimmedText == "true"
     var objects: [S3DeleteResult] = []
     for element in elements {
       guard let text = (element["Key"]?.text).map(controls.restored), !text.isEmpty else {
         throw S3Error(.malformedXML, "an object without Key")
       }
       let key = Array(text.utf8)
-      let version = element["VersionId"].flatMap { $0.word.isEmpty ? nil : controls.restored($0.word) }
+      let version = element["VersionId"].flatMap { $0.trimmedText.isEmpty ? nil : controls.restored($0.trimmedText) }
       // An empty ETag is also a condition, which no object meets.
-      let tag = element["ETag"].map { $0.word == "*" ? "*" : "\"\($0.word.filter { $0 != "\"" })\"" }
+      let tag = element["ETag"].map { $0.trimmedText == "*" ? "*" : "\"\($0.trimmedText.filter { $0 != "\"" })\"" }
       var object = S3DeleteResult(key: key, version: version, tag: tag, error: Self.error(element, key, bucket))
-      object.hasEmptyVersion = element["VersionId"]?.word == ""
+      object.hasEmptyVersion = element["VersionId"]?.trimmedText == ""
       objects.append(object)
     }
     self.objects = objects
@@ -36,8 +36,8 @@ package struct S3Deletions: Sendable {
 
   /// Returns the indices of the entries, grouped by key and in execution order. Older versions are deleted first, so
   /// that none has to become the current version only to be removed.
-  package static func turns(_ objects: [S3DeleteResult]) -> [[Int]] {
-    let ranks = objects.map { object -> VersionNumber in
+  package static func positionsByKey(_ objects: [S3DeleteResult]) -> [[Int]] {
+    let ranks = objects.map { object -> VersionID in
       if case .number(let number)? = object.versionName { number } else { object.version == nil ? .highest : .lowest }
     }
     return Dictionary(grouping: objects.indices) { objects[$0].key }.values.sorted { $0[0] < $1[0] }
@@ -45,7 +45,7 @@ package struct S3Deletions: Sendable {
   }
 
   private static func error(_ element: XMLElement, _ key: [UInt8], _ bucket: String) -> S3Error? {
-    if let version = element["VersionId"]?.word, !version.isEmpty, VersionName(version.utf8) == nil {
+    if let version = element["VersionId"]?.trimmedText, !version.isEmpty, VersionName(version.utf8) == nil {
       return S3Error(.noSuchVersion)
     }
     // Refuse unsupported conditions: ignoring them would delete an object that has changed.
@@ -64,6 +64,6 @@ package enum S3BucketLocation {
     guard document.name == "CreateBucketConfiguration" else {
       throw S3Error(.malformedXML, "the document is not a CreateBucketConfiguration")
     }
-    return document["LocationConstraint"].flatMap { $0.word.isEmpty ? nil : $0.word }
+    return document["LocationConstraint"].flatMap { $0.trimmedText.isEmpty ? nil : $0.trimmedText }
   }
 }

@@ -82,7 +82,7 @@ extension VersionLock.Change {
       return
     }
     try document.check(isNamed: ["Retention", "ObjectLockRetention"], holdsOnly: ["Mode", "RetainUntilDate"])
-    switch (try document.choice("Mode", VersionLock.Mode.byS3Name), try document.leaf("RetainUntilDate")?.word) {
+    switch (try document.choice("Mode", VersionLock.Mode.byS3Name), try document.leaf("RetainUntilDate")?.trimmedText) {
     case (nil, nil): self = .retention(nil)
     case (let mode?, let until?):
       self = .retention(try VersionLock.Retention(mode, until: until, named: "RetainUntilDate", now: now))

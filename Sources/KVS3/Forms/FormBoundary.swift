@@ -23,7 +23,7 @@ struct FormBoundary: Sendable {
 
   /// Appends the bytes before the next delimiter to `content`. Returns the index after the delimiter, or the end of
   /// `piece`.
-  mutating func pass(_ piece: [UInt8], from start: Int, to content: inout [UInt8]) -> Int {
+  mutating func scan(_ piece: [UInt8], from start: Int, to content: inout [UInt8]) -> Int {
     var index = start
     while index < piece.count, !isReached {
       if matched == 0 {

@@ -12,7 +12,7 @@ struct HeaderParameters {
   /// Parses a header value. Returns nil if it is malformed or repeats a parameter.
   init?(_ text: [UInt8]) {
     var rest = text[...]
-    value = String(decoding: Self.takeWord(&rest), as: UTF8.self).lowercased()
+    value = String(decoding: Self.readUnquoted(&rest), as: UTF8.self).lowercased()
     while !rest.isEmpty {
       rest = rest.dropFirst().drop(while: HTTPByte.isBlank)
       // Some clients write a trailing semicolon.
@@ -20,7 +20,7 @@ struct HeaderParameters {
       let name = rest.prefix(while: HTTPByte.isToken)
       rest = rest.dropFirst(name.count)
       guard !name.isEmpty, rest.popFirst() == UInt8(ascii: "="),
-        let value = rest.first == Self.quote ? Self.takeQuoted(&rest) : Self.takeWord(&rest),
+        let value = rest.first == Self.quote ? Self.readQuoted(&rest) : Self.readUnquoted(&rest),
         parameters.updateValue(value, forKey: String(decoding: name, as: UTF8.self).lowercased()) == nil
       else { return nil }
     }
@@ -30,7 +30,7 @@ struct HeaderParameters {
   subscript(_ name: String) -> [UInt8]? { parameters[name] }
 
   /// Consumes the text up to the next semicolon, and returns it without surrounding blanks.
-  private static func takeWord(_ rest: inout ArraySlice<UInt8>) -> [UInt8] {
+  private static func readUnquoted(_ rest: inout ArraySlice<UInt8>) -> [UInt8] {
     let word = Array(rest.prefix { $0 != HTTPByte.semicolon })
     rest = rest.dropFirst(word.count)
     return Array(word[HTTPByte.trim(word.span, 0..<word.count)])
@@ -38,7 +38,7 @@ struct HeaderParameters {
 
   /// Consumes a quoted string, which only a semicolon may follow. Some browsers do not escape the backslashes in a
   /// path, so a backslash is treated as an escape only before a quote or another backslash.
-  private static func takeQuoted(_ rest: inout ArraySlice<UInt8>) -> [UInt8]? {
+  private static func readQuoted(_ rest: inout ArraySlice<UInt8>) -> [UInt8]? {
     var text: [UInt8] = []
     rest = rest.dropFirst()
     while let byte = rest.popFirst() {

@@ -58,14 +58,14 @@ package struct S3FormDecoder: Sendable {
   }
 
   /// Decodes the next piece of the body, and appends any file content to `file`.
-  package mutating func take(_ piece: [UInt8], to file: inout [UInt8]) throws(S3Error) {
+  package mutating func decode(_ piece: [UInt8], to file: inout [UInt8]) throws(S3Error) {
     var index = 0
     while index < piece.count {
       let start = index
       if case .content(.file) = state {
-        index = boundary.pass(piece, from: start, to: &file)
+        index = boundary.scan(piece, from: start, to: &file)
       } else {
-        index = isInContent ? boundary.pass(piece, from: start, to: &text) : start + 1
+        index = isInContent ? boundary.scan(piece, from: start, to: &text) : start + 1
         byteCount += index - start
         guard byteCount <= Self.bytesMax else {
           throw S3Error(
@@ -74,8 +74,8 @@ package struct S3FormDecoder: Sendable {
       }
       switch state {
       case .content(let content): if boundary.isReached { try end(content) }
-      case .boundaryEnd: try takeBoundaryEnd(piece[start])
-      case .heading: try takeHeading(piece[start])
+      case .boundaryEnd: try consumeBoundaryEnd(piece[start])
+      case .heading: try consumeHeading(piece[start])
       case .ended: break
       }
     }
@@ -114,7 +114,7 @@ package struct S3FormDecoder: Sendable {
 
   /// Consumes a byte after a boundary. Two hyphens follow the last boundary; optional blanks and CRLF follow the
   /// others.
-  private mutating func takeBoundaryEnd(_ byte: UInt8) throws(S3Error) {
+  private mutating func consumeBoundaryEnd(_ byte: UInt8) throws(S3Error) {
     text.append(byte)
     if text == [Self.hyphen, Self.hyphen] {
       (state, text) = (.ended, [])
@@ -126,7 +126,7 @@ package struct S3FormDecoder: Sendable {
     }
   }
 
-  private mutating func takeHeading(_ byte: UInt8) throws(S3Error) {
+  private mutating func consumeHeading(_ byte: UInt8) throws(S3Error) {
     text.append(byte)
     guard byte == HTTPByte.lineFeed, text == Self.lineEnd || Array(text.suffix(4)) == Self.lineEnd + Self.lineEnd else {
       return

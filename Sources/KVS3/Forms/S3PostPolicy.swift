@@ -77,29 +77,29 @@ extension S3PostPolicy {
   /// Consumes a comma or the closing `end`, and returns whether another member follows. A trailing comma is accepted,
   /// because S3's own examples have one.
   private static func hasMore(_ reader: inout JSONReader, before end: UInt8) throws(JSONError) -> Bool {
-    if reader.takeIfNext(HTTPByte.comma) { return !reader.takeIfNext(end) }
-    try reader.take(end)
+    if reader.consumeIfNext(HTTPByte.comma) { return !reader.consumeIfNext(end) }
+    try reader.consume(end)
     return false
   }
 
   /// Consumes the closing bracket of a condition, after an optional comma.
-  private static func takeEnd(_ reader: inout JSONReader, _ end: UInt8) throws(JSONError) {
-    _ = reader.takeIfNext(HTTPByte.comma)
-    try reader.take(end)
+  private static func readEnd(_ reader: inout JSONReader, _ end: UInt8) throws(JSONError) {
+    _ = reader.consumeIfNext(HTTPByte.comma)
+    try reader.consume(end)
   }
 
   private mutating func read(_ document: [UInt8]) throws(JSONError) {
     var reader = JSONReader(document, extraEscapes: Self.escapes)
     var hasConditions = false
-    try reader.take(Self.opening)
+    try reader.consume(Self.opening)
     repeat {
-      let name = try reader.takeString()
-      try reader.take(HTTPByte.colon)
+      let name = try reader.readString()
+      try reader.consume(HTTPByte.colon)
       switch name {
-      case "expiration" where expiration == nil: expiration = try Self.takeDate(&reader)
+      case "expiration" where expiration == nil: expiration = try Self.readDate(&reader)
       case "conditions" where !hasConditions:
         hasConditions = true
-        try takeConditions(&reader)
+        try readConditions(&reader)
       default: throw reader.expected("expiration and conditions, each once, and nothing else")
       }
     } while try Self.hasMore(&reader, before: Self.closing)
@@ -107,59 +107,59 @@ extension S3PostPolicy {
     guard hasConditions, expiration != nil else { throw reader.expected("both expiration and conditions") }
   }
 
-  private static func takeDate(_ reader: inout JSONReader) throws(JSONError) -> HTTPDate {
-    guard let date = HTTPDate(iso8601: try reader.takeString()) else {
+  private static func readDate(_ reader: inout JSONReader) throws(JSONError) -> HTTPDate {
+    guard let date = HTTPDate(iso8601: try reader.readString()) else {
       throw reader.expected("a date such as 2030-01-01T00:00:00Z before this")
     }
     return date
   }
 
-  private mutating func takeConditions(_ reader: inout JSONReader) throws(JSONError) {
-    try reader.take(Self.listOpening)
-    if reader.takeIfNext(Self.listClosing) { return }
+  private mutating func readConditions(_ reader: inout JSONReader) throws(JSONError) {
+    try reader.consume(Self.listOpening)
+    if reader.consumeIfNext(Self.listClosing) { return }
     repeat {
-      if reader.takeIfNext(Self.opening) {
-        let name = try reader.takeString()
-        try reader.take(HTTPByte.colon)
+      if reader.consumeIfNext(Self.opening) {
+        let name = try reader.readString()
+        try reader.consume(HTTPByte.colon)
         conditions.append(
-          Condition(operator: Self.equals, name: name.lowercased(), value: try reader.takeText()))
-        try Self.takeEnd(&reader, Self.closing)
+          Condition(operator: Self.equals, name: name.lowercased(), value: try reader.readText()))
+        try Self.readEnd(&reader, Self.closing)
       } else {
-        try takeList(&reader)
+        try readListCondition(&reader)
       }
     } while try Self.hasMore(&reader, before: Self.listClosing)
   }
 
   /// Parses `["eq", "$key", "a"]`, `["starts-with", "$key", "a"]` or `["content-length-range", 0, 1000]`.
-  private mutating func takeList(_ reader: inout JSONReader) throws(JSONError) {
-    try reader.take(Self.listOpening)
-    let name = try reader.takeString().lowercased()
-    try reader.take(HTTPByte.comma)
+  private mutating func readListCondition(_ reader: inout JSONReader) throws(JSONError) {
+    try reader.consume(Self.listOpening)
+    let name = try reader.readString().lowercased()
+    try reader.consume(HTTPByte.comma)
     switch name {
     case Self.lengthRange:
-      let first = try Self.takeByteCount(&reader, rounded: .up)
-      try reader.take(HTTPByte.comma)
-      let last = try Self.takeByteCount(&reader, rounded: .down)
+      let first = try Self.readByteCount(&reader, rounded: .up)
+      try reader.consume(HTTPByte.comma)
+      let last = try Self.readByteCount(&reader, rounded: .down)
       // If the policy has several ranges, all of them apply.
       let (lower, upper) = (max(first, byteCounts.lowerBound), min(last, byteCounts.upperBound))
       guard lower <= upper else { throw reader.expected("a length that is possible before this") }
       byteCounts = lower...upper
     case Self.equals, Self.startsWith:
-      let field = try reader.takeString()
+      let field = try reader.readString()
       guard field.hasPrefix("$") else { throw reader.expected("a $ and the name of a field before this") }
-      try reader.take(HTTPByte.comma)
+      try reader.consume(HTTPByte.comma)
       conditions.append(
-        Condition(operator: name, name: field.dropFirst().lowercased(), value: try reader.takeText()))
+        Condition(operator: name, name: field.dropFirst().lowercased(), value: try reader.readText()))
     default: throw reader.expected("eq, starts-with or content-length-range before this")
     }
-    try Self.takeEnd(&reader, Self.listClosing)
+    try Self.readEnd(&reader, Self.listClosing)
   }
 
   /// Parses a size, which programs may write as a floating-point number such as `1e9`, `1000000000.0` or `104857.6`.
-  private static func takeByteCount(
+  private static func readByteCount(
     _ reader: inout JSONReader, rounded rule: FloatingPointRoundingRule
   ) throws(JSONError) -> Int {
-    let text = try reader.takeText()
+    let text = try reader.readText()
     if let number = Int(decimalDigits: text) { return number }
     guard text.utf8.first.map(HTTPByte.isDigit) ?? false, let number = Double(text) else {
       throw reader.expected("a number of bytes before this")

@@ -22,14 +22,14 @@ package enum S3Action: Equatable, Sendable {
   /// The keys are in the body: `S3Deletions`.
   case deleteObjects
 
-  case getObject(S3Reading)
-  case headObject(S3Reading)
+  case getObject(S3ReadOptions)
+  case headObject(S3ReadOptions)
   case putObject
   /// The key is in the body, which is a form: `S3FormDecoder`.
   case postObject
   case copyObject(S3Copy)
   case deleteObject
-  case objectAttributes(S3AttributesQuestion)
+  case objectAttributes(S3AttributesRequest)
   case getObjectTagging
   case putObjectTagging
   case deleteObjectTagging
@@ -128,7 +128,7 @@ package struct S3ObjectListing: Equatable, Sendable {
 }
 
 /// The options of a GetObject or HeadObject request.
-package struct S3Reading: Equatable, Sendable {
+package struct S3ReadOptions: Equatable, Sendable {
   /// The number of the requested part. For an object that was not uploaded in parts, part 1 is the whole object.
   package let part: Int?
   /// Whether the response should include the checksum.
@@ -163,7 +163,7 @@ package struct S3Copy: Equatable, Sendable {
 }
 
 /// The parameters of a GetObjectAttributes request.
-package struct S3AttributesQuestion: Equatable, Sendable {
+package struct S3AttributesRequest: Equatable, Sendable {
   package enum Attribute: String, Sendable {
     case tag = "ETag"
     case checksum = "Checksum"

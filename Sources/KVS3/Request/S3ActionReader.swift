@@ -47,7 +47,7 @@ struct S3ActionReader {
       return setting.map { .notImplemented("deleting ?\($0) of a bucket") }
     case .object:
       if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
-      guard let name = Self.absentFields.first(where: { head.fields.contains(prefix: $0) }) else { return nil }
+      guard let name = Self.unimplementedFields.first(where: { head.fields.contains(prefix: $0) }) else { return nil }
       let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
       return .notImplemented("what \(name) asks for", header: header)
     }
@@ -63,7 +63,7 @@ struct S3ActionReader {
   }
 
   /// The prefixes of headers that request unimplemented features, and that must not be ignored silently.
-  private static let absentFields = [
+  private static let unimplementedFields = [
     "x-amz-server-side-encryption", "x-amz-copy-source-server-side-encryption",
     "x-amz-website-redirect-location", "x-amz-write-offset-bytes", "x-amz-if-match-",
   ]
@@ -78,7 +78,7 @@ struct S3ActionReader {
   }
 
   func postObject() throws(S3Error) -> S3Action {
-    guard head.bringsForm else {
+    guard head.hasFormBody else {
       let condition = "Bucket POST must be of the enclosure-type multipart/form-data"
       throw S3Error(.preconditionFailed, condition, details: [.condition: condition])
     }
@@ -141,15 +141,15 @@ struct S3ActionReader {
     throw S3Error(.invalidStorageClass, "the only storage class is STANDARD", details: [.storageClassRequested: name])
   }
 
-  func reading() throws(S3Error) -> S3Reading {
-    S3Reading(
+  func reading() throws(S3Error) -> S3ReadOptions {
+    S3ReadOptions(
       part: try query.number("partNumber", in: Self.partNumbers),
       wantsChecksum: head.fields["x-amz-checksum-mode"]?.uppercased() == "ENABLED", overrides: try overrides())
   }
 
-  private func overrides() throws(S3Error) -> [S3Reading.Override] {
+  private func overrides() throws(S3Error) -> [S3ReadOptions.Override] {
     if query.parameters.isEmpty { return [] }
-    var overrides: [S3Reading.Override] = []
+    var overrides: [S3ReadOptions.Override] = []
     for name in [
       "Content-Type", "Content-Language", "Expires", "Cache-Control", "Content-Disposition", "Content-Encoding",
     ] {
@@ -159,17 +159,17 @@ struct S3ActionReader {
         throw S3Error(argument: parameter, nil, "\(parameter) has control characters")
       }
       let trimmed = value[HTTPByte.trim(value.span, 0..<value.count)]
-      overrides.append(S3Reading.Override(name: name, value: HTTPFields.text(trimmed)))
+      overrides.append(S3ReadOptions.Override(name: name, value: HTTPFields.text(trimmed)))
     }
     return overrides
   }
 
-  func attributesQuestion() throws(S3Error) -> S3AttributesQuestion {
+  func attributesRequest() throws(S3Error) -> S3AttributesRequest {
     let names = head.fields.all("x-amz-object-attributes").joined(separator: ",").split(separator: ",")
-    var attributes: Set<S3AttributesQuestion.Attribute> = []
+    var attributes: Set<S3AttributesRequest.Attribute> = []
     for name in names {
       let name = name.filter { $0 != " " }
-      guard let attribute = S3AttributesQuestion.Attribute(rawValue: name) else {
+      guard let attribute = S3AttributesRequest.Attribute(rawValue: name) else {
         throw S3Error(
           argument: "x-amz-object-attributes", String(name),
           "x-amz-object-attributes: \(HTTPSyntaxError.quote(name.utf8.span)) is not an attribute")
@@ -186,7 +186,7 @@ struct S3ActionReader {
     let max = try head.fields[maxName].map { text throws(S3Error) in
       try S3Query.number(text, maxName, in: 0...Int(Int32.max))
     }
-    return S3AttributesQuestion(
+    return S3AttributesRequest(
       attributes: attributes, afterPart: after ?? 0,
       partsMax: min(max ?? S3PartListing.partsMax, S3PartListing.partsMax))
   }

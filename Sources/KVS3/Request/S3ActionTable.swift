@@ -136,7 +136,7 @@ enum S3ActionTable {
       parse: { _ in .putLock(.legalHold) }),
     Entry(
       "GET", query: "attributes", requires: .permission(.read), publicUse: .always, traits: .takesVersion,
-      parse: { reader throws(S3Error) in .objectAttributes(try reader.attributesQuestion()) }),
+      parse: { reader throws(S3Error) in .objectAttributes(try reader.attributesRequest()) }),
   ]
 
   private static let uploads: [Entry] = [

@@ -62,11 +62,11 @@ package struct S3Request: Equatable, Sendable {
   /// Returns whether the head has a feature that only S3 clients send.
   private static func isMarked(_ head: HTTPRequestHead) -> Bool {
     // AWS's libraries send `amz-sdk-` headers even with unsigned requests.
-    if head.fields.hasFieldOfS3 || head.bringsForm || head.fields.contains(prefix: "amz-sdk-") { return true }
+    if head.fields.hasFieldOfS3 || head.hasFormBody || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
     if isOfS3Program(head) || head.method == "POST" && head.target.asksToDelete { return true }
     return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
-      || head.method == "GET" && head.target.isFirstListing
+      || head.method == "GET" && head.target.isListObjectsV1
   }
 
   /// Recognizes S3 clients by their User-Agent. Their anonymous requests look like plain HTTP, which responds with
@@ -97,7 +97,7 @@ package struct S3Request: Equatable, Sendable {
 
 extension HTTPRequestHead {
   /// Whether the body is a browser form, which only the S3 gateway accepts.
-  var bringsForm: Bool {
+  var hasFormBody: Bool {
     method == "POST" && fields["Content-Type"]?.lowercased().hasPrefix("multipart/form-data") ?? false
   }
 }
@@ -107,7 +107,7 @@ extension HTTPFields {
   /// request that it forwards.
   func isOfS3(at position: Int) -> Bool {
     let name = name(at: position)
-    return name.span.startsIgnoringCase(with: "x-amz-") && !name.spellsIgnoringCase("x-amz-cf-id")
+    return name.span.startsIgnoringCase(with: "x-amz-") && !name.equalsIgnoringCase("x-amz-cf-id")
   }
 
   fileprivate var hasFieldOfS3: Bool { contains(prefix: "x-amz-") && indices.contains(where: isOfS3) }
@@ -116,35 +116,35 @@ extension HTTPFields {
 extension HTTPTarget {
   /// The subresources that anonymous S3 clients request. They count only without a value, because web pages use some of
   /// the same names with one.
-  private static let questionsOfS3: Set<[UInt8]> = Set(
+  private static let subresourcesOfS3: Set<[UInt8]> = Set(
     ["acl", "attributes", "location", "policy", "tagging", "uploads", "versioning"].map { Array($0.utf8) })
   private static let parametersOfS3 = ["list-type=", "partNumber=", "uploadId=", "versionId="]
 
   /// Whether the query has a parameter that only S3 uses.
   fileprivate var asksForS3: Bool {
     encodedParameters.contains { parameter in
-      Self.questionsOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
+      Self.subresourcesOfS3.contains(Array(parameter.last == UInt8(ascii: "=") ? parameter.dropLast() : parameter))
         || Self.parametersOfS3.contains { parameter.starts(with: $0.utf8) }
     }
   }
 
-  fileprivate var asksToDelete: Bool { encodedParameters.contains { $0.spells("delete") || $0.spells("delete=") } }
+  fileprivate var asksToDelete: Bool { encodedParameters.contains { $0.equals("delete") || $0.equals("delete=") } }
 
   /// Whether this is S3's `?versions`, which plain HTTP also has: the path is a bucket name, and no plain HTTP
   /// parameter is present.
   fileprivate var asksForVersionsOfBucket: Bool {
     let parameters = encodedParameters
-    guard parameters.contains(where: { $0.spells("versions") || $0.spells("versions=") }) else { return false }
+    guard parameters.contains(where: { $0.equals("versions") || $0.equals("versions=") }) else { return false }
     let segments = path.split(separator: HTTPByte.slash)
     return segments.count == 1 && (try? S3BucketName.check(String(decoding: segments[0], as: UTF8.self))) != nil
       && !parameters.contains {
-        ["list", "limit", "start"].contains(where: $0.prefix { $0 != UInt8(ascii: "=") }.spells)
+        ["list", "limit", "start"].contains(where: $0.prefix { $0 != UInt8(ascii: "=") }.equals)
       }
   }
 
   /// Whether this is ListObjects version 1, which has no query name of its own. It is recognized by a bucket path with
   /// only its parameters.
-  fileprivate var isFirstListing: Bool {
+  fileprivate var isListObjectsV1: Bool {
     let parameters = encodedParameters
     guard !parameters.isEmpty, path.split(separator: HTTPByte.slash).count == 1 else { return false }
     let names = ["delimiter=", "encoding-type=", "marker=", "max-keys=", "prefix="]

@@ -13,44 +13,44 @@ enum PolicyValue {
 
   init(parsing text: [UInt8]) throws(JSONError) {
     var reader = JSONReader(text)
-    self = try Self.take(&reader, depth: 1)
+    self = try Self.read(&reader, depth: 1)
     try reader.finish()
   }
 
-  private static func take(_ reader: inout JSONReader, depth: Int) throws(JSONError) -> PolicyValue {
+  private static func read(_ reader: inout JSONReader, depth: Int) throws(JSONError) -> PolicyValue {
     guard depth <= depthMax else { throw reader.expected("values that are nested less deeply") }
-    if reader.takeIfNext(UInt8(ascii: "{")) {
+    if reader.consumeIfNext(UInt8(ascii: "{")) {
       var members: [String: PolicyValue] = [:]
-      try takeEach(&reader, until: UInt8(ascii: "}")) { reader throws(JSONError) in
-        let name = try reader.takeString()
+      try readEach(&reader, until: UInt8(ascii: "}")) { reader throws(JSONError) in
+        let name = try reader.readString()
         guard members[name] == nil else { throw reader.expected("a name that has not come before") }
-        try reader.take(HTTPByte.colon)
-        members[name] = try take(&reader, depth: depth + 1)
+        try reader.consume(HTTPByte.colon)
+        members[name] = try read(&reader, depth: depth + 1)
       }
       return .object(members)
     }
-    if reader.takeIfNext(UInt8(ascii: "[")) {
+    if reader.consumeIfNext(UInt8(ascii: "[")) {
       var values: [PolicyValue] = []
-      try takeEach(&reader, until: UInt8(ascii: "]")) { reader throws(JSONError) in
-        values.append(try take(&reader, depth: depth + 1))
+      try readEach(&reader, until: UInt8(ascii: "]")) { reader throws(JSONError) in
+        values.append(try read(&reader, depth: depth + 1))
       }
       return .list(values)
     }
     for (word, value) in [("true", PolicyValue.text("true")), ("false", .text("false")), ("null", .list([]))] {
       var ahead = reader
-      guard ahead.takeIfNext(Array(word.utf8)[0]) else { continue }
+      guard ahead.consumeIfNext(Array(word.utf8)[0]) else { continue }
       try reader.skipValue()
       return value
     }
-    return .text(try reader.takeText())
+    return .text(try reader.readText())
   }
 
-  private static func takeEach(
+  private static func readEach(
     _ reader: inout JSONReader, until end: UInt8, _ takeOne: (inout JSONReader) throws(JSONError) -> Void
   ) throws(JSONError) {
-    if reader.takeIfNext(end) { return }
-    repeat { try takeOne(&reader) } while reader.takeIfNext(HTTPByte.comma)
-    try reader.take(end)
+    if reader.consumeIfNext(end) { return }
+    repeat { try takeOne(&reader) } while reader.consumeIfNext(HTTPByte.comma)
+    try reader.consume(end)
   }
 
   var text: String? { if case .text(let text) = self { text } else { nil } }

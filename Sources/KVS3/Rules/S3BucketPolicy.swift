@@ -22,7 +22,7 @@ package struct S3BucketPolicy: Equatable, Sendable {
     let staying = present.filter { !(bucket.contains($0) && $0.isOfPolicy) }
     // In S3, a Deny also applies to access keys. Reject one that has no effect here, since its author may rely on that.
     for denied in denials.map(\.clauses) {
-      let carves = denied.contains { allowed.contains(where: $0.carves) || staying.contains(where: $0.carves) }
+      let carves = denied.contains { allowed.contains(where: $0.restricts) || staying.contains(where: $0.restricts) }
       let stored = denied.filter(\.makesRule)
       if carves || !stored.isEmpty && stored.allSatisfy({ present.contains(where: $0.isDenied) }) { continue }
       throw .impossiblePolicy(
@@ -96,13 +96,13 @@ extension PolicyStatement.Clause {
   fileprivate func includes(_ other: Self) -> Bool { implies(other.action.permission) && keys.contains(other.keys) }
 
   /// Returns whether this Deny clause may restrict the Allow clause `allowed`.
-  fileprivate func carves(_ allowed: Self) -> Bool {
+  fileprivate func restricts(_ allowed: Self) -> Bool {
     action.permission != nil && implies(allowed.action.permission) && keys.overlaps(allowed.keys)
       && (!action.isOfVersions || allowed.action.isOfVersions)
   }
 
   /// Returns whether this Deny clause may restrict a public rule, such as that of an ACL.
-  fileprivate func carves(_ rule: PrefixRule) -> Bool {
+  fileprivate func restricts(_ rule: PrefixRule) -> Bool {
     guard let access = rule.publicAccess, !action.isOfVersions || access.isOfVersions else { return false }
     return rule.overlaps(keys.prefix) && access.permissions.contains(where: implies)
   }

@@ -20,11 +20,11 @@ package struct S3BucketRules: Sendable {
   /// Returns whether a rule is removed before its bucket is deleted. Versioning is removed afterwards. A keep rule
   /// stays: otherwise a client could empty the bucket, delete it, and so let the kept versions expire. A quota also
   /// stays, or that client could lift its own quota.
-  package func goesWithBucket(_ rule: PrefixRule) -> Bool {
+  package func isRemovedWithBucket(_ rule: PrefixRule) -> Bool {
     contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.size == nil
   }
 
-  package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: goesWithBucket, by: []) }
+  package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: isRemovedWithBucket, by: []) }
 
   /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
   package func openings(in settings: SharedSettings) -> [PublicAccess] {
@@ -87,7 +87,7 @@ extension String {
 extension XMLElement {
   /// Throws unless all children are named in `single` or `repeated`, and those in `single` occur at most once.
   func check(holdsOnly single: [String], repeated: [String] = []) throws(S3Error) {
-    guard word.isEmpty else { throw S3Error(.malformedXML, "\(name) must hold elements, not text") }
+    guard trimmedText.isEmpty else { throw S3Error(.malformedXML, "\(name) must hold elements, not text") }
     if let other = children.first(where: { !single.contains($0.name) && !repeated.contains($0.name) }) {
       throw S3Error(.malformedXML, "\(name) cannot hold \(other.name.quoted)")
     }
@@ -105,7 +105,7 @@ extension XMLElement {
 
   /// Returns the meaning of the named child's text, or nil if there is no such child.
   func choice<Meaning>(_ name: String, _ meanings: [String: Meaning]) throws(S3Error) -> Meaning? {
-    guard let word = try leaf(name)?.word else { return nil }
+    guard let word = try leaf(name)?.trimmedText else { return nil }
     guard let meaning = meanings[word] else {
       throw S3Error(.malformedXML, "\(name) must be \(meanings.keys.sorted().joined(separator: " or "))")
     }
@@ -122,12 +122,12 @@ extension XMLElement {
   func leaf(_ name: String) throws(S3Error) -> XMLElement? { try leaves(name).first }
 
   func number(_ name: String, in range: ClosedRange<Int>) throws(S3Error) -> Int? {
-    guard let text = try leaf(name)?.word else { return nil }
+    guard let text = try leaf(name)?.trimmedText else { return nil }
     return try S3Query.number(text, name, in: range)
   }
 
-  func truth(_ name: String) throws(S3Error) -> Bool? {
-    guard let text = try leaf(name)?.word else { return nil }
+  func boolean(_ name: String) throws(S3Error) -> Bool? {
+    guard let text = try leaf(name)?.trimmedText else { return nil }
     guard let truth = Bool(text) else { throw S3Error(.malformedXML, "\(name) is neither true nor false") }
     return truth
   }

@@ -11,7 +11,7 @@ package enum S3VersioningChange: Equatable, Sendable {
 
   /// Reads the document of PutBucketVersioning.
   package init(versioning document: XMLElement) throws(S3Error) {
-    guard document["ExcludedPrefixes"] == nil, try document.truth("ExcludeFolders") != true else {
+    guard document["ExcludedPrefixes"] == nil, try document.boolean("ExcludeFolders") != true else {
       throw S3Error(
         .notImplemented,
         "versioning cannot exclude prefixes or folders; give them a lifecycle rule with NoncurrentVersionExpiration")
@@ -26,7 +26,7 @@ package enum S3VersioningChange: Equatable, Sendable {
   /// Reads the document of PutObjectLockConfiguration.
   package init(locks document: XMLElement) throws(S3Error) {
     try document.check(isNamed: ["ObjectLockConfiguration"], holdsOnly: ["ObjectLockEnabled", "Rule"])
-    guard try document.leaf("ObjectLockEnabled")?.word == "Enabled" else {
+    guard try document.leaf("ObjectLockEnabled")?.trimmedText == "Enabled" else {
       throw S3Error(.malformedXML, "ObjectLockEnabled must be Enabled: Object Lock cannot be turned off")
     }
     try document["Rule"]?.check(holdsOnly: ["DefaultRetention"])
@@ -35,7 +35,7 @@ package enum S3VersioningChange: Equatable, Sendable {
 
   private static func retention(_ element: XMLElement) throws(S3Error) -> BucketVersioning.DefaultRetention {
     try element.check(holdsOnly: ["Mode", "Days", "Years"])
-    let (days, years) = (try element.leaf("Days")?.word, try element.leaf("Years")?.word)
+    let (days, years) = (try element.leaf("Days")?.trimmedText, try element.leaf("Years")?.trimmedText)
     guard let mode = try element.choice("Mode", VersionLock.Mode.byS3Name), days == nil || years == nil,
       let count = (days ?? years).flatMap({ Int($0) })
     else { throw S3Error(.malformedXML, "a DefaultRetention needs a Mode, and a number of either Days or Years") }

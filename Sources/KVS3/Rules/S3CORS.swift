@@ -47,7 +47,7 @@ package struct S3CORS: Equatable, Sendable {
   private static func words(_ name: String, _ rule: XMLElement, of isAllowed: (UInt8) -> Bool) throws(S3Error)
     -> [String]
   {
-    let words = try rule.leaves(name).map(\.word)
+    let words = try rule.leaves(name).map(\.trimmedText)
     guard words.count <= wordsMax else {
       throw S3Error(.invalidRequest, "a CORSRule has more than \(wordsMax) of \(name)")
     }

@@ -48,13 +48,13 @@ package struct S3Lifecycle: Equatable, Sendable {
     try element.check(holdsOnly: [
       "ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload",
     ])
-    guard let status = try element.leaf("Status")?.word, ["Enabled", "Disabled"].contains(status) else {
+    guard let status = try element.leaf("Status")?.trimmedText, ["Enabled", "Disabled"].contains(status) else {
       throw S3Error(.malformedXML, "the Status of a rule is neither Enabled nor Disabled")
     }
     var expiry = Expiry(try element["Expiration"].flatMap(moment))
     expiry.isEnabled = status == "Enabled"
     let prefix = try bucket.prefix(try readFilter(of: element, into: &expiry))
-    let removesMarkers = try element["Expiration"]?.truth("ExpiredObjectDeleteMarker") ?? false
+    let removesMarkers = try element["Expiration"]?.boolean("ExpiredObjectDeleteMarker") ?? false
     guard !removesMarkers || expiry.moment == nil else {
       throw S3Error(.malformedXML, "an Expiration cannot have ExpiredObjectDeleteMarker beside Days or Date")
     }
@@ -78,9 +78,9 @@ package struct S3Lifecycle: Equatable, Sendable {
       case "Transition", "NoncurrentVersionTransition":
         throw S3Error(
           .invalidStorageClass, "a rule cannot have a \(element.name): the only storage class is STANDARD",
-          details: element["StorageClass"].map { [.storageClassRequested: $0.word] } ?? [:])
+          details: element["StorageClass"].map { [.storageClassRequested: $0.trimmedText] } ?? [:])
       case "DelMarkerExpiration", "AllVersionsExpiration": throw impossible(element.name)
-      case "Expiration" where try element.truth("ExpiredObjectAllVersions") == true:
+      case "Expiration" where try element.boolean("ExpiredObjectAllVersions") == true:
         throw impossible("ExpiredObjectAllVersions")
       default: continue
       }
@@ -95,7 +95,7 @@ package struct S3Lifecycle: Equatable, Sendable {
   private static func moment(_ expiration: XMLElement) throws(S3Error) -> Expiry.Moment? {
     try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions"])
     let days = try expiration.number("Days", in: days)
-    guard let text = try expiration.leaf("Date")?.word else { return days.map { .after(seconds: $0 * daySeconds) } }
+    guard let text = try expiration.leaf("Date")?.trimmedText else { return days.map { .after(seconds: $0 * daySeconds) } }
     guard days == nil else { throw S3Error(.malformedXML, "an Expiration has both Days and Date") }
     guard let date = HTTPDate(iso8601: text),
       (0..<HTTPDate.seconds(year: 10_000, month: 1, day: 1)) ~= date.secondsSince1970,

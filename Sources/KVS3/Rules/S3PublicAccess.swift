@@ -77,7 +77,7 @@ package struct S3PublicAccessBlock: Equatable, Sendable {
     }
     try document.check(holdsOnly: Self.switches.map(\.name))
     var bits = 0
-    for (index, each) in Self.switches.enumerated() where try document.truth(each.name) == true { bits |= 1 << index }
+    for (index, each) in Self.switches.enumerated() where try document.boolean(each.name) == true { bits |= 1 << index }
     self.bits = bits
   }
 

@@ -73,7 +73,7 @@ package struct AWSChunkDecoder: Sendable {
       if state == .data { return .data(framingBytes: index, remainingBytes: chunkBytes) }
       if state == .digest { return .digest }
       guard index < available.count else { return .needMore(framingBytes: index) }
-      try take(available[index])
+      try consume(available[index])
       index += 1
     }
   }
@@ -101,7 +101,7 @@ package struct AWSChunkDecoder: Sendable {
     return trailers
   }
 
-  private mutating func take(_ byte: UInt8) throws(S3Error) {
+  private mutating func consume(_ byte: UInt8) throws(S3Error) {
     guard byte == HTTPByte.lineFeed else {
       line.append(byte)
       guard line.count <= (state == .trailer ? Self.trailerBytesMax : Self.sizeLineBytesMax) else {
@@ -112,11 +112,11 @@ package struct AWSChunkDecoder: Sendable {
     if line.last == HTTPByte.carriageReturn { line.removeLast() }
     defer { line = [] }
     switch state {
-    case .sizeLine: try takeSizeLine()
+    case .sizeLine: try parseSizeLine()
     case .dataEnd:
       guard line.isEmpty else { throw malformed("the data of a chunk go on after their end") }
       state = .sizeLine
-    case .trailer: try takeTrailer()
+    case .trailer: try parseTrailer()
     // Some clients end their trailers twice.
     case .ended: guard line.isEmpty else { throw malformed("there is something behind its end") }
     case .data, .digest: preconditionFailure("a byte of data is not framing")
@@ -124,7 +124,7 @@ package struct AWSChunkDecoder: Sendable {
   }
 
   /// Parses a size line: `10000;chunk-signature=` and 64 digits, or the size alone.
-  private mutating func takeSizeLine() throws(S3Error) {
+  private mutating func parseSizeLine() throws(S3Error) {
     let parts = line.split(separator: HTTPByte.semicolon, maxSplits: 1)
     guard let digits = parts.first, digits.count <= 15, digits.allSatisfy({ HTTPByte.hexadecimalValue($0) != nil }),
       let size = Int(String(decoding: digits, as: UTF8.self), radix: 16)
@@ -147,7 +147,7 @@ package struct AWSChunkDecoder: Sendable {
     }
   }
 
-  private mutating func takeTrailer() throws(S3Error) {
+  private mutating func parseTrailer() throws(S3Error) {
     guard !line.isEmpty else {
       // An empty line may also precede the signature, as in AWS's own documentation.
       if !signsTrailers || isTrailerSigned { state = .ended }

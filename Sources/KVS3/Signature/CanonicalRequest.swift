@@ -49,11 +49,11 @@ struct CanonicalRequest {
   /// change its effect.
   static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
     let signed = authorization.signedFields
-    guard signed.contains(where: { $0.spellsIgnoringCase("host") }) else { return "host" }
+    guard signed.contains(where: { $0.equalsIgnoringCase("host") }) else { return "host" }
     for position in head.fields.indices where head.fields.isOfS3(at: position) {
       let name = head.fields.name(at: position)
       if signed.contains(where: { HTTPByte.isEqualIgnoringCase($0.span, name.span) }) { continue }
-      if name.spellsIgnoringCase(S3Payload.field), head.fields[position].value == authorization.payloadText { continue }
+      if name.equalsIgnoringCase(S3Payload.field), head.fields[position].value == authorization.payloadText { continue }
       return name.text.lowercased()
     }
     return nil
@@ -79,7 +79,7 @@ struct CanonicalRequest {
   }
 
   private static func paths(_ target: HTTPTarget) -> [[UInt8]] {
-    guard !PercentCoding.isOwnPath(target.path.span), let decoded = try? PercentCoding.decode(target.path.span) else {
+    guard !PercentCoding.needsNoEncoding(target.path.span), let decoded = try? PercentCoding.decode(target.path.span) else {
       return [target.path]
     }
     let segments = decoded.split(separator: HTTPByte.slash, omittingEmptySubsequences: false)

@@ -51,16 +51,16 @@ package struct S3Authorization: Equatable, Sendable {
   private init(field text: String, _ head: HTTPRequestHead) throws(S3Error) {
     let code = S3Error.Code.authorizationHeaderMalformed
     var parameters: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
-    for part in Array(text.utf8).dropFirst(Self.algorithm.utf8.count).words(separatedBy: HTTPByte.comma)
+    for part in Array(text.utf8).dropFirst(Self.algorithm.utf8.count).components(separatedBy: HTTPByte.comma)
     where !part.isEmpty {
       var value = part.drop { $0 == HTTPByte.space }
-      guard let name = value.take(upTo: UInt8(ascii: "=")), !name.isEmpty, !value.isEmpty,
+      guard let name = value.popPrefix(upTo: UInt8(ascii: "=")), !name.isEmpty, !value.isEmpty,
         parameters.count < HTTPQuery.parametersMax,
         !parameters.contains(where: { HTTPByte.isEqualIgnoringCase($0.name.span, name.span) })
       else { throw S3Error(code, "the Authorization field is not a list of Credential, SignedHeaders and Signature") }
       parameters.append((name, value))
     }
-    let value = { (name: String) in parameters.first { $0.name.spellsIgnoringCase(name) }?.value }
+    let value = { (name: String) in parameters.first { $0.name.equalsIgnoringCase(name) }?.value }
     guard let credential = value("Credential"), let fields = value("SignedHeaders"), let signature = value("Signature")
     else { throw S3Error(code, "the Authorization field lacks Credential, SignedHeaders or Signature") }
     guard let date = try S3Date(head) else {
@@ -111,7 +111,7 @@ package struct S3Authorization: Equatable, Sendable {
     guard let (accessKey, scope) = S3Scope.parse(credential, on: date) else {
       throw S3Error(code, "the Credential is not access-key/\(date.timestamp.prefix(8))/region/s3/aws4_request")
     }
-    signedFields = fields.words(separatedBy: HTTPByte.semicolon).filter { !$0.isEmpty }
+    signedFields = fields.components(separatedBy: HTTPByte.semicolon).filter { !$0.isEmpty }
     guard (1...HTTPHeadLimits.fieldsMax).contains(signedFields.count) else {
       throw S3Error(code, "the SignedHeaders are not names of fields with ; between")
     }
@@ -227,8 +227,8 @@ struct S3Scope: Equatable {
   /// Parses `key/day/region/s3/aws4_request`, where the key may contain slashes. Returns nil if it is malformed or its
   /// day is not that of `date`.
   static func parse(_ credential: ArraySlice<UInt8>, on date: S3Date) -> (accessKey: String, scope: S3Scope)? {
-    let words = credential.words(separatedBy: HTTPByte.slash)
-    guard words.count >= 5, words[words.count - 2].spells("s3"), words[words.count - 1].spells("aws4_request")
+    let words = credential.components(separatedBy: HTTPByte.slash)
+    guard words.count >= 5, words[words.count - 2].equals("s3"), words[words.count - 1].equals("aws4_request")
     else { return nil }
     let day = words[words.count - 4]
     guard day.span.compared(to: date.timestamp.utf8.span.extracting(first: 8)) == 0 else { return nil }
@@ -237,7 +237,7 @@ struct S3Scope: Equatable {
 
   func signingKey(secret: String, _ hashes: S3Hashes) -> [UInt8] {
     hashes.signingKey(secret, text) {
-      ArraySlice(text.utf8).words(separatedBy: HTTPByte.slash)
+      ArraySlice(text.utf8).components(separatedBy: HTTPByte.slash)
         .reduce(Array("AWS4\(secret)".utf8)) { hashes.hmac(Array($1), $0) }
     }
   }

@@ -16,14 +16,14 @@ struct AdminConnection: Sendable {
   let metrics: MetricsPage
   let answers: NodeInfo
   /// Executes a command, and returns the text of its result.
-  let take: @Sendable (Order) async throws(Failure) -> String
+  let execute: @Sendable (AdminCommand) async throws(Failure) -> String
   let current: CurrentCluster
   let access: AccessControl
   let certificate: ServerCertificate
   let logger: Logger
 
   /// Serves the requests of one connection until the client leaves or is idle for too long.
-  func serve(_ stream: consuming Stream, _ place: consuming Place) async {
+  func serve(_ stream: consuming Stream, _ place: consuming ConnectionPermit) async {
     if let context = certificate.context {
       let deadline = Instant.after(Self.headerTimeout)
       do { try await stream.acceptTLS(context, until: deadline, by: place.interrupter) } catch { return }
@@ -32,7 +32,7 @@ struct AdminConnection: Sendable {
     while keepAlive {
       let parsed: Result<HTTPRequestHead, HTTPSyntaxError>?
       do throws(StreamError) {
-        parsed = try await Messages(interrupter: place.interrupter)
+        parsed = try await HeadReader(interrupter: place.interrupter)
           .request(from: &stream, within: .fromFirstByte(Self.headerTimeout))
       } catch {
         // A monitor that stalls or disconnects will ask again, and nothing depends on this connection.
@@ -49,7 +49,7 @@ struct AdminConnection: Sendable {
       }
       await IOExecutor.yield()
     }
-    await stream.closeInOrder(by: place.interrupter)
+    await stream.closeGracefully(by: place.interrupter)
   }
 
   private func answer(
@@ -66,7 +66,7 @@ struct AdminConnection: Sendable {
       if head.method == "POST" {
         let caller = AccessControl.caller(Credential(head.fields), over: stream, current.value.access)
         return (
-          try await order(head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
+          try await serveCommand(head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
         )
       }
       return (await page(head), head.method != "HEAD")
@@ -78,11 +78,11 @@ struct AdminConnection: Sendable {
 
   /// Returns the permission that a request requires. Any client may check the health. A command can lose values, so it
   /// requires the permission to delete them.
-  private static func need(of head: HTTPRequestHead) -> Need? {
-    if head.method == "POST" { return Need(.delete) }
+  private static func need(of head: HTTPRequestHead) -> RequiredPermission? {
+    if head.method == "POST" { return RequiredPermission(.delete) }
     // The web page contains nothing that needs protection, and prompts for an access key itself.
     let isPage = head.target.path == [HTTPByte.slash] && head.target.query == nil
-    return isPage || head.target.path == Array("/healthz".utf8) ? nil : Need(.status)
+    return isPage || head.target.path == Array("/healthz".utf8) ? nil : RequiredPermission(.status)
   }
 
   private func page(_ head: HTTPRequestHead) async -> AdminPage {
@@ -145,20 +145,20 @@ extension AdminConnection {
   /// The field that every command must carry. A script in a browser can send it only after a preflight, which is
   /// refused, or if its site has pointed its own name at this host's address, which is why commands are not accepted
   /// under arbitrary host names.
-  private static let orderField = "Kvnode-Order"
+  private static let commandField = "Kvnode-Order"
 
-  private func order(_ head: HTTPRequestHead, by author: AdministrativeChange.Author, isOwnHost: Bool)
+  private func serveCommand(_ head: HTTPRequestHead, by author: AdministrativeChange.Author, isOwnHost: Bool)
     async throws(HTTPSyntaxError) -> AdminPage
   {
     let path = String(decoding: head.target.path, as: UTF8.self)
-    guard Order.forms[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
-      return AdminPage(status: 405, text: "POST is for \(Order.forms.keys.sorted().listed) alone\n")
+    guard AdminCommand.forms[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
+      return AdminPage(status: 405, text: "POST is for \(AdminCommand.forms.keys.sorted().listed) alone\n")
     }
-    guard isOwnHost, head.fields["Host"].map(CrossOrigin.isNobodys) ?? false else {
+    guard isOwnHost, head.fields["Host"].map(CrossOrigin.isAddressOrLocalhost) ?? false else {
       return AdminPage(status: 403, text: "orders are taken from this host alone, by its address or as localhost\n")
     }
-    guard head.fields[Self.orderField] == name else {
-      return AdminPage(status: 403, text: "an order needs the field \(Self.orderField): \(name)\n")
+    guard head.fields[Self.commandField] == name else {
+      return AdminPage(status: 403, text: "an order needs the field \(Self.commandField): \(name)\n")
     }
     let (query, before) = (try HTTPQuery(head.target.query), "layout \(current.value.topology.layoutVersion ?? 0)")
     let arguments = query.parameters.map { " \(String(decoding: PercentCoding.encode($0.value), as: UTF8.self))" }
@@ -167,11 +167,11 @@ extension AdminConnection {
       return AdministrativeChange(subject, before: before, after: PrintableText.sanitize(outcome.utf8))
     }
     do throws(Failure) {
-      let text = try await take(try Order(path, query))
+      let text = try await execute(try AdminCommand(path, query))
       logger.record(change(text), by: author)
       return AdminPage(status: 200, text: "\(text)\n")
     } catch {
-      if error.isOurs { logger.record(change(error.message), by: author, isCertain: false) }
+      if error.isServerError { logger.record(change(error.message), by: author, isCertain: false) }
       return AdminPage(error)
     }
   }

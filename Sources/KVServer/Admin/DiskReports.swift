@@ -44,21 +44,21 @@ struct DiskReports: Sendable {
   /// of the disks.
   func add(to host: inout NodeStatus, _ own: OwnStatus, _ ownProblems: [Problem]) -> [Problem] {
     var problems: [Problem] = []
-    if !countsDataDirectory { (host.freeBytes, host.totalBytes, host.roomBytes, host.fullInDays) = (0, 0, nil, nil) }
+    if !countsDataDirectory { (host.freeBytes, host.totalBytes, host.remainingCapacityBytes, host.fullInDays) = (0, 0, nil, nil) }
     for disk in disks {
       var (status, found) = (disk.status, [Problem]())
-      if status.number == 0 { status.take(host, ownProblems, own.store) }
+      if status.number == 0 { status.update(host, ownProblems, own.store) }
       if let (source, cluster) = disk.store {
         let figures = source.now(cluster.value)
         host.add(figures)
-        status.take(figures, figures.problems, source.store)
+        status.update(figures, figures.problems, source.store)
         found = figures.problems.filter { $0.code != .copiesMissing }
       }
-      let reason = [status.whereabouts, disk.reason].filter { !$0.isEmpty }.joined(separator: ": ")
+      let reason = [status.locationText, disk.reason].filter { !$0.isEmpty }.joined(separator: ": ")
       if [.missing, .failed, .hanging].contains(status.state), status.number > 0 {
         found = [disk.needingReplacement(.diskDown, reason)] + found.filter { $0.code == .stalled }
       }
-      if status.state == .givenUp { found = [disk.needingReplacement(.diskGivenUp, status.whereabouts)] }
+      if status.state == .givenUp { found = [disk.needingReplacement(.diskGivenUp, status.locationText)] }
       problems += found.map { $0.about(disk: status.number) }
       host.disks.append(status)
     }
@@ -73,7 +73,7 @@ struct DiskReports: Sendable {
 }
 
 extension DiskStatus {
-  fileprivate mutating func take(_ status: NodeStatus, _ problems: [Problem], _ store: Store) {
+  fileprivate mutating func update(_ status: NodeStatus, _ problems: [Problem], _ store: Store) {
     (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
     syncMicroseconds = store.syncs.usualMicroseconds
     errorCount += store.files.damagedCount

@@ -66,8 +66,8 @@ struct MetricsPage: Sendable {
   private func writeSizes(to text: inout PrometheusText) {
     guard let uses = notices.rules?.sizeUses, !uses.isEmpty else { return }
     for (name, help, bytes) in [
-      ("kvnode_prefix_size_bytes", "The quota of a prefix.", \SizeUse.size.bytes),
-      ("kvnode_prefix_used_bytes", "How much of its quota a prefix uses in the whole cluster.", \SizeUse.usedBytes),
+      ("kvnode_prefix_size_bytes", "The quota of a prefix.", \QuotaUsage.size.bytes),
+      ("kvnode_prefix_used_bytes", "How much of its quota a prefix uses in the whole cluster.", \QuotaUsage.usedBytes),
     ] {
       text.begin(name, .gauge, help)
       for use in uses { text.sample(name, Self.labels(of: use.size.prefix), Double(use[keyPath: bytes])) }
@@ -105,7 +105,7 @@ struct MetricsPage: Sendable {
       "The fingerprint of the peer list; it should be the same on all nodes of a cluster.")
     text.sample("kvnode_peer_list_info", [("fingerprint", cluster.topology.fingerprint)], 1)
     writeLayout(cluster, to: &text)
-    let ends = certificate.ends
+    let ends = certificate.expiryTimes
     for case (let name, let end?) in [("certificate", ends.certificate), ("authority", ends.authority)] {
       text.single("kvnode_\(name)_expiry_seconds", .gauge, "When the \(name) ends, in seconds since 1970.", Double(end))
     }

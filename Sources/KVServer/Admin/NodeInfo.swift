@@ -11,7 +11,7 @@ struct NodeInfo: Sendable {
   let own: OwnStatus
   let all: ClusterStatus
   let reach: ClusterReach
-  let history: History
+  let history: RecentMetrics
   let page: Page
   /// The threads that may read the configuration's files.
   let outside: IOExecutor
@@ -60,10 +60,10 @@ struct NodeInfo: Sendable {
       return .failure(
         Failure(.notFound, "HISTORY: no host of this cluster is called \(PrintableText.escape(Array(name.utf8)))"))
     }
-    let question = PeerQuestion(
+    let request = PeerTextRequest(
       subject: "HISTORY", head: StatusRequest.historyHead(to: peer, mark: cluster.topology.relayMark),
-      answerBytesMax: RecentHistory.bytesMax)
-    do throws(ExchangeError) { return .json(try await all.peers.ask(question, of: peer, cluster.limits)) } catch {
+      answerBytesMax: RecentMetricsSeries.bytesMax)
+    do throws(ExchangeError) { return .json(try await all.peers.ask(request, of: peer, cluster.limits)) } catch {
       switch error {
       case .refused(let failure), .staleLayout(let failure): return .failure(failure)
       case .broken(let reason): return .failure(Failure(.unavailable, "HISTORY: \(reason)"))

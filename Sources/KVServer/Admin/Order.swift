@@ -3,9 +3,9 @@ import KVHTTP
 import KVReplica
 
 /// An administrator's command to this host, sent as a POST to the admin port.
-package enum Order: Equatable, Sendable {
-  case layout(LayoutOrders.Name, lost: [String])
-  case disk(DiskOrder)
+package enum AdminCommand: Equatable, Sendable {
+  case layout(LayoutCommands.Name, lost: [String])
+  case disk(AdminDiskCommand)
 
   /// The path of each command, with its query parameters.
   static let forms = [
@@ -35,7 +35,7 @@ package enum Order: Equatable, Sendable {
 }
 
 /// A command that changes this host's disks. `disk` is a name, a number or a path.
-package enum DiskOrder: Equatable, Sendable {
+package enum AdminDiskCommand: Equatable, Sendable {
   case add(path: String)
   case remove(disk: String)
   case replace(disk: String, path: String)

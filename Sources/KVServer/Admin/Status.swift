@@ -53,9 +53,9 @@ struct OwnStatus: Sendable {
     status.progress = notices.progress()?.text
     status.behind = repair.behindCount
     status.repair = repair.text
-    status.fullInDays = growth.value.days(untilUsed: store.reserve.room(in: space))
+    status.fullInDays = growth.value.days(untilUsed: store.reserve.availableBytes(in: space))
     if space.totalBytes > 0 {
-      status.roomBytes = share.valueBytes(filling: store.reserve.room(in: space), cluster.topology)
+      status.remainingCapacityBytes = share.valueBytes(filling: store.reserve.availableBytes(in: space), cluster.topology)
     }
     (status.backupAgeSeconds, status.backupTarget) = (backups.ageSeconds, backups.target)
     status.isManaged = cluster.configuration.isManaged
@@ -63,7 +63,7 @@ struct OwnStatus: Sendable {
     (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)
     status.nearlyFull = notices.rules?.sizeUses.filter(\.isNearlyFull).summary
     status.access = cluster.configuration.access.rule
-    if cluster.access.isGuarded { status.publicAccess = cluster.settings.publicSummary }
+    if cluster.access.checksPermissions { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
     for peer in cluster.topology.otherStoringPeers where status.unreachable.count < NodeStatus.unreachableMax {
       status.unreachable[peer.name] = outage(peer).map { String($0.prefix(300)) }
@@ -93,7 +93,7 @@ struct ClusterStatus: Sendable {
   private static let answerTimeout = Duration.seconds(10)
 
   let own: OwnStatus
-  let peers: any PeerQuestions
+  let peers: any PeerTextClient
   let network: IOExecutor
   /// The host's view of the cluster, which is used even when the caller is one of its disks.
   var host: CurrentCluster?
@@ -150,17 +150,17 @@ struct ClusterStatus: Sendable {
   }
 
   private func entry(of peer: Peer, _ cluster: Cluster) async -> Entry {
-    let question = PeerQuestion(
+    let request = PeerTextRequest(
       subject: "STATUS", head: StatusRequest.head(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: NodeStatus.bytesMax)
     var limits = cluster.limits
     limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
     do throws(ExchangeError) {
-      let text = try await peers.ask(question, of: peer, limits)
+      let text = try await peers.ask(request, of: peer, limits)
       do throws(NodeStatusError) {
         return Entry(try NodeStatus(parsing: text))
       } catch {
-        throw peers.malformed(.bad("a status with \(error.reason)"), question, of: peer)
+        throw peers.malformed(.bad("a status with \(error.reason)"), request, of: peer)
       }
     } catch {
       switch error {

@@ -40,7 +40,7 @@ final class AccessControl: Sendable {
   /// Identifies the caller. If no access keys are configured, credentials are ignored.
   func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
     guard cluster.access.hasTokens else { return .nobody }
-    let credential = client.shown?.credential ?? .none
+    let credential = client.credentials?.credential ?? .none
     if case .pass(let pass) = credential { return caller(pass, cluster) }
     return Self.caller(credential, certifiedAs: client.body.stream.clientName, cluster.access)
   }
@@ -49,13 +49,13 @@ final class AccessControl: Sendable {
   /// may.
   private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
     guard let token = cluster.access.tokens.token(named: pass.holder) else {
-      return .unknown(reason: ReadPass.unsigned)
+      return .unknown(reason: ReadPass.invalidSignatureMessage)
     }
-    let flaw = pass.flaw(at: .now) { code, text in
+    let flaw = pass.rejectionReason(at: .now) { code, text in
       passKeys(of: token, cluster).contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
     }
     if let flaw { return .unknown(reason: flaw) }
-    let grants = token.grants.permit(Need(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
+    let grants = token.grants.permit(RequiredPermission(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
     return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
   }
 
@@ -83,7 +83,7 @@ final class AccessControl: Sendable {
 
   /// Identifies the caller on the admin port.
   static func caller(_ credential: Credential, over stream: borrowing Stream, _ access: Access) -> Caller {
-    access.adminTakesTokens ? caller(credential, certifiedAs: stream.clientName, access) : .nobody
+    access.adminRequiresTokens ? caller(credential, certifiedAs: stream.clientName, access) : .nobody
   }
 
   /// Identifies the caller. A credential in the request takes precedence over the connection's certificate.
@@ -123,7 +123,7 @@ final class AccessControl: Sendable {
     }
     var needs = if case .versions(let request) = request { request.needs } else { [need] }
     // On a host without access keys, every client counts as having the follower's access key.
-    if request.isOfFollower { needs.append(Need(.manage, keys: need.keys)) }
+    if request.isOfFollower { needs.append(RequiredPermission(.manage, keys: need.keys)) }
     // A public rule exposes values, but not their old versions or the uploads of other clients.
     switch request {
     case .node(.leftovers, _), .versions: try checkWithoutRules(needs, request.subject, caller, client, cluster)
@@ -141,12 +141,12 @@ final class AccessControl: Sendable {
 
   /// Throws if only a public rule would allow one of the needs.
   private func checkWithoutRules(
-    _ needs: [Need], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
+    _ needs: [RequiredPermission], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
   ) throws(ExchangeError) {
     if let failure = refusalOfName([], caller, client, cluster) { throw .refused(failure) }
     let own = cluster.configuration.access
     let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
-    for need in needs where own.isGuarded && permits(need, to: caller, at: client, cluster.access) {
+    for need in needs where own.checksPermissions && permits(need, to: caller, at: client, cluster.access) {
       if let failure = Self.refusal(of: need, subject, caller, anonymous, own) { throw .refused(failure) }
     }
   }
@@ -154,16 +154,16 @@ final class AccessControl: Sendable {
   /// Throws unless the client has all the permissions in `needs`. If `needs` is empty, the client must have an access
   /// key or at least some anonymous permission.
   nonisolated(nonsending) func check(
-    _ needs: [Need], _ subject: @autoclosure () -> String, from caller: Caller, at client: borrowing Client,
+    _ needs: [RequiredPermission], _ subject: @autoclosure () -> String, from caller: Caller, at client: borrowing Client,
     _ cluster: Cluster
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
     if let failure = refusalOfName(needs, caller, client, cluster) { throw .refused(failure) }
     let mustBeEncrypted = cluster.configuration.tls.required != .no
-    guard cluster.access.isGuarded || mustBeEncrypted else { return }
+    guard cluster.access.checksPermissions || mustBeEncrypted else { return }
     if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
     if case .unknown(let reason) = caller {
-      await holdBack(client.ipAddress)
+      await throttle(client.ipAddress)
       if reason == Self.unknownToken, let failure = cluster.lackOfKeys(subject()) { throw .refused(failure) }
       throw .refused(Failure(.unauthorized, "\(subject()): \(reason)", code: .accessKeyRejected))
     }
@@ -172,7 +172,7 @@ final class AccessControl: Sendable {
     for need in needs {
       if let failure = Self.refusal(of: need, subject(), caller, anonymous, access) { throw .refused(failure) }
     }
-    if needs.isEmpty, access.isGuarded, caller.name == nil, anonymous == .none {
+    if needs.isEmpty, access.checksPermissions, caller.name == nil, anonymous == .none {
       throw .refused(Failure(.unauthorized, "\(subject()): a token is needed", code: .accessKeyRequired))
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
@@ -186,7 +186,7 @@ final class AccessControl: Sendable {
   /// Returns the refusal for a request under an unknown host name, if any. A site that has pointed its own name at this
   /// node's address (DNS rebinding) has no access key, but has the rights of its visitor's machine. Under an unknown
   /// name, a client without an access key can therefore read only what is public.
-  func refusalOfName(_ needs: [Need], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
+  func refusalOfName(_ needs: [RequiredPermission], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
     -> Failure?
   {
     guard let name = client.unknownName, caller.name == nil else { return nil }
@@ -206,15 +206,15 @@ final class AccessControl: Sendable {
   }
 
   /// Returns whether the client has the permission in `need`. Without access settings, every client has it.
-  func permits(_ need: Need, to caller: Caller, at client: borrowing Client, _ access: Access) -> Bool {
-    !access.isGuarded
+  func permits(_ need: RequiredPermission, to caller: Caller, at client: borrowing Client, _ access: Access) -> Bool {
+    !access.checksPermissions
       || Self.refusal(of: need, "", caller, access.anonymousGrants(isOwnHost: client.isOnOwnHost), access) == nil
   }
 
   /// Returns whether an allowed request is allowed only by a public rule. Under an unknown host name, nothing else
   /// allows a client without an access key.
   func dependsOnRules(
-    _ needs: @autoclosure () -> [Need], _ caller: Caller, at client: borrowing Client, _ cluster: Cluster
+    _ needs: @autoclosure () -> [RequiredPermission], _ caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
     guard cluster.access.publicGrants != .none else { return false }
     if client.unknownName != nil, caller.name == nil { return true }
@@ -223,9 +223,9 @@ final class AccessControl: Sendable {
 
   /// Throws unless the client has the permission for at least some keys below the prefix in `need`.
   func checkAny(
-    _ need: Need, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access
+    _ need: RequiredPermission, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access
   ) throws(ExchangeError) {
-    guard access.isGuarded else { return }
+    guard access.checksPermissions else { return }
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
     let held = if case .holder(let token) = caller { [token.grants, access.commonGrants] } else { [anonymous] }
     if held.contains(where: { $0.permitAny(need.permission, below: need.keys) }) { return }
@@ -234,25 +234,25 @@ final class AccessControl: Sendable {
 
   /// Returns whether a client that satisfies `need` may only create values, and not change existing ones.
   func allowsOnlyCreating(
-    _ need: Need, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
+    _ need: RequiredPermission, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
     need.permission == .create
-      && !permits(Need(.write, keys: need.keys), to: caller, at: client, cluster.access)
+      && !permits(RequiredPermission(.write, keys: need.keys), to: caller, at: client, cluster.access)
   }
 
   /// Returns the reason why the admin port refuses a request that requires `need`, or nil if the request is allowed.
   func refusal(
-    ofAdmin need: Need?, _ subject: String, _ credential: Credential, over stream: borrowing Stream,
+    ofAdmin need: RequiredPermission?, _ subject: String, _ credential: Credential, over stream: borrowing Stream,
     isOwnHost: Bool, _ cluster: Cluster
   ) async -> Failure? {
     let (configuration, access) = (cluster.configuration, cluster.access)
     guard let need else { return nil }
     // Traffic that stays on the host need not be encrypted.
     if configuration.tls.required == .all, !stream.isEncrypted, !isOwnHost { return .notEncrypted(subject) }
-    guard access.adminTakesTokens else { return nil }
+    guard access.adminRequiresTokens else { return nil }
     let caller = Self.caller(credential, over: stream, access)
     if case .unknown(let reason) = caller {
-      await holdBack(stream.peer?.address)
+      await throttle(stream.peer?.address)
       return Failure(.unauthorized, "\(subject): \(reason)", code: .accessKeyRejected)
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
@@ -261,7 +261,7 @@ final class AccessControl: Sendable {
 
   /// Returns the refusal if the caller lacks the permission in `need`. It reveals nothing about the stored values.
   static func refusal(
-    of need: Need, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
+    of need: RequiredPermission, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
   ) -> Failure? {
     // The message names `write`, because no client needs to be told about the lesser `create` permission.
     let permission = need.permission == .create ? .write : need.permission
@@ -280,7 +280,7 @@ final class AccessControl: Sendable {
   }
 
   /// Delays the response to a client that repeatedly presents invalid access keys or signatures.
-  nonisolated(nonsending) func holdBack(_ address: IPAddress?) async {
+  nonisolated(nonsending) func throttle(_ address: IPAddress?) async {
     let pause = failedCallers.withLock { $0.failed(address, at: .now) }
     if pause > .zero { _ = await IOExecutor.current.wait(until: .after(pause), interruptible: true) }
   }

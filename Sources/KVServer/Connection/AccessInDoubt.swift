@@ -18,12 +18,12 @@ struct AccessInDoubt {
 
   /// Returns whether a request with these needs may proceed. A request without needs names its keys later, so it may
   /// concern any key.
-  func allows(_ needs: [Need]) -> Bool {
+  func allows(_ needs: [RequiredPermission]) -> Bool {
     guard needs.isEmpty else { return needs.allSatisfy(allows) }
-    return caller.name == nil ? !configured.isGuarded || cluster.access.publicGrants == .none : !isKeyOfCluster
+    return caller.name == nil ? !configured.checksPermissions || cluster.access.publicGrants == .none : !isKeyOfCluster
   }
 
-  private func allows(_ need: Need) -> Bool {
+  private func allows(_ need: RequiredPermission) -> Bool {
     let anonymous = configured.anonymousGrants(isOwnHost: isOwnHost)
     if !isKeyOfCluster, AccessControl.refusal(of: need, "", caller, anonymous, configured) == nil { return true }
     guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keys) else {

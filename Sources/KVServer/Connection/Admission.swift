@@ -26,9 +26,9 @@ final class Admission: Sendable {
   var servedCount: Int { table.withLock { $0[.client].count + $0[.peer].count } }
 
   /// Returns a place for a new connection, or nil if so many connections arrive at once that none is available.
-  func enter(_ limits: Limits) -> Place? {
+  func enter(_ limits: Limits) -> ConnectionPermit? {
     let interrupter = Interrupter()
-    return evicting { $0.enter(interrupter, limits) }.map { Place(self, limits, $0, interrupter) }
+    return evicting { $0.enter(interrupter, limits) }.map { ConnectionPermit(self, limits, $0, interrupter) }
   }
 
   /// Changes the table, and then wakes the connection that the change evicted, if any.
@@ -115,7 +115,7 @@ private struct ConnectionTable {
     return entries[number].interrupter
   }
 
-  mutating func rest(_ number: Int, at now: Instant) {
+  mutating func markIdle(_ number: Int, at now: Instant) {
     guard !entries[number].isEvicted else { return }
     entries[number].idleSince = now
     pools[entries[number].role.rawValue].idle.append(number)
@@ -150,7 +150,7 @@ private struct ConnectionTable {
 }
 
 /// A connection's entry in `Admission`, which is released when this value is destroyed.
-struct Place: ~Copyable, Sendable {
+struct ConnectionPermit: ~Copyable, Sendable {
   private let admission: Admission
   private let limits: Admission.Limits
   private let number: Int
@@ -178,7 +178,7 @@ struct Place: ~Copyable, Sendable {
   }
 
   /// Marks the connection as idle until its next request.
-  mutating func rest(at now: Instant = .now) { admission.table.withLock { $0.rest(number, at: now) } }
+  mutating func markIdle(at now: Instant = .now) { admission.table.withLock { $0.markIdle(number, at: now) } }
 
   /// Marks the connection as active because its next request has arrived. Returns false if the connection was evicted
   /// in the meantime.

@@ -25,7 +25,7 @@ struct Client: ~Copyable {
 
   /// The credentials that a request presents to identify its sender. This is a class to keep connections small, since
   /// most requests present none and many connections are idle.
-  final class Shown: Sendable {
+  final class PresentedCredentials: Sendable {
     /// A client's credential.
     let credential: Credential
     /// Another node's signature.
@@ -48,7 +48,7 @@ struct Client: ~Copyable {
   }
 
   /// The inputs, apart from the request itself, that affect the response.
-  struct AnswerManner {
+  struct ResponseOptions {
     /// The CORS fields that the response carries for scripts of other sites.
     var fields = HTTPFields()
     /// The folder that a browser is redirected to if the value does not exist.
@@ -70,22 +70,22 @@ struct Client: ~Copyable {
 
   /// The connection, and the current request's body on it.
   var body: RequestBody
-  private var life = ClientLife()
+  private var life = ConnectionState()
   private let peer: SocketAddress?
-  private var place: Place
+  private var place: ConnectionPermit
   /// The cluster snapshot from when the connection was accepted.
   private let cluster: Cluster
   /// The live cluster, needed because CORS rules can change while a browser keeps its connection open.
   private let current: CurrentCluster
   /// The options for the response to the current request. They have their defaults until the request's head has been
   /// read.
-  private var manner = AnswerManner()
+  private var responseOptions = ResponseOptions()
   /// The credentials that the current request presents.
-  private(set) var shown: Shown?
+  private(set) var credentials: PresentedCredentials?
   /// The current request if an S3 client sent it, in which case the response has S3's format.
   private var s3: S3Arrival?
 
-  init(_ stream: consuming Stream, _ place: consuming Place, _ current: CurrentCluster) {
+  init(_ stream: consuming Stream, _ place: consuming ConnectionPermit, _ current: CurrentCluster) {
     peer = stream.peer
     body = RequestBody(stream)
     self.place = place
@@ -107,10 +107,10 @@ struct Client: ~Copyable {
   var isOpen: Bool { life.isOpen }
 
   /// Whether the current request is for a path that tools made for MinIO use as a health probe.
-  var probesHealth: Bool { manner.isHealthProbe }
+  var probesHealth: Bool { responseOptions.isHealthProbe }
 
   /// Set if the current request was sent to a host name that is not known to belong to this node.
-  var unknownName: UnknownName? { manner.unknownName }
+  var unknownName: UnknownName? { responseOptions.unknownName }
 
   /// The client's dialect, once it is known.
   var dialect: Dialect? { life.dialect }
@@ -122,24 +122,24 @@ struct Client: ~Copyable {
 
   /// Reads the next request's head. With `pauseMax`, waits no longer than that for its first byte.
   nonisolated(nonsending) mutating func nextRequest(pauseMax: Duration? = nil) async -> Arrival {
-    let messages = Messages(interrupter: place.interrupter)
+    let messages = HeadReader(interrupter: place.interrupter)
     let isFirst = life.dialect == nil
-    if !isFirst { place.rest() }
-    (manner, shown, s3) = (AnswerManner(), nil, nil)
+    if !isFirst { place.markIdle() }
+    (responseOptions, credentials, s3) = (ResponseOptions(), nil, nil)
     (body.isInvited, body.answerFields) = (false, nil)
     do throws(StreamError) {
       var arrival: Arrival?
-      let patience: Messages.Patience =
+      let patience: HeadReader.HeadTimeout =
         isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
       _ = try await messages.head(from: &body.stream, within: patience) { stream in
         arrival = parseRequestHead(
-          &stream, &life, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &manner, &shown)
+          &stream, &life, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &responseOptions, &credentials)
         return arrival != nil
       }
       if case .s3(let asked)? = arrival { s3 = asked }
       body.awaitsContinue = life.awaitsContinue
       // An S3 client expects a different kind of progress report, and a classic client expects none.
-      body.hearsProgress = life.takesInterimAnswers && s3 == nil
+      body.acceptsProgress = life.takesInterimAnswers && s3 == nil
       if let arrival { return place.resume() ? arrival : .gone }
       guard body.stream.unread.isEmpty else {
         return refuse(Failure(.badRequest, "the connection ended inside the request"))
@@ -164,7 +164,7 @@ struct Client: ~Copyable {
   }
 
   /// Makes the response to the current request omit everything that a public rule does not expose.
-  mutating func answerAsToPublic() { manner.isOfPublic = true }
+  mutating func restrictResponseToPublic() { responseOptions.isOfPublic = true }
 
   /// Closes the connection after the response to the current request.
   mutating func closeAfterAnswer() { life.closeAfterAnswer() }
@@ -175,7 +175,7 @@ struct Client: ~Copyable {
     guard let s3 else { return try await body.sendProgress() }
     if life.isAnswering { return try await body.stream.send(S3Arrival.blank) }
     guard let beginning = s3.beginning else { return }
-    let exchange = life.answers(isBodyRead: body.reader.isComplete, isFollowed: true)
+    let exchange = life.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: true)
     try await body.stream.send(encode(beginning, exchange))
     perform(life.sent())
   }
@@ -185,8 +185,8 @@ struct Client: ~Copyable {
   nonisolated(nonsending) mutating func send(_ response: Response, value: [UInt8]? = nil) async throws(StreamError) {
     let isFollowed = if case .value(let head) = response { value == nil && !head.offsets.isEmpty } else { false }
     if let s3, life.isAnswering { return try await sendRest(of: response, s3) }
-    let response = s3?.answer(to: response, by: cluster.configuration.nodeName) ?? manner.answer(to: response)
-    let exchange = life.answers(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
+    let response = s3?.answer(to: response, by: cluster.configuration.nodeName) ?? responseOptions.answer(to: response)
+    let exchange = life.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
     let bytes =
       switch exchange.dialect {
       case .classic: ClassicDialect.encode(response) + (value ?? [])
@@ -206,12 +206,12 @@ struct Client: ~Copyable {
     endValue()
   }
 
-  private func encode(_ response: Response, _ exchange: ClientLife.Exchange, _ value: [UInt8] = []) -> [UInt8] {
-    var fields = manner.fields
+  private func encode(_ response: Response, _ exchange: ConnectionState.Exchange, _ value: [UInt8] = []) -> [UInt8] {
+    var fields = responseOptions.fields
     if let more = body.answerFields { fields.append(contentsOf: more) }
     return HTTPDialect.encode(
       response, keepAlive: exchange.keepsAlive, headOnly: exchange.wantsHeadOnly, now: .now, crossOrigin: fields,
-      withBareTags: exchange.wantsBareTags, isOfPublic: manner.isOfPublic, value: value)
+      withBareTags: exchange.wantsBareTags, isOfPublic: responseOptions.isOfPublic, value: value)
   }
 
   /// Records that the whole value has been passed to the kernel, which will deliver it. Until this call, anything that
@@ -225,10 +225,10 @@ struct Client: ~Copyable {
   consuming func close() async {
     switch life.ending {
     case .byReset: body.stream.setResetOnClose(true)
-    case .atOnce: await body.stream.announceEndAtOnce()
+    case .atOnce: await body.stream.trySendCloseNotify()
     case .inOrder:
       let announcedBytes = body.reader.announcedBytes
-      await body.stream.closeInOrder(announcedBytes: announcedBytes, by: place.interrupter)
+      await body.stream.closeGracefully(announcedBytes: announcedBytes, by: place.interrupter)
     }
   }
 
@@ -238,11 +238,11 @@ struct Client: ~Copyable {
   }
 
   private mutating func refuse(_ failure: Failure) -> Arrival {
-    life.askedNonsense()
+    life.receivedInvalidRequest()
     return .refused(failure)
   }
 
-  private borrowing func perform(_ action: ClientLife.Action?) {
+  private borrowing func perform(_ action: ConnectionState.Action?) {
     if case .setResetOnClose(let resets) = action { body.stream.setResetOnClose(resets) }
   }
 }

@@ -3,7 +3,7 @@ import KVHTTP
 
 /// The state machine of an accepted connection: tracks what is expected next and how the connection must end. It
 /// performs no I/O. If an event requires a change to the socket, the method returns an `Action`.
-struct ClientLife: ~Copyable {
+struct ConnectionState: ~Copyable {
   /// How a connection ends.
   enum Ending: Equatable, Sendable {
     /// A graceful close, so that the client receives every byte of the response.
@@ -77,14 +77,14 @@ struct ClientLife: ~Copyable {
   }
 
   /// Records that a request's head has arrived.
-  mutating func asked(_ exchange: Exchange) {
+  mutating func receivedRequest(_ exchange: Exchange) {
     guard case .waiting = state else { preconditionFailure("a request before the last one was answered") }
     emptyLineCount = 0
     state = .asked(exchange)
   }
 
   /// Records input that is not a request. One response is sent, and then the connection ends.
-  mutating func askedNonsense() { state = .asked(Exchange(dialect: dialect ?? .classic)) }
+  mutating func receivedInvalidRequest() { state = .asked(Exchange(dialect: dialect ?? .classic)) }
 
   /// Records that no request will arrive. A clean close is safe for a client that has sent no request, because it
   /// cannot mistake the close for a response.
@@ -110,7 +110,7 @@ struct ClientLife: ~Copyable {
   /// Records the start of a response, and returns the options for encoding it. If the request's body was not read
   /// completely, the next request cannot be located and the connection ends. `isFollowed` means that a value's bytes
   /// follow the head.
-  mutating func answers(isBodyRead: Bool, isFollowed: Bool) -> Exchange {
+  mutating func beginResponse(isBodyRead: Bool, isFollowed: Bool) -> Exchange {
     guard case .asked(var exchange) = state else { preconditionFailure("an answer to no request") }
     exchange.keepsAlive = exchange.keepsAlive && isBodyRead
     state = isFollowed && !exchange.wantsHeadOnly ? .sending(exchange) : .answered(exchange)

@@ -19,13 +19,13 @@ final class MemoryBudget: Sendable {
   /// How many bytes are counted now.
   var heldBytes: Int { held.load(ordering: .relaxed) }
 
-  fileprivate func take(_ byteCount: Int) -> Bool {
+  fileprivate func reserve(_ byteCount: Int) -> Bool {
     if held.add(byteCount, ordering: .relaxed).newValue <= Self.bytesMax { return true }
-    giveBack(byteCount)
+    release(byteCount)
     return false
   }
 
-  fileprivate func giveBack(_ byteCount: Int) { held.subtract(byteCount, ordering: .relaxed) }
+  fileprivate func release(_ byteCount: Int) { held.subtract(byteCount, ordering: .relaxed) }
 }
 
 /// One request's share of the budget, which is released when this value is destroyed.
@@ -41,12 +41,12 @@ struct MemoryShare: ~Copyable, Sendable {
   mutating func grow(to byteCount: Int) throws(ExchangeError) {
     let moreBytes = byteCount - MemoryBudget.uncountedBytes - countedBytes
     guard moreBytes > 0, let budget else { return }
-    guard budget.take(moreBytes) else {
+    guard budget.reserve(moreBytes) else {
       let message = "other clients' documents and unread answers fill this node's \(MemoryBudget.bytesMax >> 20) MiB"
       throw .refused(Failure(.unavailable, "\(message); try again later", s3Code: "SlowDown"))
     }
     countedBytes += moreBytes
   }
 
-  deinit { if countedBytes > 0 { budget?.giveBack(countedBytes) } }
+  deinit { if countedBytes > 0 { budget?.release(countedBytes) } }
 }

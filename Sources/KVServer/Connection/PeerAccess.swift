@@ -9,13 +9,13 @@ import KVWire
 extension AccessControl {
   /// Returns the refusal for a request that claims to come from a node, or nil if the claim is accepted. Nodes need no
   /// access key, so they must be authenticated by a certificate, by the cluster's secret, or at least by address.
-  func doubt(
+  func peerRefusal(
     about mark: RelayMark, _ request: Request, at client: borrowing Client, _ cluster: Cluster
   ) -> Failure? {
     let configuration = cluster.configuration
     if let failure = refusalOfAddress(request.subject, isPeer: true, client, cluster) { return failure }
     if configuration.tls.required == .all, !client.body.stream.isEncrypted { return .notEncrypted(request.subject) }
-    let signature = client.shown?.signature
+    let signature = client.credentials?.signature
     let denial =
       Self.lackOfCertificate(mark, request, client.body.stream, cluster)
       ?? Self.lackOfSecret(mark, signature, configuration)
@@ -57,12 +57,12 @@ extension AccessControl {
   ) -> String? {
     let access = configuration.access
     let isKnownOtherwise =
-      !access.allowedPeers.isEmpty || !access.isGuarded || configuration.tls.betweenNodes == .required
+      !access.allowedPeers.isEmpty || !access.checksPermissions || configuration.tls.betweenNodes == .required
     guard let secret = configuration.cluster.secret else {
       return isKnownOtherwise ? nil : "nothing says that \(mark.node) is a node (Secret=, AllowedPeers=)"
     }
     let isShown =
-      signature.map { secret.recognises($0.code, of: $0.text(for: configuration.nodeName)) }
+      signature.map { secret.verifies($0.code, of: $0.text(for: configuration.nodeName)) }
       ?? (secret.acceptsUnsigned && isKnownOtherwise)
     guard isShown else {
       return "\(mark.node) does not show that it knows the secret of \(configuration.nodeName) (Secret=)"

@@ -16,7 +16,7 @@ struct RequestBody: ~Copyable {
   /// Whether the client waits for `100 Continue` before it sends the body.
   var awaitsContinue = false
   /// Whether the client understands interim responses that report progress.
-  var hearsProgress = false
+  var acceptsProgress = false
   /// Reports progress to a caller in this process.
   var reportProgress: (@Sendable () -> Void)?
   /// Whether the handler has asked for the bytes. Until then, another handler can take over the request.
@@ -38,7 +38,7 @@ struct RequestBody: ~Copyable {
   init(of bytes: [UInt8]) { self.init(Stream(of: bytes), .length(bytes.count)) }
 
   /// Sends `100 Continue` if the client is waiting for it (RFC 9110 section 10.1.1).
-  nonisolated(nonsending) mutating func invite() async throws(ExchangeError) {
+  nonisolated(nonsending) mutating func sendContinue() async throws(ExchangeError) {
     isInvited = true
     guard awaitsContinue else { return }
     awaitsContinue = false
@@ -53,18 +53,18 @@ struct RequestBody: ~Copyable {
   /// Notifies the client that its response will take a while.
   nonisolated(nonsending) func sendProgress() async throws(StreamError) {
     reportProgress?()
-    if hearsProgress { try await stream.send(HTTPDialect.progressHead) }
+    if acceptsProgress { try await stream.send(HTTPDialect.progressHead) }
   }
 
   /// Calls `sendProgress`, and converts a failure into an `ExchangeError`.
-  nonisolated(nonsending) func tellProgress() async throws(ExchangeError) {
+  nonisolated(nonsending) func sendProgressInExchange() async throws(ExchangeError) {
     do throws(StreamError) { try await sendProgress() } catch { throw .broken(reason: "\(error)") }
   }
 
   /// Reads a body that must turn out to be empty: some proxies announce one with every request.
   nonisolated(nonsending) mutating func receiveNothing(for request: Request) async throws(ExchangeError) {
     if reader.isComplete { return }
-    try await invite()
+    try await sendContinue()
     var byteCount = 0
     while !reader.isComplete {
       let moved: Int?
@@ -89,7 +89,7 @@ struct RequestBody: ~Copyable {
     // The memory for a body of known length is reserved up front, so that many concurrent requests do not each fail
     // halfway.
     try memory.grow(to: reader.announcedBytes)
-    try await invite()
+    try await sendContinue()
     var text: [UInt8] = []
     text.reserveCapacity(reader.announcedBytes)
     while !reader.isComplete {
@@ -117,7 +117,7 @@ struct RequestBody: ~Copyable {
   nonisolated(nonsending) mutating func receiveMessage(
     _ request: Request, _ signature: PeerSignature?
   ) async throws(ExchangeError) -> [UInt8] {
-    let message = try await receiveText(about: request.subject, bytesMax: NodeQuestion.writtenBytesMax)
+    let message = try await receiveText(about: request.subject, bytesMax: PeerRequest.writtenBytesMax)
     if let digest = signature?.bodyDigest, digest != PeerSignature.bodyDigest(SHA256.digest(message)) {
       throw .refused(Failure(.badRequest, "MESSAGE: it is not the one that was signed"))
     }
@@ -145,10 +145,10 @@ struct RequestBody: ~Copyable {
   /// Asks the client for the value if necessary, and waits for its next byte. Returns false at the end of the value.
   mutating func hasMore(about request: ValueRequest) async throws(ExchangeError) -> Bool {
     if reader.isComplete { return false }
-    try await invite()
+    try await sendContinue()
     while true {
       let step: BodyReader.Step
-      do throws(BodyError) { step = try reader.look(in: &stream) } catch {
+      do throws(BodyError) { step = try reader.nextArrived(in: &stream) } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
       guard step == .wouldBlock else { return step != .complete }

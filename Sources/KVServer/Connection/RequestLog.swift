@@ -65,11 +65,11 @@ struct RequestLog: Sendable {
     switch error {
     case .refused(let failure), .staleLayout(let failure):
       metrics.countRefusal(failure.kind)
-      if !failure.isLogged, !about.isMessage || refusedMessages.isNews(failure) {
-        log(failure.isOurs ? .warning : .info, "refused: \(Token.masked(failure.message))", about.fields, client)
+      if !failure.isLogged, !about.isMessage || refusedMessages.shouldLog(failure) {
+        log(failure.isServerError ? .warning : .info, "refused: \(Token.masked(failure.message))", about.fields, client)
       }
       do throws(StreamError) { try await client.send(.failure(failure)) } catch { client.abandon() }
-      return failure.isOurs ? .serverError : .clientError
+      return failure.isServerError ? .serverError : .clientError
     case .broken(let reason):
       log(.info, "connection reset: \(reason)", about.fields, client)
       client.abandon()
@@ -91,7 +91,7 @@ struct RequestLog: Sendable {
 private final class RefusedMessages: Sendable {
   private let errors = Mutex(RepeatedError())
 
-  func isNews(_ failure: Failure) -> Bool { errors.withLock { $0.note(failure.message, at: .now) } }
+  func shouldLog(_ failure: Failure) -> Bool { errors.withLock { $0.note(failure.message, at: .now) } }
 }
 
 /// The attributes of a request that are recorded in logs and metrics. Log lines carry the fields under these names,

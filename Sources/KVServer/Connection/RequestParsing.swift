@@ -6,8 +6,8 @@ import KVWire
 
 /// Parses the request at the start of the unread bytes. Returns nil while the request's head is incomplete.
 func parseRequestHead(
-  _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner, _ shown: inout Client.Shown?
+  _ stream: inout Stream, _ life: inout ConnectionState, _ body: inout BodyReader, _ s3: S3Settings?,
+  _ crossOrigin: CrossOrigin, _ responseOptions: inout Client.ResponseOptions, _ shown: inout Client.PresentedCredentials?
 ) -> Client.Arrival? {
   guard skipEmptyLines(&stream, &life) else { return nil }
   guard let lineEnd = stream.unread.firstIndex(of: UInt8(ascii: "\n")) else {
@@ -19,22 +19,22 @@ func parseRequestHead(
   switch takeHead(&stream) {
   case nil: return nil
   case .failure(let error):
-    life.askedNonsense()
+    life.receivedInvalidRequest()
     return .refused(Failure(error))
   case .success(let head):
-    let arrival = arrival(head, &life, &body, s3, crossOrigin, &manner)
+    let arrival = arrival(head, &life, &body, s3, crossOrigin, &responseOptions)
     let isS3 = if case .s3 = arrival { true } else { false }
-    manner.fields = crossOrigin.fields(for: head, isS3: isS3)
-    if crossOrigin.servesPage { manner.folder = NodeRequest.folder(meantBy: head) }
-    manner.isHealthProbe = head.isHealthProbeOfMinIO
-    shown = Client.Shown(head)
+    responseOptions.fields = crossOrigin.fields(for: head, isS3: isS3)
+    if crossOrigin.servesPage { responseOptions.folder = NodeRequest.folder(meantBy: head) }
+    responseOptions.isHealthProbe = head.isHealthProbeOfMinIO
+    shown = Client.PresentedCredentials(head)
     return arrival
   }
 }
 
 /// Skips the few empty lines that are tolerated before a request (RFC 9112 section 2.2), however they arrive. Returns
 /// false while nothing else has arrived.
-private func skipEmptyLines(_ stream: inout Stream, _ life: inout ClientLife) -> Bool {
+private func skipEmptyLines(_ stream: inout Stream, _ life: inout ConnectionState) -> Bool {
   let emptyLine = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
   while stream.unread.starts(with: emptyLine), life.forgivesEmptyLine() { stream.dropUnread(emptyLine.count) }
   return !stream.unread.isEmpty
@@ -48,29 +48,29 @@ private func takeHead(_ stream: inout Stream) -> Result<HTTPRequestHead, HTTPSyn
   return stream.takeRequestHead(limits: .ofRelays)
 }
 
-private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: inout ClientLife) {
+private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: inout ConnectionState) {
   if case .setResetOnClose(let resets) = life.recognised(dialect) { stream.setResetOnClose(resets) }
 }
 
 /// Refuses an unterminated first line that is too long. Returns nil while the line may still become valid in either
 /// dialect.
-private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ClientLife) -> Client.Arrival? {
+private func checkUnendedLine(_ stream: borrowing Stream, _ life: inout ConnectionState) -> Client.Arrival? {
   guard stream.unread.count >= ClassicLine.bytesMax else { return nil }
   guard life.dialect == .http || Dialect.beginsAsHTTP(stream.unread) else {
-    life.askedNonsense()
+    life.receivedInvalidRequest()
     return .refused(Failure(.headTooLarge, "the first line is longer than \(ClassicLine.bytesMax) bytes"))
   }
   guard stream.unread.count >= HTTPHeadLimits.headBytesMax else { return nil }
   recognise(.http, stream, &life)
-  life.askedNonsense()
+  life.receivedInvalidRequest()
   return .refused(Failure(.headTooLarge, "the head is longer than \(HTTPHeadLimits.headBytesMax) bytes"))
 }
 
 /// Parses the classic request in `line`, or in the next line if `line` has a credential. Returns nil until that next
 /// line has arrived.
 private func parseClassic(
-  _ line: ArraySlice<UInt8>, _ stream: inout Stream, _ life: inout ClientLife, _ body: inout BodyReader,
-  _ shown: inout Client.Shown?
+  _ line: ArraySlice<UInt8>, _ stream: inout Stream, _ life: inout ConnectionState, _ body: inout BodyReader,
+  _ shown: inout Client.PresentedCredentials?
 ) -> Client.Arrival? {
   do throws(Failure) {
     var line = line
@@ -82,15 +82,15 @@ private func parseClassic(
       let lineEnd = rest.firstIndex(of: UInt8(ascii: "\n"))
       try checkLength(rest[..<(lineEnd ?? rest.endIndex)])
       guard let lineEnd else { return nil }
-      (shown, line) = (Client.Shown(said), rest[..<lineEnd])
+      (shown, line) = (Client.PresentedCredentials(said), rest[..<lineEnd])
     }
-    life.asked(ClientLife.Exchange(dialect: .classic))
+    life.receivedRequest(ConnectionState.Exchange(dialect: .classic))
     let request = try ClassicDialect.request(line: line)
     stream.dropUnread(line.endIndex + 1 - stream.unread.startIndex)
     body = BodyReader(request.body)
     return .request(.value(request))
   } catch {
-    life.askedNonsense()
+    life.receivedInvalidRequest()
     return .refused(error)
   }
 }
@@ -102,24 +102,24 @@ private func checkLength(_ line: ArraySlice<UInt8>) throws(Failure) {
 }
 
 private func arrival(
-  _ head: HTTPRequestHead, _ life: inout ClientLife, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin, _ manner: inout Client.AnswerManner
+  _ head: HTTPRequestHead, _ life: inout ConnectionState, _ body: inout BodyReader, _ s3: S3Settings?,
+  _ crossOrigin: CrossOrigin, _ responseOptions: inout Client.ResponseOptions
 ) -> Client.Arrival {
   do throws(HTTPSyntaxError) {
     body = BodyReader(try head.bodyFraming())
     // Keep-alive for an HTTP/1.0 client would have to be confirmed in the response, so such a client must reconnect
     // instead.
-    life.asked(
-      ClientLife.Exchange(
+    life.receivedRequest(
+      ConnectionState.Exchange(
         dialect: .http, keepsAlive: head.keepAlive && head.version == .http11,
-        awaitsContinue: head.expectsContinue, takesInterimAnswers: HTTPDialect.takesInterimAnswers(head),
+        awaitsContinue: head.expectsContinue, takesInterimAnswers: HTTPDialect.acceptsInterimResponses(head),
         wantsHeadOnly: head.method == "HEAD",
-        wantsBareTags: EarlierClient.isAsking(head.fields)))
+        wantsBareTags: EarlierClient.isSender(head.fields)))
     do throws(Failure) {
       if let refusal = crossOrigin.refusalOfHost(head) {
         // Nodes present no access key, and use only the names in the peer list.
         guard !head.fields.contains(PeerProtocol.nodeField) else { throw refusal }
-        manner.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
+        responseOptions.unknownName = Client.UnknownName(refusal, isRead: ["GET", "HEAD"].contains(head.method))
       }
       if crossOrigin.servesPage, head.fields.contains(PeerProtocol.nodeField),
         let refusal = crossOrigin.refusalOfBucketHost(head)
@@ -136,14 +136,14 @@ private func arrival(
       if head.method == "OPTIONS", head.target.isSigned, !head.fields.contains("Access-Control-Request-Method") {
         throw Failure(.badRequest, "OPTIONS of a signed URL needs Origin and Access-Control-Request-Method")
       }
-      manner.isPreflightOfRule = try crossOrigin.checkPreflight(head)
+      responseOptions.isPreflightOfRule = try crossOrigin.checkPreflight(head)
       return .request(try HTTPDialect.request(head, now: .now, servesPage: crossOrigin.servesPage))
     } catch {
       // The request is well-formed HTTP, but is refused. The connection stays open if there is no body to skip.
       return .refused(error)
     }
   } catch {
-    life.askedNonsense()
+    life.receivedInvalidRequest()
     return .refused(Failure(error))
   }
 }

@@ -26,9 +26,9 @@ final class S3Arrival: Sendable {
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
     guard S3Request.isOfS3(head, domain: settings.domain), !isPlainProbe(head, settings) else { return nil }
     do throws(S3Error) {
-      let told = try head.withFieldsOfURL()
-      let request = try S3Request(told, host: settings.domain.flatMap(head.bucketInHost))
-      let whole = try told.withChecksumsOfURL { BodyDigests.digest($0, of: []) }
+      let reported = try head.withFieldsOfURL()
+      let request = try S3Request(reported, host: settings.domain.flatMap(head.bucketInHost))
+      let whole = try reported.withChecksumsOfURL { BodyDigests.digest($0, of: []) }
       return S3Arrival(whole, signed: head, .success(request))
     } catch {
       return S3Arrival(head, signed: head, .failure(error))

@@ -11,7 +11,7 @@ final class BackupRecord: Sendable {
   /// The result of the most recent check of the store.
   private struct State {
     var path = ""
-    var traces = BackupTraces()
+    var traces = BackupEvidence()
     /// The time at which the last check began.
     var seenAt: Instant?
     /// The time since which no check has found a finished snapshot from `kvctl snapshot`. `finishedSince` is the time
@@ -29,7 +29,7 @@ final class BackupRecord: Sendable {
   /// The target of the last backup, short enough for a status.
   var target: String? { state.withLock { $0.traces.lastBackupTarget }.map { PrintableText.shortened($0, to: 300) } }
 
-  func record(_ traces: BackupTraces, in path: String, lookedAt start: Instant) {
+  func record(_ traces: BackupEvidence, in path: String, lookedAt start: Instant) {
     let isFinished = traces.snapshotSeconds[Snapshot.name] != nil
     state.withLock {
       $0 = State(

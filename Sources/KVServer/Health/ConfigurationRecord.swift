@@ -12,21 +12,21 @@ package enum Reload: Sendable {
 
 /// Ensures that only one task reads the configuration at a time. Otherwise the task that started first could finish
 /// last and install stale contents.
-struct ReloadTurn {
+struct ReloadLock {
   /// Whether a read is in progress. `readingOld` means that the files may have changed since the read began.
   private enum State { case idle, reading, readingOld }
 
   private var state = State.idle
 
   /// Records that the files may have changed. Returns whether the caller should read them now.
-  mutating func asked() -> Bool {
+  mutating func requestRead() -> Bool {
     defer { state = state == .idle ? .reading : .readingOld }
     return state == .idle
   }
 
   /// Records that a read has finished. Returns whether the files must be read again because they may have changed in
   /// the meantime.
-  mutating func ended() -> Bool {
+  mutating func finishRead() -> Bool {
     defer { state = state == .readingOld ? .reading : .idle }
     return state == .readingOld
   }

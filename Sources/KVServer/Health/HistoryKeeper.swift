@@ -4,23 +4,23 @@ import KVReplica
 import Synchronization
 
 /// This node's request metrics for the last hour, for display to operators.
-final class History: Sendable {
-  private let state: Mutex<RecentHistory>
+final class RecentMetrics: Sendable {
+  private let state: Mutex<RecentMetricsSeries>
 
-  init(_ metrics: Metrics) { state = Mutex(RecentHistory(metrics.totals, at: .now)) }
+  init(_ metrics: Metrics) { state = Mutex(RecentMetricsSeries(metrics.totals, at: .now)) }
 
   /// The response to `GET /?history`.
   var json: JSONObject { state.withLock { $0 }.json }
 
   /// Records a sample of the cumulative totals.
-  func take(_ totals: RequestTotals) { state.withLock { $0.take(totals, at: .now) } }
+  func record(_ totals: RequestTotals) { state.withLock { $0.record(totals, at: .now) } }
 }
 
 /// A worker that samples the request totals into `History` at regular intervals.
-struct HistoryKeeper: Worker {
-  let history: History
+struct RecentMetricsWorker: Worker {
+  let history: RecentMetrics
   let metrics: Metrics
-  let pace = RecentHistory.step
+  let pace = RecentMetricsSeries.step
 
-  mutating func step() async { history.take(metrics.totals) }
+  mutating func step() async { history.record(metrics.totals) }
 }

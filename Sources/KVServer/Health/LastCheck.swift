@@ -26,14 +26,14 @@ final class LastCheck: Sendable {
     path = stateDirectory.map { "\($0)/last-check" }
     self.storeCreatedAtSeconds = path == nil ? nil : storeCreatedAtSeconds
     // Read the file before the first metrics scrape, which would otherwise show the check of an old store as overdue.
-    look()
+    refresh()
   }
 
   /// The result that was last read from the status file.
   var outcome: Outcome? { stored.withLock { $0 } }
 
   /// Reads the status file, in case another check has ended.
-  func look() {
+  func refresh() {
     guard let path, let file = try? File(path: path), let status = try? file.status(),
       let text = try? file.contents(bytesMax: Self.bytesMax),
       let number = Int(String(decoding: text.prefix { $0 != 0x0a }, as: UTF8.self))

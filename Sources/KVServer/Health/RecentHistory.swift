@@ -4,7 +4,7 @@ import KVReplica
 
 /// A node's activity during the last hour, in steps of ten seconds. At the end of each step, the caller supplies the
 /// cumulative totals since startup.
-struct RecentHistory: Sendable {
+struct RecentMetricsSeries: Sendable {
   static let step = Duration.seconds(10)
   static let stepsMax = 360
   /// The maximum size of the JSON response, which has ten numbers per step.
@@ -32,7 +32,7 @@ struct RecentHistory: Sendable {
 
   /// Records a sample of the cumulative totals. If the sample is late, for example because the host was suspended, the
   /// activity is spread over the elapsed steps.
-  mutating func take(_ totals: RequestTotals, at now: Instant) {
+  mutating func record(_ totals: RequestTotals, at now: Instant) {
     let elapsed = now.since(last.at)
     let count = max(1, Int((elapsed / Self.step).rounded()))
     let step = Self.step(from: last.totals, to: totals, dividedBy: max(elapsed / Self.step, 0.1))

@@ -17,7 +17,7 @@ final class RuleNotices: Sendable {
 
   private static let shownCharactersMax = 300
 
-  let sizes = SizeLedger()
+  let sizes = QuotaLedger()
   private let current: CurrentCluster
   private let settings: SettingsCopy
   private let settingsGate: SettingsGate
@@ -60,7 +60,7 @@ final class RuleNotices: Sendable {
     }
   }
 
-  var sizeUses: [SizeUse] { sizes.uses(of: current.value.sizes) }
+  var sizeUses: [QuotaUsage] { sizes.uses(of: current.value.sizes) }
 
   var problems: [Problem] {
     var problems: [Problem] = []

@@ -43,9 +43,9 @@ final class SelfCheck: Sendable {
   private let disk: IOExecutor
   private let probe: IOExecutor
   /// Reports to the service manager that the node is alive, together with its health.
-  private let tell: @Sendable (Health.Verdict) -> Void
+  private let notifyServiceManager: @Sendable (Health.Verdict) -> Void
   /// Returns the number of values whose copy is missing on this host for lack of free space.
-  private let lackingRoomCount: @Sendable () -> Int
+  private let lackingSpaceCount: @Sendable () -> Int
   private let takesValues: @Sendable () -> Bool
   /// Called at each beat while a check is overdue.
   private let noteHang: @Sendable () -> Void
@@ -53,9 +53,9 @@ final class SelfCheck: Sendable {
 
   init(
     store: any CheckedStore, health: Health, metrics: Metrics, lanes: [IOExecutor], disk: IOExecutor,
-    probe: IOExecutor, lackingRoomCount: @escaping @Sendable () -> Int = { 0 },
+    probe: IOExecutor, lackingSpaceCount: @escaping @Sendable () -> Int = { 0 },
     takesValues: @escaping @Sendable () -> Bool = { true }, noteHang: @escaping @Sendable () -> Void = {},
-    tell: @escaping @Sendable (Health.Verdict) -> Void
+    notifyServiceManager: @escaping @Sendable (Health.Verdict) -> Void
   ) {
     self.store = store
     self.health = health
@@ -63,10 +63,10 @@ final class SelfCheck: Sendable {
     self.lanes = lanes
     self.disk = disk
     self.probe = probe
-    self.lackingRoomCount = lackingRoomCount
+    self.lackingSpaceCount = lackingSpaceCount
     self.takesValues = takesValues
     self.noteHang = noteHang
-    self.tell = tell
+    self.notifyServiceManager = notifyServiceManager
   }
 
   /// Runs one check, before the node reports that it is ready.
@@ -109,14 +109,14 @@ final class SelfCheck: Sendable {
       }
       return (verdict, (try? store.space()) ?? Directory.Space(freeBytes: 0, totalBytes: 0))
     }
-    liveness.withLock { $0.cameBack() }
+    liveness.withLock { $0.checkReturned() }
     report(verdict, space)
   }
 
   /// The verdict after a successful probe. The disk still counts as full if copies are missing for lack of space,
   /// because the probe's few bytes may fit on a disk that refuses every value.
   private var verdictOfWritableDisk: Health.Verdict {
-    let count = lackingRoomCount()
+    let count = lackingSpaceCount()
     return count > 0 ? .unhealthy("no space: \(Problem.lackingCopies(count))", .diskFull) : .healthy
   }
 
@@ -128,7 +128,7 @@ final class SelfCheck: Sendable {
 
   private func report(_ verdict: Health.Verdict, _ space: Directory.Space) {
     health.record(verdict, space)
-    tell(verdict)
+    notifyServiceManager(verdict)
   }
 }
 
@@ -197,18 +197,18 @@ struct Liveness: Equatable, Sendable {
     let isBusy: Bool
   }
 
-  private var isUnderWay = false
+  private var isCheckInFlight = false
   private var progress = 0
 
   /// Returns the actions for the next tick. `progress` is the store's counter of operations.
   mutating func beat(progress: Int) -> Beat {
     defer {
       self.progress = progress
-      isUnderWay = true
+      isCheckInFlight = true
     }
-    return Beat(sendsCheck: !isUnderWay, isBusy: isUnderWay && progress != self.progress)
+    return Beat(sendsCheck: !isCheckInFlight, isBusy: isCheckInFlight && progress != self.progress)
   }
 
   /// Records that the check has returned, whatever its result.
-  mutating func cameBack() { isUnderWay = false }
+  mutating func checkReturned() { isCheckInFlight = false }
 }

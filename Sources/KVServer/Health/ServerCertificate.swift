@@ -16,7 +16,7 @@ final class ServerCertificate: Worker {
     var seen: [File.Status?] = []
     var problem: String?
     /// The problems that have already been logged, such as an approaching expiry.
-    var told: [Problem] = []
+    var loggedProblems: [Problem] = []
   }
 
   /// The interval at which the files are checked for changes.
@@ -28,9 +28,9 @@ final class ServerCertificate: Worker {
   /// Loads the certificate. Throws if one is configured but unusable.
   init(_ settings: TLSSettings, _ logger: Logger) throws(TLSError) {
     self.logger = logger
-    let seen = Self.look(settings)
+    let seen = Self.fileStatuses(settings)
     state = Mutex(State(settings: settings, contexts: try TLSContexts(settings), seen: seen))
-    tellOfKernel()
+    warnIfKernelLacksTLS()
   }
 
   /// The TLS context for newly accepted connections, or nil if TLS is off.
@@ -45,7 +45,7 @@ final class ServerCertificate: Worker {
 
   /// The earliest expiry among the certificates that the node presents, and the expiry of their authority, in seconds
   /// since 1970.
-  var ends: (certificate: Int?, authority: Int?) {
+  var expiryTimes: (certificate: Int?, authority: Int?) {
     state.withLock { state in
       let sites = state.contexts.accepting?.sites.map(\.endSeconds) ?? []
       return (
@@ -69,18 +69,18 @@ final class ServerCertificate: Worker {
   /// Adopts the TLS settings of a reloaded configuration. Refuses the reload if the settings have changed and are
   /// unusable. If the settings are unchanged and only the files have become invalid, the old certificate stays in
   /// force.
-  func take(_ reload: Reload) -> Reload {
+  func adopt(_ reload: Reload) -> Reload {
     guard case .loaded(let configuration) = reload else { return reload }
     do throws(TLSError) { _ = try read(configuration.tls, isReload: true) } catch {
       logger.error(
         "the new configuration is refused, the old one stays in force", metadata: ["problem": "[TLS]: \(error)"])
       return .refused(reason: "[TLS]: \(error)")
     }
-    tellOfKernel()
+    warnIfKernelLacksTLS()
     return reload
   }
 
-  private func tellOfKernel() {
+  private func warnIfKernelLacksTLS() {
     guard state.withLock({ $0.contexts.lacksKernel }) else { return }
     logger.warning("KernelEncryption=yes has no effect: the kernel's module tls is not loaded, or there is none")
   }
@@ -88,24 +88,24 @@ final class ServerCertificate: Worker {
   /// Reloads the certificate if one of its files has changed, and logs a warning when its expiry is near.
   func step() async {
     let (settings, seen) = state.withLock { ($0.settings, $0.seen) }
-    if Self.look(settings) != seen, (try? read(settings, isReload: false)) == true, let end = expiresAtSeconds {
+    if Self.fileStatuses(settings) != seen, (try? read(settings, isReload: false)) == true, let end = expiresAtSeconds {
       logger.info(
         "the certificate was reloaded", metadata: ["expires": "\(HTTPDate(secondsSince1970: end).timestamp)"])
     }
-    tellOfEnd()
+    logNewProblems()
   }
 
   /// Logs each problem once, and an approaching expiry again whenever the remaining time has decreased.
-  private func tellOfEnd() {
+  private func logNewProblems() {
     let problems = problemsInForce
-    let told = state.withLock { exchange(&$0.told, with: problems) }
-    for problem in problems where !told.contains(problem) { logger.warning("\(problem.line)") }
+    let reported = state.withLock { exchange(&$0.loggedProblems, with: problems) }
+    for problem in problems where !reported.contains(problem) { logger.warning("\(problem.line)") }
   }
 
   /// Reads the files and puts them in force, unless a reload has changed the settings in the meantime. Returns whether
   /// they are in force. Throws if `settings` differ from those in force and are unusable.
   private func read(_ settings: TLSSettings, isReload: Bool) throws(TLSError) -> Bool {
-    let seen = Self.look(settings)
+    let seen = Self.fileStatuses(settings)
     // Keep the contexts if nothing has changed, because replacing them would end all encrypted connections.
     if state.withLock({ $0.isInForce(settings, seen) }) { return true }
     do throws(TLSError) {
@@ -140,7 +140,7 @@ final class ServerCertificate: Worker {
       subject: file, reason: "the certificate expired at \(HTTPDate(secondsSince1970: end).timestamp)")
   }
 
-  private static func look(_ settings: TLSSettings) -> [File.Status?] {
+  private static func fileStatuses(_ settings: TLSSettings) -> [File.Status?] {
     [
       settings.certificateFile, settings.privateKeyFile, settings.peerAuthoritiesFile, settings.clientAuthoritiesFile,
       settings.sitesFile,

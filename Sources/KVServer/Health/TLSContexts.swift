@@ -24,7 +24,7 @@ package struct TLSContexts: Sendable {
   /// Builds the contexts. Throws if a file is unusable.
   package init(_ settings: TLSSettings) throws(TLSError) {
     guard let file = settings.certificateFile, let key = settings.privateKeyFile else { return }
-    let usesKernel = settings.encryptsInKernel && Socket.kernelEncrypts
+    let usesKernel = settings.encryptsInKernel && Socket.isKernelTLSAvailable
     lacksKernel = settings.encryptsInKernel && !usesKernel
     let certificate = TLSContext.Certificate(file: file, privateKeyFile: key)
     accepting = try TLSContext(

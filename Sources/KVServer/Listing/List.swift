@@ -17,7 +17,7 @@ protocol DiskListing: Sendable {
 /// be silently incomplete. A node that cannot read one of its directories lists the rest, and the page reports that.
 struct Listing: Sendable {
   let store: Store
-  let peers: any PeerQuestions
+  let peers: any PeerTextClient
   let network: IOExecutor
   let decisions: any KeyDecisions
   var incomplete = IncompleteValues()
@@ -48,7 +48,7 @@ struct Listing: Sendable {
       return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout, slot: request.slot).page(
         request, askingEachFor: share)
     }
-    var gathering = ListGathering(limit: request.limit)
+    var gathering = ListPageBuilder(limit: request.limit)
     var missing: [String] = []
     for (name, part) in await parts(share, cluster) {
       do throws(ExchangeError) {
@@ -148,16 +148,16 @@ struct Listing: Sendable {
     _ request: ListRequest, of peer: Peer, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
     if let local, peer.host == cluster.topology.hostName { return try await local.page(request, of: peer, cluster) }
-    let question = PeerQuestion(
+    let message = PeerTextRequest(
       subject: "LIST", head: request.head(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: ListPage.writtenBytesMax)
-    let text = try await peers.ask(question, of: peer, cluster.limits)
+    let text = try await peers.ask(message, of: peer, cluster.limits)
     do throws(HTTPSyntaxError) {
       let page = try ListPage(parsing: text)
       guard page.isInOrder else { throw .bad("the page of a listing is in no order") }
       return page
     } catch {
-      throw peers.malformed(error, question, of: peer)
+      throw peers.malformed(error, message, of: peer)
     }
   }
 }

@@ -7,27 +7,27 @@ struct PartsGathering<Part: Sendable>: Sendable {
   typealias Outcome = Result<Part, ExchangeError>
 
   /// An event that the gathering loop waits for: a disk's response or a timer.
-  private enum News: Sendable {
+  private enum GatherEvent: Sendable {
     case part(String, Outcome)
     case othersAreLate
     case patienceIsOver
   }
 
-  let peers: any PeerQuestions
+  let peers: any PeerTextClient
   let network: IOExecutor
   /// How long to wait for the remaining disks once enough have responded.
-  let patience: Duration
+  let stragglerTimeout: Duration
   let part: @Sendable (String) async -> Outcome
 
   /// Returns the outcomes by disk name. `isWhole` decides whether the outcomes so far are enough.
   func parts(of hosts: Set<String>, isWhole: ([String: Outcome]) -> Bool) async -> [String: Outcome] {
-    await withTaskGroup(of: News.self) { group in
+    await withTaskGroup(of: GatherEvent.self) { group in
       func ask(_ hosts: Set<String>) {
         for host in hosts { group.addTask(executorPreference: network) { .part(host, await part(host)) } }
       }
-      func expect(_ news: News) {
+      func expect(_ news: GatherEvent) {
         group.addTask(executorPreference: network) {
-          _ = await IOExecutor.current.wait(until: .after(patience))
+          _ = await IOExecutor.current.wait(until: .after(stragglerTimeout))
           return news
         }
       }

@@ -10,13 +10,13 @@ import KVReplica
 /// An unresponsive node does no harm as long as a majority of each key's owners responds.
 struct ReplicatedListing: Sendable {
   /// How long to wait for the remaining disks once enough have responded.
-  private static let patience = Duration.seconds(1)
+  private static let stragglerTimeout = Duration.seconds(1)
   /// The maximum number of registers that are read concurrently.
-  private static let questionsMax = 64
+  private static let concurrentReadsMax = 64
   private static let findingsMax = 1024
   /// A page ends after this many register reads or after `questionsTime`, so that the client does not wait long.
-  private static let pageQuestionsMax = 1024
-  private static let questionsTime = Duration.seconds(5)
+  private static let pageReadsMax = 1024
+  private static let pageReadsTime = Duration.seconds(5)
 
   let listing: Listing
   let cluster: Cluster
@@ -39,11 +39,11 @@ struct ReplicatedListing: Sendable {
     let isWhole = isWhole(parts)
     guard isWhole || request.isPartial else { throw failure(parts) }
     var merged = MergedListing(pages(parts), layout) { $0.slot }
-    var gathering = ListGathering(limit: request.limit)
+    var gathering = ListPageBuilder(limit: request.limit)
     var questionCount = 0
-    let questionsEnd = Instant.after(Self.questionsTime)
-    while !gathering.isFull, questionCount < Self.pageQuestionsMax, questionCount == 0 || Instant.now < questionsEnd {
-      let findings = merged.next(Self.findingsMax, unsureMax: Self.questionsMax)
+    let questionsEnd = Instant.after(Self.pageReadsTime)
+    while !gathering.isFull, questionCount < Self.pageReadsMax, questionCount == 0 || Instant.now < questionsEnd {
+      let findings = merged.next(Self.findingsMax, unsureMax: Self.concurrentReadsMax)
       if findings.isEmpty { break }
       questionCount += findings.count(where: \.isUnsure)
       for entry in await entries(findings) {
@@ -67,7 +67,7 @@ struct ReplicatedListing: Sendable {
 
   /// Requests the owners' pages, and returns the outcomes by name.
   private func parts(_ request: ListRequest) async -> [String: Part] {
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, patience: Self.patience) {
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.stragglerTimeout) {
       await part(request, of: $0)
     }
     return await gathering.parts(of: hosts, isWhole: isWhole)

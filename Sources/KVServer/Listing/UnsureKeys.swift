@@ -44,21 +44,21 @@ extension ReplicatedListing {
     let markedKey = key.versionOf.flatMap { $0.number == nil ? $0.key : nil }
     switch try await decision(markedKey ?? key) {
     case .chosen(let held, _) where markedKey != nil:
-      let marker = try await marker(of: markedKey ?? key, current: held?.descriptor.versionRecord, listed)
+      let marker = try await marker(of: markedKey ?? key, current: held?.registerValue.versionRecord, listed)
       return marker.map { ListedValue(marker: $0, named: key.bytes) }
-    case .chosen(let held?, let holders) where held.descriptor.kind == .value:
-      if let value = listed.first(where: { held.descriptor.isTold(by: $0) }) { return value }
-      if let value = await told(key, held.descriptor, by: holders) { return value }
+    case .chosen(let held?, let holders) where held.registerValue.kind == .value:
+      if let value = listed.first(where: { held.registerValue.isDescribed(by: $0) }) { return value }
+      if let value = await fetchEntry(key, held.registerValue, by: holders) { return value }
       // Each owner lists a damaged value with the time at which it found the damage.
       if listed.allSatisfy(\.isDamaged), let value = MergedListing.newest(listed) { return value }
       // The key has been written again since the register was read.
-      guard key.isOldVersion else { return ListedValue(key: key.bytes, held.descriptor) }
+      guard key.isOldVersion else { return ListedValue(key: key.bytes, held.registerValue) }
       // An old version's bytes and Content-Type never change. The collector of parts recognises a part list by that
       // type.
-      guard var value = listed.first(where: { $0.checksum == held.descriptor.checksum }) else {
-        return ListedValue(key: key.bytes, held.descriptor, hasChecksum: false)
+      guard var value = listed.first(where: { $0.checksum == held.registerValue.checksum }) else {
+        return ListedValue(key: key.bytes, held.registerValue, hasChecksum: false)
       }
-      value.versionRecord = held.descriptor.versionRecord
+      value.versionRecord = held.registerValue.versionRecord
       return value
     case .chosen: return nil
     case .unavailable, .unsettled:
@@ -82,20 +82,20 @@ extension ReplicatedListing {
     let numbers = Set(listed.compactMap(\.versionRecord?.number)).filter { $0 != current?.number }
     for old in numbers.sorted(by: >).compactMap(key.oldVersion) {
       guard case .chosen(let held, _) = try await decision(old) else { throw .staleLayout(.listingOutdated) }
-      if let record = held?.descriptor.versionRecord { return record }
+      if let record = held?.registerValue.versionRecord { return record }
     }
     return current?.isMarker == true ? current : nil
   }
 
   /// Requests from `holders` the listing entry of a value that was chosen after the owners' pages were read, because
   /// the register does not contain the Content-Type. Returns nil if no holder lists the value.
-  private func told(_ key: Key, _ descriptor: KVCluster.ValueVersion, by holders: [Member]) async -> ListedValue? {
+  private func fetchEntry(_ key: Key, _ registerValue: KVCluster.RegisterValue, by holders: [Member]) async -> ListedValue? {
     var request = ListRequest(prefix: key.bytes)
     request.limit = 1
     for holder in holders {
       guard let host = layout.members.first(where: { $0.member == holder })?.name,
         case .success(let page) = await part(request, of: host), case .value(let value)? = page.entries.first,
-        value.key == key.bytes, descriptor.isTold(by: value)
+        value.key == key.bytes, registerValue.isDescribed(by: value)
       else { continue }
       return value
     }
@@ -105,17 +105,17 @@ extension ReplicatedListing {
 
 extension ListedValue {
   /// Creates an entry from a register value alone, without the value's fields.
-  init(key: [UInt8], _ descriptor: KVCluster.ValueVersion, hasChecksum: Bool = true) {
+  init(key: [UInt8], _ registerValue: KVCluster.RegisterValue, hasChecksum: Bool = true) {
     self.init(
-      key: key, byteCount: descriptor.valueBytes, checksum: hasChecksum ? descriptor.checksum : nil,
-      modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds),
-      versionRecord: descriptor.versionRecord)
+      key: key, byteCount: registerValue.valueBytes, checksum: hasChecksum ? registerValue.checksum : nil,
+      modifiedAt: HTTPDate(nanosecondsSince1970: registerValue.committedAtNanoseconds),
+      versionRecord: registerValue.versionRecord)
   }
 }
 
-extension KVCluster.ValueVersion {
+extension KVCluster.RegisterValue {
   /// Returns whether the listing entry describes this value.
-  fileprivate func isTold(by value: ListedValue) -> Bool {
+  fileprivate func isDescribed(by value: ListedValue) -> Bool {
     value.byteCount == valueBytes && value.checksum == checksum && value.versionRecord == versionRecord
       && value.modifiedAt == HTTPDate(nanosecondsSince1970: committedAtNanoseconds)
   }

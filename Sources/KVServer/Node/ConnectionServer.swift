@@ -41,7 +41,7 @@ final class ConnectionServer: Sendable {
   ///
   /// A task keeps the memory of its deepest calls until it ends. This task therefore only waits, and child tasks serve
   /// the requests, so the cost of an idle connection does not depend on its earlier requests.
-  nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming Place) async {
+  nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming ConnectionPermit) async {
     var client = Client(stream, place, requests.current)
     guard await isEncryptedAsOffered(&client) else { return }
     while true {
@@ -136,7 +136,7 @@ final class ConnectionServer: Sendable {
         let answer = try await valueOrHealth(request, route, from: caller, cluster, &client)
         return try await requests.sender.send(answer, to: &client)
       case .request(var request):
-        if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.demandAbsence() }
+        if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.requireAbsence() }
         if let writer = cluster.writer(caller.name), request.relayed == nil { request.attribute(to: writer) }
         if case .upload(var upload) = request {
           upload.tokenName = caller.name
@@ -170,7 +170,7 @@ final class ConnectionServer: Sendable {
       } _: { () async throws(ExchangeError) in
         try await requests.answer(request, route, cluster, nil, &client.body)
       }
-    default: return try await requests.answer(request, route, cluster, client.shown?.signature, &client.body)
+    default: return try await requests.answer(request, route, cluster, client.credentials?.signature, &client.body)
     }
   }
 
@@ -183,7 +183,7 @@ final class ConnectionServer: Sendable {
       _ = try await admit(request, from: .nobody, host, &client)
       let visit = try DiskVisit(to: disks[number], number: number, host, about: request.subject)
       defer { withExtendedLifetime(visit) {} }
-      let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.shown?.signature)
+      let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.credentials?.signature)
       do throws(ExchangeError) {
         let answer = try await disk.answer(
           request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
@@ -214,7 +214,7 @@ final class ConnectionServer: Sendable {
   /// Returns whether the key's owners report a value within half of the shortest timeout that health probes use.
   nonisolated(nonsending) private func isFoundAtOnce(_ key: Key) async -> Bool {
     let (values, found) = (requests.values.singleFiles, Mailbox<Bool>())
-    let isAsked = backgroundTasks.take(about: nil) { found.put((try? await values.head(key)) != nil) }
+    let isAsked = backgroundTasks.submit(about: nil) { found.put((try? await values.head(key)) != nil) }
     guard isAsked, case .message(true) = await found.next(until: .after(.milliseconds(500))) else { return false }
     return true
   }
@@ -232,7 +232,7 @@ final class ConnectionServer: Sendable {
     _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Admitted {
     let mark = request.relayed
-    let doubt = isLocal ? nil : mark.flatMap { access.doubt(about: $0, request, at: client, cluster) }
+    let doubt = isLocal ? nil : mark.flatMap { access.peerRefusal(about: $0, request, at: client, cluster) }
     let isNode = doubt == nil && mark.map { cluster.mayBeNode($0.node) } ?? false
     try record.admit(&client, asPeer: isNode, cluster)
     if let doubt {
@@ -241,11 +241,11 @@ final class ConnectionServer: Sendable {
     }
     // Members of the cluster may make requests that no client may make.
     if mark != nil { return .fully }
-    if let failure = request.reservation { throw .refused(failure) }
+    if let failure = request.nodeOnlyRefusal { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)
     try cluster.checkFollowing(request, from: caller)
     guard let need = request.need else { return .fully }
-    if access.dependsOnRules([need], caller, at: client, cluster) { client.answerAsToPublic() }
+    if access.dependsOnRules([need], caller, at: client, cluster) { client.restrictResponseToPublic() }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
   }
 }

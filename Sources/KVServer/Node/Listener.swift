@@ -23,7 +23,7 @@ struct Listener: Sendable {
   let lanes: Lanes
   let logger: Logger
   /// Serves a connection to its end.
-  let serve: @Sendable (consuming Stream, consuming Place) async -> Void
+  let serve: @Sendable (consuming Stream, consuming ConnectionPermit) async -> Void
 
   /// Accepts until the node stops, then waits for the connections that are being served.
   func run() async {

@@ -126,15 +126,15 @@ package final class Node: Sendable {
       ServiceManager.notify("READY=1")
       events.addTask(executorPreference: executors.network) { .signal(await signals.next()) }
       var isStopping = false
-      var reloadTurn = ReloadTurn()
+      var reloadTurn = ReloadLock()
       for await event in events {
         switch event {
         case .signal(.reload):
           ServiceManager.notify("RELOADING=1", "MONOTONIC_USEC=\(ServiceManager.monotonicMicroseconds)")
-          if reloadTurn.asked() { addReload(to: &events, reload) }
+          if reloadTurn.requestRead() { addReload(to: &events, reload) }
         case .reloaded(let result):
-          take(result)
-          if reloadTurn.ended() {
+          apply(result)
+          if reloadTurn.finishRead() {
             addReload(to: &events, reload)
             continue
           }
@@ -168,14 +168,14 @@ package final class Node: Sendable {
   }
 
   private func addReload(to events: inout TaskGroup<Event>, _ reload: @escaping @Sendable () -> Reload) {
-    events.addTask(executorPreference: executors.outside) { [parts] in .reloaded(parts.certificate.take(reload())) }
+    events.addTask(executorPreference: executors.outside) { [parts] in .reloaded(parts.certificate.adopt(reload())) }
   }
 
   /// The store of the node's data directory.
   package var store: Store { parts.store }
 
   /// Executes a `kvctl disk` or `kvctl layout` command, and returns the text for kvctl to print.
-  package func take(_ order: Order) async throws(Failure) -> String { try await admin.take(order) }
+  package func apply(_ order: AdminCommand) async throws(Failure) -> String { try await admin.execute(order) }
 
   /// Serves the sockets until the process stops, without running any background work.
   func listen(_ sockets: [ListeningSocket]) async {
@@ -236,7 +236,7 @@ package final class Node: Sendable {
   }
 
   /// Adopts another configuration, as a reload does.
-  package func take(_ configuration: Configuration) async {
+  package func apply(_ configuration: Configuration) async {
     adopt(configuration)
     await parts.replica.reloaded()
   }
@@ -263,7 +263,7 @@ package final class Node: Sendable {
     "\(Counted(connectionCount, "connection is", "connections are")) finishing"
   }
 
-  private func take(_ result: Reload) {
+  private func apply(_ result: Reload) {
     switch result {
     case .loaded(let configuration):
       adopt(configuration)

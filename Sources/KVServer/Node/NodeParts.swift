@@ -36,7 +36,7 @@ struct NodeParts: Sendable {
   let growth = GrowthRecord()
   let backups = BackupRecord()
   let lastCheck: LastCheck
-  let history: History
+  let history: RecentMetrics
   let ruleNotices: RuleNotices
 
   /// Opens the store and reads the layout. `Node.init` explains the parameters.
@@ -63,7 +63,7 @@ struct NodeParts: Sendable {
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
     access = AccessControl(settings: replica.settings)
     lastCheck = LastCheck(stateDirectory: stateDirectory, storeCreatedAtSeconds: store.dataDirectory.createdAtSeconds)
-    history = History(metrics)
+    history = RecentMetrics(metrics)
     ruleNotices = RuleNotices(
       current: current, settings: replica.settings.copy, settingsGate: replica.settingsGate, watch: peers.watch)
     incomplete = IncompleteValues(logger: logger)
@@ -119,9 +119,9 @@ struct NodeParts: Sendable {
       awaitFirstLayout: { [layouts = replica.layouts] in await layouts.founding.awaitFounding() },
       versionRules: { [host = replica.settings.copy.current] in host.value.versionRules })
     return ValueService(
-      current: current, own: own,
-      shared: ReplicatedValues(
-        own: own, coordinator: coordinator, writes: replica.writes, current: current, reports: replica.reports,
+      current: current, local: own,
+      replicated: ReplicatedValues(
+        local: own, coordinator: coordinator, writes: replica.writes, current: current, reports: replica.reports,
         relay: relay),
       relay: relay, cached: CachedValues(coordinator: coordinator, relay: relay, health: health, logger: logger),
       listing: Listing(
@@ -206,17 +206,17 @@ struct NodeParts: Sendable {
       health: health,
       lastCheck: lastCheck, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificate: certificate)
-    let take: @Sendable (Order) async throws(Failure) -> String = { [current, replica, disks] order throws(Failure) in
+    let take: @Sendable (AdminCommand) async throws(Failure) -> String = { [current, replica, disks] order throws(Failure) in
       switch order {
-      case .disk(let order): return try await disks.take(order)
+      case .disk(let order): return try await disks.submit(order)
       case .layout(let name, let lost):
         let candidates = [(current, replica)] + disks.serving.map { ($0.parts.current, $0.parts.replica) }
         let member = candidates.first { current, _ in current.value.topology.ownMember != nil }?.1
-        return try await (member ?? replica).orders.take(name, lost: lost)
+        return try await (member ?? replica).commands.execute(name, lost: lost)
       }
     }
     return AdminConnection(
-      health: health, notices: notices, metrics: page, answers: info, take: take, current: current,
+      health: health, notices: notices, metrics: page, answers: info, execute: take, current: current,
       access: access, certificate: certificate, logger: logger)
   }
 }

@@ -25,17 +25,17 @@ extension NodeParts {
   {
     SelfCheck(
       store: store, health: health, metrics: metrics, lanes: lanes, disk: executors.disk,
-      probe: executors.probe, lackingRoomCount: { [record = replica.repair.record] in record.lackingRoomCount },
+      probe: executors.probe, lackingSpaceCount: { [record = replica.repair.record] in record.lackingRoomCount },
       takesValues: { [current] in !current.value.topology.leavesValuesToDisks },
       noteHang: { [layouts = replica.layouts] in layouts.state.withLock { $0.isFailing = true } },
-      tell: { [health, store, layouts = replica.layouts] verdict in
+      notifyServiceManager: { [health, store, layouts = replica.layouts] verdict in
         let (space, usage) = (health.space, store.usage.total.count)
         // On average, half a block of each file is empty. Until the values have been counted, all used space is
         // attributed to them.
         let usedBytes = store.usage.isCounted ? usage.bytes + usage.values * 2048 : space.totalBytes - space.freeBytes
-        let told = DiskSpace(
-          mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, roomBytes: store.reserve.room(in: space))
-        if space.totalBytes > 0 { layouts.state.withLock { $0.space = told } }
+        let reported = DiskSpace(
+          mebibytes: space.totalBytes >> 20, usedBytes: usedBytes, freeBytes: store.reserve.availableBytes(in: space))
+        if space.totalBytes > 0 { layouts.state.withLock { $0.space = reported } }
         layouts.state.withLock { $0.isFailing = verdict.error != nil }
         tell(verdict)
       })
@@ -44,7 +44,7 @@ extension NodeParts {
   /// Runs the store's workers and `others` until the task is cancelled.
   func work(_ values: LargeValues, _ selfCheck: SelfCheck, and others: [PlacedWorker]) async {
     let joiningWorker = makeJoiningWorker(values)
-    joining.setTaker { await joiningWorker.takeFirst($0) }
+    joining.setImporter { await joiningWorker.importNow($0) }
     await withDiscardingTaskGroup { group in
       group.addTask(executorPreference: executors.network) { await selfCheck.run(SelfCheck.interval, .system) }
       group.addTask(executorPreference: executors.network) { await replica.coordinator.backgroundTasks.run() }
@@ -56,12 +56,12 @@ extension NodeParts {
       }
     }
     // Break the reference cycle between the worker and the record.
-    joining.setTaker(nil)
+    joining.setImporter(nil)
   }
 
   /// Closes the store cleanly. Nothing may be served afterwards.
   func close() async {
-    await replica.layouts.saveHistories()
+    await replica.layouts.saveProgress()
     do throws(SystemError) { try store.close() } catch {
       // The next start continues from the state that was written earlier.
       logger.warning("the data directory's file 'node' cannot be written: \(error)")
@@ -79,7 +79,7 @@ extension NodeParts {
       (network, IdleConnections(pool: peers.pool, pace: pace)),
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
-      (network, HistoryKeeper(history: history, metrics: metrics)),
+      (network, RecentMetricsWorker(history: history, metrics: metrics)),
       (
         network,
         SettingsKeeper(
@@ -88,7 +88,7 @@ extension NodeParts {
       ),
       (
         network,
-        SizeCounter(
+        QuotaCounter(
           values.sizes, own: PrefixSums(store.indexer), replica.settings.copy, peers, network: network)
       ),
       (network, FollowerReports(values: values.singleFiles, notices: ruleNotices, settings: replica.settings.copy)),

@@ -81,7 +81,7 @@ extension LargeValues {
     let sums = WholeDigests.Sums(checksum: whole.checksum, digests: present.fields.digests)
     var put = ValueRequest(.put, request.key)
     // The parts are certain to exist only while this exact list is the current value.
-    put.preconditions = Preconditions(holding: head.checksum, version: head.upload)
+    put.preconditions = Preconditions(holding: head.checksum, version: head.blob)
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.versionTerms = request.options.versionTerms
     put.options.fields = try request.listFields(byteCount: present.byteCount, sums)

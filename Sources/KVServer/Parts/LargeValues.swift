@@ -11,9 +11,9 @@ import KVReplica
 final class LargeValues: ValueAnswering {
   let singleFiles: ValueService
   let hosts: ClusterStatus
-  let sizes: SizeLedger
+  let sizes: QuotaLedger
 
-  init(singleFiles: ValueService, hosts: ClusterStatus, sizes: SizeLedger) {
+  init(singleFiles: ValueService, hosts: ClusterStatus, sizes: QuotaLedger) {
     (self.singleFiles, self.hosts, self.sizes) = (singleFiles, hosts, sizes)
   }
 
@@ -61,7 +61,7 @@ final class LargeValues: ValueAnswering {
     guard request.relayed == nil else { return request.valueBytes == nil && options.blob == nil }
     let isSmall =
       request.valueBytes ?? .max <= min(cluster.configuration.cluster.splitAboveBytes, PartSize.splitBytesMin)
-    return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.roomBytes != nil
+    return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.requiredFreeBytes != nil
       || options.fields.hasReservedType
   }
 

@@ -77,7 +77,7 @@ extension PartUpload {
       }
     } catch {
       // A client's retried PUT has the same bytes in different parts, and so a different list.
-      guard error.kind == .repeatedOtherwise else { throw error }
+      guard error.kind == .idempotencyConflict else { throw error }
       let present = try await values.head(record.key, consistency: .majority)
       guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
       version = present?.versionRecord

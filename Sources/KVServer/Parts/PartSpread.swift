@@ -42,7 +42,7 @@ struct PartSpread: Sendable {
   ) -> (name: PartName, owners: [String])? {
     var drawn = (0..<Self.drawCount).map { _ in PartName(upload, number: .random(in: .min ... .max)) }
       .map { (name: $0, owners: owners($0.key.slot)) }.filter { !refusers.contains($0.owners) }
-    let nearby = drawn.filter { $0.owners.contains { MemberName.host(of: $0) == near && hasFairRoom($0) } }
+    let nearby = drawn.filter { $0.owners.contains { MemberName.host(of: $0) == near && hasFairFreeSpace($0) } }
     if !nearby.isEmpty { drawn = nearby }
     guard let best = drawn.min(by: { load(of: $0.owners) < load(of: $1.owners) }) else { return nil }
     for host in best.owners { assignedCounts[host, default: 0] += 1 }
@@ -57,7 +57,7 @@ struct PartSpread: Sendable {
   }
 
   /// Returns whether a host has at least half of the average free space.
-  private func hasFairRoom(_ host: String) -> Bool {
+  private func hasFairFreeSpace(_ host: String) -> Bool {
     freeBytes[host, default: 0] >= freeBytes.values.reduce(0, +) / max(2 * freeBytes.count, 1)
   }
 }
@@ -76,7 +76,7 @@ extension PartName {
         bytes[bytes.count - 1 - place] = digits[digit]
         if digit != 0 { break }
       }
-      if number % 1024 == 0, IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if number % 1024 == 0, IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
     return PartName(upload, number: number)
   }

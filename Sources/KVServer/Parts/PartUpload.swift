@@ -76,7 +76,7 @@ struct PartUpload: Sendable {
         (record, stored, changedAt) = (next, checksum, .now)
         return
       } catch {
-        guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw told(error, of: request) }
+        guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw clientError(error, of: request) }
       }
     }
   }
@@ -105,7 +105,7 @@ struct PartUpload: Sendable {
   func removeRecord() async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
       return try await values.delete(address.recordKey, if: Preconditions(holding: stored))
-    } catch { throw told(error, of: ValueRequest(.delete, address.recordKey)) }
+    } catch { throw clientError(error, of: ValueRequest(.delete, address.recordKey)) }
   }
 
   /// Deletes parts. Parts that cannot be deleted now are left to `UploadCollector`.
@@ -121,7 +121,7 @@ struct PartUpload: Sendable {
 
   /// Rewrites a failure about the record or a part so that it refers to the client's key, whose value has not been
   /// changed.
-  func told(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
+  func clientError(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
     guard case .refused(let failure) = error, failure.line(about: subject).subject == nil else { return error }
     if failure.kind == .preconditionFailed { return .refused(overtaken) }
     let reason = failure.reason(about: request.subject)

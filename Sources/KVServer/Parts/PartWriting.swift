@@ -17,7 +17,7 @@ struct PartSource {
   /// fragments.
   var keepsFragments = false
   /// Whether other requests add parts in parallel, each preferably stored on the host that received it.
-  var isSideBySide = false
+  var isParallel = false
   /// Throws if the quota does not allow the bytes up to the given offset.
   var admit: @Sendable (Int) async throws(ExchangeError) -> Void = { _ in }
 }
@@ -38,15 +38,15 @@ extension PartUpload {
 
   /// Stores the next bytes of a body, at most up to the end of their part. Some bytes must already have arrived.
   mutating func appendPart(_ body: inout RequestBody, _ source: inout PartSource) async throws(ExchangeError) {
-    let size = ValueSize(of: source.request, limits: values.current.value.limits)
+    let size = ValueSizeCheck(of: source.request, limits: values.current.value.limits)
     let start = source.offset
     try mappingFailures { () throws(Failure) in try size.check(start + 1) }
     guard record.parts.count < PartList.partsMax else {
       throw .refused(Failure(.tooLarge, "\(subject): it has more than \(PartList.partsMax) parts: state its length"))
     }
-    var passage = Passage(offsets: start..<record.stretch(at: start).upperBound, size: size)
+    var passage = PartTransfer(offsets: start..<record.partRange(at: start).upperBound, size: size)
     let part = try await place(&passage, &body, source)
-    do throws(ExchangeError) { try await add(part, retries: source.isSideBySide) } catch {
+    do throws(ExchangeError) { try await add(part, retries: source.isParallel) } catch {
       // After any other failure, the save may still take effect, so the part must stay.
       if error.kind == .conflict { await removeUnlessAdded(part) }
       throw error
@@ -72,7 +72,7 @@ extension PartUpload {
   // MARK: Where a part goes
 
   /// Whether all parts are in the key's slot, so that the key's owners can compose one file from them.
-  var isBesideKey: Bool {
+  var isInKeySlot: Bool {
     let slot = record.key.slot
     return record.parts.allSatisfy { $0.name.key.slot == slot }
   }
@@ -90,14 +90,14 @@ extension PartUpload {
     let expectedBytes = record.byteCount == nil ? 0 : offsets.count
     if let earlier = record.fragments(at: offsets.lowerBound).last { return (earlier.name.key.slot, expectedBytes) }
     let byteCount = record.byteCount ?? offsets.lowerBound + 1
-    guard isBesideKey, isOneFile(byteCount) else { return nil }
+    guard isInKeySlot, isOneFile(byteCount) else { return nil }
     // Space is needed for the remaining parts, and then for the file that is composed of all parts.
     return (record.key.slot, 2 * byteCount - offsets.lowerBound)
   }
 
   /// Stores a part in its preferred slot, or else at the first owners that accept it.
   private mutating func place(
-    _ passage: inout Passage, _ body: inout RequestBody, _ source: PartSource
+    _ passage: inout PartTransfer, _ body: inout RequestBody, _ source: PartSource
   ) async throws(ExchangeError) -> ValuePart {
     var refusal = ExchangeError.refused(Failure(.diskFull, "\(subject): no space: no host takes its next part"))
     if let (slot, roomBytes) = wantedPlace(of: passage.offsets, source) {
@@ -116,7 +116,7 @@ extension PartUpload {
       rest.valueBytes = record.byteCount.map { $0 - record.parts.reduce(0) { $0 + $1.offsets.count } }
       spread = try await PartSpread(for: rest, hosts, cluster)
     }
-    let near = source.isSideBySide ? cluster.configuration.nodeName : nil
+    let near = source.isParallel ? cluster.configuration.nodeName : nil
     let handle = record.handle
     while let (name, owners) = spread?.draw(for: handle, near: near, cluster.topology.ownerNames) {
       do throws(ExchangeError) { return try await store(name, passage.offsets.count, &passage, &body, source) } catch {
@@ -131,10 +131,10 @@ extension PartUpload {
   // MARK: The bytes of a part
 
   /// The state of one part's transfer from the client to its owners.
-  private struct Passage {
+  private struct PartTransfer {
     /// The range of the value that the part may cover at most.
     let offsets: Range<Int>
-    let size: ValueSize
+    let size: ValueSizeCheck
     /// When the owners asked for the first bytes.
     var begunAt: Instant?
     var byteCount = 0
@@ -147,11 +147,11 @@ extension PartUpload {
   }
 
   private func store(
-    _ name: PartName, _ roomBytes: Int, _ passage: inout Passage, _ body: inout RequestBody, _ source: PartSource
+    _ name: PartName, _ roomBytes: Int, _ passage: inout PartTransfer, _ body: inout RequestBody, _ source: PartSource
   ) async throws(ExchangeError) -> ValuePart {
     var request = try partRequest(name)
     request.body = .chunked
-    request.options.roomBytes = roomBytes
+    request.options.requiredFreeBytes = roomBytes
     if record.byteCount != nil, !source.keepsFragments { request.valueBytes = passage.offsets.count }
     let checksum = Checksum()
     let response: Response
@@ -162,7 +162,7 @@ extension PartUpload {
         return piece?[...]
       }
     } catch {
-      throw told(error, of: request)
+      throw clientError(error, of: request)
     }
     guard case .stored(_, checksum.value, _, _, _) = response else {
       throw .refused(Failure(.storeFailed, "\(subject): a part has arrived at its host with a wrong checksum"))
@@ -181,7 +181,7 @@ extension PartUpload {
 
   /// Returns the next bytes of a part, possibly none, or nil at the end of the part.
   private static func nextPiece(
-    of body: inout RequestBody, _ passage: inout Passage, _ source: PartSource
+    of body: inout RequestBody, _ passage: inout PartTransfer, _ source: PartSource
   ) async throws(ExchangeError) -> [UInt8]? {
     let (size, begunAt) = (passage.size, passage.begunAt ?? .now)
     passage.begunAt = begunAt
@@ -216,8 +216,8 @@ extension PartUpload {
   private func isToBeJoined(at offset: Int) -> Bool {
     let fragments = record.fragments(at: offset)
     if fragments.count >= UploadRecord.fragmentsMax { return true }
-    guard fragments.last?.offsets.upperBound == record.stretch(at: offset).upperBound else { return false }
-    return !isBesideKey || record.parts.count >= PartList.partsMax / 2
+    guard fragments.last?.offsets.upperBound == record.partRange(at: offset).upperBound else { return false }
+    return !isInKeySlot || record.parts.count >= PartList.partsMax / 2
   }
 
   /// Asks the owners to compose one part from the fragments at `offset`. Fragments that cannot be joined remain usable

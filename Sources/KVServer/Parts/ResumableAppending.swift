@@ -31,7 +31,7 @@ extension ResumableUploads {
       let status = if case .append = request.action, !request.isEarlyVersion { 204 } else { 201 }
       return Answer(.written(HTTPResponseHead(status: status), []), receivedBytes: end - offset)
     }
-    let size = ValueSize(of: put, limits: values.current.value.limits)
+    let size = ValueSizeCheck(of: put, limits: values.current.value.limits)
     try mappingFailures { () throws(Failure) in try size.checkComplete(end) }
     put.valueBytes = end
     return Answer(try await complete(upload, put, digests, request, &body), receivedBytes: end - offset)
@@ -65,7 +65,7 @@ extension ResumableUploads {
       }
     }
     var source = PartSource(request: put, offset: offset, keepsFragments: true)
-    let claim = SizeClaim(of: put.key.bytes, in: values.sizes, values.current)
+    let claim = QuotaClaim(of: put.key.bytes, in: values.sizes, values.current)
     defer { claim?.end() }
     try await claim?.grow(to: body.reader.announcedBytes)
     source.admit = { end throws(ExchangeError) in try await claim?.grow(to: end - offset) }
@@ -78,7 +78,7 @@ extension ResumableUploads {
         let reason = "more than the stated \(Counted(source.offset, "byte")) arrived; begin a new upload"
         throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
       }
-      try await inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
+      try await withUploadLock(upload.record.handle, request) { () async throws(ExchangeError) in
         try await upload.appendPart(&body, &source)
       }
       claim?.end(upTo: source.offset - offset)
@@ -116,24 +116,24 @@ extension ResumableUploads {
   func addWholePart(
     at offset: Int, to upload: inout PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    let (record, stretch) = (upload.record, upload.record.stretch(at: offset))
+    let (record, stretch) = (upload.record, upload.record.partRange(at: offset))
     guard fields(of: upload, request).contains(Field.partBytes), offset < record.byteCount ?? 0, !request.isLast,
       stretch.lowerBound == offset, stretch.count == body.reader.announcedBytes
     else {
       let reason = "\(Field.wholePart) needs \(Field.complete): ?0 and exactly one part of \(Field.partBytes)"
       throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
     }
-    var source = PartSource(request: try put(of: upload, request), offset: offset, isSideBySide: true)
-    let credit = SizeClaim.Credit(name: Key.placedPrefix + "\(record.handle)/\(offset)".utf8) {
-      SizeClaim.Allowance(bytes: record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count })
+    var source = PartSource(request: try put(of: upload, request), offset: offset, isParallel: true)
+    let credit = QuotaClaim.Credit(name: Key.placedPrefix + "\(record.handle)/\(offset)".utf8) {
+      QuotaClaim.Allowance(bytes: record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count })
     }
-    let claim = SizeClaim(of: record.key.bytes, in: values.sizes, values.current, credit: credit)
+    let claim = QuotaClaim(of: record.key.bytes, in: values.sizes, values.current, credit: credit)
     defer { claim?.end() }
     try await claim?.grow(to: stretch.count)
     try await upload.append(&body, &source)
-    var told = HTTPFields()
-    upload.record.fragments(at: offset).first?.checksum.appendEntityTag(to: &told)
-    return Answer(.written(HTTPResponseHead(status: 204, fields: told), []), receivedBytes: stretch.count)
+    var reported = HTTPFields()
+    upload.record.fragments(at: offset).first?.checksum.appendEntityTag(to: &reported)
+    return Answer(.written(HTTPResponseHead(status: 204, fields: reported), []), receivedBytes: stretch.count)
   }
 
   /// Stores the value, even if the client disconnects meanwhile. An upload that is refused permanently is removed,
@@ -150,7 +150,7 @@ extension ResumableUploads {
       }
       let response = try await body.keepInformed(if: request.interopVersion != nil) {
         [known] () async throws(ExchangeError) in
-        try await self.inTurn(upload.record.handle, request) { () async throws(ExchangeError) in
+        try await self.withUploadLock(upload.record.handle, request) { () async throws(ExchangeError) in
           var upload = upload
           return try await upload.complete(put, known)
         }
@@ -158,7 +158,7 @@ extension ResumableUploads {
       body.answerFields = completed
       return response
     } catch {
-      guard case .refused(let failure) = error, !failure.isOurs, failure.kind != .conflict else { throw error }
+      guard case .refused(let failure) = error, !failure.isServerError, failure.kind != .conflict else { throw error }
       var upload = upload
       if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
         _ =

@@ -27,7 +27,7 @@ private struct ResumableKind: UploadKind {
     response = try await upload.commit(put, sums)
   }
 
-  var doubt: ExchangeError {
+  var inDoubtError: ExchangeError {
     let reason = "an earlier request may have completed the upload, and the key has been written since; upload it again"
     return .refused(Failure(.preconditionFailed, "\(put.subject): \(reason)"))
   }
@@ -62,7 +62,7 @@ extension PartUpload {
   fileprivate mutating func commit(_ put: ValueRequest, _ sums: WholeDigests.Sums?) async throws(ExchangeError)
     -> Response
   {
-    if record.phase != .listing, isBesideKey, isOneFile(record.offset) {
+    if record.phase != .listing, isInKeySlot, isOneFile(record.offset) {
       do throws(ExchangeError) { return try await commitFile(put) } catch {
         // The parts are already stored, so a part list needs no further space.
         guard error.kind == .diskFull, PartSpread.isPossible(in: values.current.value),

@@ -16,7 +16,7 @@ final class ResumableUploads: Sendable {
   let values: LargeValues
   /// Serializes the requests of each upload. A disconnected client may ask for the offset while this node is still
   /// storing the bytes that have arrived, and the offset should include them.
-  private let turns = Turns<UploadHandle>()
+  private let uploadLocks = KeyedLock<UploadHandle>()
 
   init(_ values: LargeValues) { self.values = values }
 
@@ -25,8 +25,8 @@ final class ResumableUploads: Sendable {
   ) async throws(ExchangeError) -> Answer {
     switch request.action {
     case .create(let put): return try await create(put, request, cluster, &body)
-    case .tellOffset(let handle):
-      return try await tellOffset(of: try await load(handle, request, telling: body), request, &body)
+    case .getOffset(let handle):
+      return try await reportOffset(of: try await load(handle, request, telling: body), request, &body)
     case .append(let handle, let offset):
       body.answerFields = [Field.complete: "?0"]
       var upload = try await load(handle, request, telling: body)
@@ -40,29 +40,29 @@ final class ResumableUploads: Sendable {
     }
   }
 
-  private func tellOffset(
+  private func reportOffset(
     of upload: PartUpload, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    var told = fields(of: upload, request)
+    var reported = fields(of: upload, request)
     // The last request has failed, or its node has died. A client of an early draft would report success without
     // another request, so the upload is completed now.
     if request.isEarlyVersion, upload.record.isUnfinished, upload.record.offset == upload.record.byteCount {
       _ = try await complete(upload, try put(of: upload, request), nil, request, &body)
-      told.replace(Field.complete, by: "?1")
+      reported.replace(Field.complete, by: "?1")
     }
-    body.answerFields = told
+    body.answerFields = reported
     return Answer(.written(HTTPResponseHead(status: 204, fields: ["Cache-Control": "no-store"]), []))
   }
 
   private func create(
     _ stated: ValueRequest, _ request: ResumableRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    var put = asked(stated, by: request)
+    var put = applyingRequester(stated, by: request)
     put.valueBytes = request.valueBytes ?? (request.isLast ? stated.valueBytes : nil)
     // The owners of the parts are not known before there is a layout.
     let isPossible = cluster.topology.layout != nil || cluster.topology.otherPeers.isEmpty
     // A request without content cannot be interrupted before the final response, so it needs no interim response.
-    let announces = request.interopVersion != nil && body.hearsProgress && request.contentBytes != 0
+    let announces = request.interopVersion != nil && body.acceptsProgress && request.contentBytes != 0
     if request.isLast, !isPossible || !announces || request.valueBytes ?? .max <= Self.resumedBytesMin {
       let answer = try await values.answer(put, &body)
       body.answerFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? answer.receivedBytes)"]
@@ -100,9 +100,9 @@ final class ResumableUploads: Sendable {
     }
     try await values.singleFiles.checkEarly(put)
     // The whole value must fit into the quota now. Its bytes are claimed again as they arrive.
-    let claim = SizeClaim(of: put.key.bytes, in: values.sizes, values.current)
+    let claim = QuotaClaim(of: put.key.bytes, in: values.sizes, values.current)
     defer { claim?.end() }
-    try await claim?.grow(to: Charge.bytesMin + min(put.valueBytes ?? 0, PrefixSize.byteCounts.upperBound))
+    try await claim?.grow(to: Charge.bytesMin + min(put.valueBytes ?? 0, PrefixQuota.byteCounts.upperBound))
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
     record.terms = put.terms
@@ -117,7 +117,7 @@ final class ResumableUploads: Sendable {
   ) async throws(ExchangeError) -> PartUpload {
     // The lock may be held by a completion, whose duration grows with the size of the value.
     let upload = try await body.keepInformed(if: request.interopVersion != nil) { () async throws(ExchangeError) in
-      try await self.inTurn(handle, request) { [values = self.values] () async throws(ExchangeError) in
+      try await self.withUploadLock(handle, request) { [values = self.values] () async throws(ExchangeError) in
         try await PartUpload(at: UploadAddress(handle, of: request.key), values)
       }
     }
@@ -134,10 +134,10 @@ final class ResumableUploads: Sendable {
     return upload
   }
 
-  func inTurn<Outcome: Sendable>(
+  func withUploadLock<Outcome: Sendable>(
     _ handle: UploadHandle, _ request: ResumableRequest, _ work: () async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
-    guard let outcome = await turns.withTurn(of: handle, { await Result(of: work) }) else {
+    guard let outcome = await uploadLocks.withLock(of: handle, { await Result(of: work) }) else {
       throw .refused(Failure(.unavailable, "\(request.subject): too many requests wait for this upload; try again"))
     }
     return try outcome.get()
@@ -168,13 +168,13 @@ final class ResumableUploads: Sendable {
     guard request.valueBytes ?? put.valueBytes == put.valueBytes, put.valueBytes ?? .max >= record.offset else {
       throw .refused(Failure(.badRequest, "\(put.subject): the request says another length than the upload has"))
     }
-    return asked(put, by: request)
+    return applyingRequester(put, by: request)
   }
 
   /// Adds to a PUT what depends on the requester's access key: the create-only restriction and the writer's name.
-  private func asked(_ put: ValueRequest, by request: ResumableRequest) -> ValueRequest {
+  private func applyingRequester(_ put: ValueRequest, by request: ResumableRequest) -> ValueRequest {
     var put = put
-    if request.onlyCreates { put.preconditions.demandAbsence() }
+    if request.onlyCreates { put.preconditions.requireAbsence() }
     put.options.versionTerms.writer = values.current.value.writer(request.tokenName)
     return put
   }

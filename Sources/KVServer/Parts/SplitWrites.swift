@@ -18,18 +18,18 @@ extension LargeValues {
     if request.options.isComposed { return try await compose(request, cluster, &body) }
     var request = request
     guard PartSpread.isPossible(in: cluster) else {
-      if request.relayed == nil { request.options.roomBytes = nil }
+      if request.relayed == nil { request.options.requiredFreeBytes = nil }
       return try await singleFiles.write(request, &body)
     }
-    guard let valueBytes = request.valueBytes else { return try await putUnmeasured(request, cluster, &body) }
-    let neededBytes = max(valueBytes, request.options.roomBytes ?? 0)
+    guard let valueBytes = request.valueBytes else { return try await putOfUnknownLength(request, cluster, &body) }
+    let neededBytes = max(valueBytes, request.options.requiredFreeBytes ?? 0)
     if neededBytes > cluster.configuration.cluster.splitAboveBytes {
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
         // Until all hosts support parts, the value is stored as one file.
         guard error.kind == .notImplemented, !body.isInvited else { throw error }
       }
     }
-    if neededBytes <= PartSize.splitBytesMin { request.options.roomBytes = nil }
+    if neededBytes <= PartSize.splitBytesMin { request.options.requiredFreeBytes = nil }
     do throws(ExchangeError) { return try await singleFiles.write(request, &body) } catch let refusal {
       guard refusal.kind == .diskFull, !body.isInvited, neededBytes > PartSize.splitBytesMin else { throw refusal }
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
@@ -48,7 +48,7 @@ extension LargeValues {
     let response = try await upload.run(self) { upload throws(ExchangeError) in
       try await upload.append(&body, &source)
       try mappingFailures { () throws(Failure) in
-        try ValueSize(of: request, limits: cluster.limits).checkComplete(source.offset)
+        try ValueSizeCheck(of: request, limits: cluster.limits).checkComplete(source.offset)
       }
       return try await upload.commitList(request, try digests.finish())
     }
@@ -75,7 +75,7 @@ extension LargeValues {
 
   // MARK: Values of unknown length
 
-  private func putUnmeasured(
+  private func putOfUnknownLength(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     func put(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> FileOutcome {
@@ -107,7 +107,7 @@ extension LargeValues {
         return try committed.outcome.get()
       }
     })
-    if let unread { await singleFiles.own.store.close(unread) }
+    if let unread { await singleFiles.local.store.close(unread) }
     return Answer(try outcome.get(), receivedBytes: source.offset)
   }
 
@@ -118,7 +118,7 @@ extension LargeValues {
   ) async -> (upload: PartUpload, outcome: Result<Response, ExchangeError>) {
     var (upload, source) = (upload, PartSource(request: request, offset: 0))
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await singleFiles.own.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
+      try await singleFiles.local.withBody(of: file, about: request.subject) { bytes throws(ExchangeError) in
         try await upload.append(&bytes, &source)
       }
       return try await upload.commitList(request, nil)
@@ -141,7 +141,7 @@ extension PartUpload {
       return try outcome.get()
     }
     if record.phase == .listing {
-      guard case .refused(let failure) = error, failure.isFinal else { throw error }
+      guard case .refused(let failure) = error, failure.isCertainlyUnwritten else { throw error }
     }
     _ = try? await end(isRefused: true)
     throw error

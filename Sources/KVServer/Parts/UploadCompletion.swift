@@ -18,7 +18,7 @@ protocol UploadKind {
   ) async throws(ExchangeError)
 
   /// The error for the client if an earlier request may have stored the value.
-  var doubt: ExchangeError { get }
+  var inDoubtError: ExchangeError { get }
 }
 
 /// The state of a key's current value, as read from a majority of its owners.
@@ -33,7 +33,7 @@ struct CurrentValue: Sendable {
   /// The precondition that the key is still in this state, or nil if no precondition can express that.
   var fence: Preconditions? {
     guard let value else { return damage == nil ? Preconditions(holding: nil) : nil }
-    return value.checksum.map { Preconditions(holding: $0, version: value.upload) }
+    return value.checksum.map { Preconditions(holding: $0, version: value.blob) }
   }
 }
 
@@ -65,7 +65,7 @@ extension PartUpload {
     var failure = ExchangeError.refused(overtaken)
     while true {
       switch completion.step {
-      case .look: completion.found(try kind.finding(try await values.state(of: record.key)))
+      case .readKey: completion.found(try kind.finding(try await values.state(of: record.key)))
       case .save(let attempts): completion.saved(try await save(attempts))
       case .write(let conditions):
         do throws(ExchangeError) {
@@ -77,7 +77,7 @@ extension PartUpload {
         }
       case .end(.stored): return
       case .end(.failed): throw failure
-      case .end(.inDoubt): throw kind.doubt
+      case .end(.inDoubt): throw kind.inDoubtError
       case .end(.overtaken): throw .refused(overtaken)
       }
     }
@@ -98,7 +98,7 @@ extension PartUpload {
 
 extension Completion.Written {
   fileprivate init(_ error: ExchangeError) {
-    guard case .refused(let failure) = error, failure.isFinal else {
+    guard case .refused(let failure) = error, failure.isCertainlyUnwritten else {
       self = .unknown
       return
     }

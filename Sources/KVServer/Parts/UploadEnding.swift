@@ -43,7 +43,7 @@ extension LargeValues {
     var upload = upload
     let (key, isUnfinished) = (upload.record.key, upload.record.isUnfinished)
     if isUnfinished, !upload.address.isMultipart {
-      guard await singleFiles.shared.coordinator.acceptors.isUnanimous(about: key) else {
+      guard await singleFiles.replicated.coordinator.acceptors.isUnanimous(about: key) else {
         let reason = "the upload stays until all hosts with copies of its key answer, and agree (kvctl status)"
         throw .refused(Failure(.unavailable, "\(upload.subject): \(reason)", outcome: WriteOutcome.none))
       }

@@ -61,14 +61,14 @@ extension ValueService {
   /// but one may well match a value that a disk merely fails to read.
   private func knownState(of key: Key) async throws(ExchangeError) -> CurrentValue {
     let present = try await state(of: key)
-    guard let failure = present.damage, failure.mayPass else { return present }
+    guard let failure = present.damage, failure.isTransient else { return present }
     throw .refused(failure.withNothingWritten)
   }
 
   /// Refuses a long upload before its first byte if its condition fails already.
   func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
-    try mappingFailures { () throws(Failure) in try ValueSize(of: request, limits: current.value.limits).checkStated() }
-    if request.changesHistory(own.versionRules()) { try request.checkFitsVersions(in: own.store) }
+    try mappingFailures { () throws(Failure) in try ValueSizeCheck(of: request, limits: current.value.limits).checkStated() }
+    if request.changesHistory(local.versionRules()) { try request.checkFitsVersions(in: local.store) }
     guard !request.preconditions.isEmpty else { return }
     let present = try await knownState(of: request.key).value
     // The value may come from an earlier attempt of this request, which only the owners can determine.

@@ -68,18 +68,18 @@ final class S3Exchange: Sendable {
 
   /// Returns the digests to compute and store with a value: `checksum`, and the MD5 if the configuration requires it or
   /// the client already knows it.
-  func kept(_ checksum: S3Checksum.Algorithm?, hasMD5: Bool) -> [StatedDigest.Algorithm] {
+  func digestsToStore(_ checksum: S3Checksum.Algorithm?, hasMD5: Bool) -> [StatedDigest.Algorithm] {
     (hasMD5 || cluster.configuration.s3.entityTag == .md5 ? [.md5] : []) + [checksum].compactMap { $0?.digest }
   }
 
   /// The permission that the caller needs on at least one key of the bucket before the request's document is received.
-  var needForAnyKey: Need? {
+  var needForAnyKey: RequiredPermission? {
     guard case .anyKey(let permission) = request.profile.requirement else { return nil }
-    return Need(permission, keys: Array("\(bucket)/".utf8))
+    return RequiredPermission(permission, keys: Array("\(bucket)/".utf8))
   }
 
   /// Whether a follower sent the request. Through S3, a follower changes only tags and locks.
-  private var isOfFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(Original.field) }
+  private var isOfFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(SourceMetadata.field) }
 
   /// Refuses a change of an object that follows another store.
   func checkFollowing() throws(ExchangeError) {
@@ -106,24 +106,24 @@ final class S3Exchange: Sendable {
 
   /// The permissions that the request requires. Setting a lock needs `write`, so a create-only access key cannot lock
   /// values.
-  var needs: [Need] {
-    if isOfFollower { return needsOfAction + [Need(.manage, keys: key.bytes)] }
-    return request.key != nil && head.statesLock ? needsOfAction + [Need(.write, keys: key.bytes)] : needsOfAction
+  var needs: [RequiredPermission] {
+    if isOfFollower { return needsOfAction + [RequiredPermission(.manage, keys: key.bytes)] }
+    return request.key != nil && head.statesLock ? needsOfAction + [RequiredPermission(.write, keys: key.bytes)] : needsOfAction
   }
 
-  private var needsOfAction: [Need] {
+  private var needsOfAction: [RequiredPermission] {
     let operands = request.action.operands
     let keys = Array("\(bucket)/".utf8) + objectKey + operands.listedPrefix
-    let needs: [Need] =
+    let needs: [RequiredPermission] =
       switch request.profile.requirement {
-      case .permission(let permission): [Need(permission, keys: keys)]
-      case .deleteOrPurge: [Need(version == nil ? .delete : .purge, keys: keys)]
-      case .listAndStatus: [Need(.list, keys: keys), Need(.status)]
-      case .listUnlessPublic: rules.openings(in: cluster.settings).isEmpty ? [Need(.list, keys: keys)] : []
+      case .permission(let permission): [RequiredPermission(permission, keys: keys)]
+      case .deleteOrPurge: [RequiredPermission(version == nil ? .delete : .purge, keys: keys)]
+      case .listAndStatus: [RequiredPermission(.list, keys: keys), RequiredPermission(.status)]
+      case .listUnlessPublic: rules.openings(in: cluster.settings).isEmpty ? [RequiredPermission(.list, keys: keys)] : []
       case .anyKey, .checkedByHandler: []
       }
     guard let copy = operands.source else { return needs }
     let sources = [copy.key, copy.keyWithPluses].compactMap { $0 }
-    return needs + sources.map { Need(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
+    return needs + sources.map { RequiredPermission(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
   }
 }

@@ -18,7 +18,7 @@ extension S3Gateway {
     do throws(Failure) { try exchange.cluster.crossOrigin.checkOrigin(exchange.head, formKey: wanted.key) } catch {
       throw .refused(error)
     }
-    let upload = try await allowed(wanted, at: client)
+    let upload = try await authorize(wanted, at: client)
     try buckets.checkAccessList(upload)
     if case .notImplemented(let what, let header) = upload.request.action {
       throw .notImplemented(what, header: header)
@@ -30,7 +30,7 @@ extension S3Gateway {
       properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(try XMLDocument.s3(tagging)).tags }
     }
     var wrapped = S3FormBody(decoder, file, byteCounts)
-    return try await objects.put(upload.key, S3Answer.kept(of: upload.head), properties, conditions, upload) {
+    return try await objects.put(upload.key, S3Answer.storedFields(of: upload.head), properties, conditions, upload) {
       request, _ throws(ExchangeError) in
       let response = try await objects.store(request, in: &wrapped, &client.body)
       try request.checkLock(of: response)
@@ -51,12 +51,12 @@ extension S3Gateway {
       throw .notImplemented("a checksum in the headers of a form, instead of in one of its fields,")
     }
     var decoder = try mappingFailures { () throws(S3Error) in try S3FormDecoder(exchange.head) }
-    try await body.invite()
+    try await body.sendContinue()
     while decoder.fileName == nil {
       // The body has ended before the file began, so `finish` throws.
       if body.reader.isComplete { try mappingFailures { () throws(S3Error) in try decoder.finish() } }
       let piece = try await body.receivePiece(about: ValueRequest(.put, exchange.key))
-      do throws(S3Error) { try decoder.take(piece, to: &file) } catch { throw ExchangeError(error) }
+      do throws(S3Error) { try decoder.decode(piece, to: &file) } catch { throw ExchangeError(error) }
     }
     return decoder
   }
@@ -117,9 +117,9 @@ private struct S3FormBody: S3WrappedBody {
   /// Nil, because the file's length is unknown until its closing boundary.
   var valueBytes: Int? { nil }
 
-  mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
+  mutating func decode(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
     (value, first) = (first, [])
-    try decoder.take(bytes, to: &value)
+    try decoder.decode(bytes, to: &value)
     byteCount += value.count
     if let byteCounts, byteCount > byteCounts.upperBound {
       throw S3Error(

@@ -58,11 +58,11 @@ final class S3Gateway: Sendable {
 
   /// Delays the response to an authentication failure, as for other dialects, to slow down the guessing of secrets.
   func holdBack(_ client: borrowing Client, after error: S3Error) async {
-    if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.holdBack(client.ipAddress) }
+    if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.throttle(client.ipAddress) }
   }
 
   /// Authorizes the request, and returns it with any condition that the caller's permissions impose.
-  nonisolated(nonsending) func allowed(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
+  nonisolated(nonsending) func authorize(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
     -> S3Exchange
   {
     let needs =
@@ -93,11 +93,11 @@ final class S3Gateway: Sendable {
 
   /// Throws unless the addressed version is public. The current version of a public object is also public by its ID.
   /// Other versions are public only if a rule allows it and they are visible through S3.
-  private func checkVersionsArePublic(_ needs: [Need], _ exchange: S3Exchange) async throws(ExchangeError) {
+  private func checkVersionsArePublic(_ needs: [RequiredPermission], _ exchange: S3Exchange) async throws(ExchangeError) {
     let areVersionsOpen = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
     var (name, key) = (exchange.version, exchange.key)
     if let source = exchange.request.action.operands.source {
-      let copy = try await objects.chosen(source, exchange)
+      let copy = try await objects.resolvedSource(source, exchange)
       (name, key) = (copy.version, S3Name.object(copy.key, in: copy.bucket))
     }
     if let name, let found = try await catalog.versions.find(name, of: key) {
@@ -116,7 +116,7 @@ final class S3Gateway: Sendable {
     // A browser adds Basic credentials or a certificate to any link, but no other kind of Authorization.
     if head.fields["Authorization"]?.lowercased().hasPrefix("basic") == false { return }
     // Without access keys no signature can be verified. A client that may write could store such a page anyway.
-    let need = Need(.write, keys: exchange.key.bytes)
+    let need = RequiredPermission(.write, keys: exchange.key.bytes)
     if exchange.arrival.signedHead.target.isSigned, access.permits(need, to: exchange.caller, at: client, granted) {
       return
     }
@@ -145,9 +145,9 @@ final class S3Gateway: Sendable {
   {
     if let reason = exchange.head.fields.unsupportedUpload { throw ExchangeError(S3Error(.notImplemented, reason)) }
     if exchange.request.action == .postObject { return try await postObject(exchange, from: &client) }
-    let exchange = try await allowed(exchange, at: client)
+    let exchange = try await authorize(exchange, at: client)
     if access.dependsOnRules(exchange.needs, exchange.caller, at: client, exchange.cluster) {
-      client.answerAsToPublic()
+      client.restrictResponseToPublic()
     }
     try buckets.checkAccessList(exchange)
     if exchange.isAboutRules || exchange.request.version != nil || exchange.request.action == .deleteObjects {
@@ -202,7 +202,7 @@ final class S3Gateway: Sendable {
     case .listSlots(let request): try await catalog.listSlots(request, exchange)
     case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)
     case .deleteObject: try await objects.deleteObject(exchange)
-    case .objectAttributes(let question): try await objects.objectAttributes(question, exchange)
+    case .objectAttributes(let message): try await objects.objectAttributes(message, exchange)
     case .getObjectTagging, .putObjectTagging, .deleteObjectTagging: try await objects.changeTags(exchange, document)
     case .getLock(let part): try await objects.lock(part, exchange)
     case .putLock(let part): try await objects.changeLock(part, exchange, document, at: client)
@@ -267,7 +267,7 @@ extension RequestLabels {
 
 extension AccessControl {
   /// Refuses what only a public rule would allow.
-  func checkWithoutRules(_ needs: [Need], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+  func checkWithoutRules(_ needs: [RequiredPermission], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
     if let failure = refusalOfName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
     let configured = exchange.cluster.configuration.access
     guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }

@@ -52,7 +52,7 @@ struct S3UploadName: Sendable {
   var name: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator] + id.utf8 }
 
   /// The first key after all upload records of the object.
-  var behindObject: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator + 1] }
+  var keyAfterObjectUploads: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator + 1] }
 
   /// The store's key for the object.
   var object: Key { S3Name.object(objectKey, in: bucket) }
@@ -71,7 +71,7 @@ struct S3UploadName: Sendable {
 
   /// The location of the upload's record and parts; nil if the ID is invalid.
   var address: UploadAddress? {
-    guard isPossible, let handle = UploadHandle(Array(id.utf8.suffix(Self.handleDigits))[...]),
+    guard isWellFormed, let handle = UploadHandle(Array(id.utf8.suffix(Self.handleDigits))[...]),
       let record = try? Key(name)
     else { return nil }
     return UploadAddress(handle: handle, key: object, recordKey: record, partPrefix: parts, isMultipart: true)
@@ -83,7 +83,7 @@ struct S3UploadName: Sendable {
   }
 
   /// Whether the client-supplied ID is well formed, so that such an upload could exist.
-  var isPossible: Bool {
+  var isWellFormed: Bool {
     !id.isEmpty && id.utf8.allSatisfy { HTTPByte.hexadecimalValue($0) != nil } && name.count <= Key.bytesMax
   }
 

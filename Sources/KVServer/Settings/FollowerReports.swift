@@ -51,7 +51,7 @@ struct FollowerReports: Worker {
     }
     let request = ValueRequest(.put, Self.key(of: prefix))
     do throws(ExchangeError) { _ = try await values.answer(request, bytes: report.bytes) } catch {
-      throw error.told(of: request, Self.subject)
+      throw error.reworded(of: request, Self.subject)
     }
     notices.report([prefix: .success(report)])
   }
@@ -67,7 +67,7 @@ struct FollowerReports: Worker {
         try? FollowerReport($0)
       }
     } catch {
-      guard error.kind == .storeFailed else { throw error.told(of: request, Self.subject) }
+      guard error.kind == .storeFailed else { throw error.reworded(of: request, Self.subject) }
       return nil
     }
   }

@@ -76,8 +76,8 @@ struct SettingsRecord: Sendable {
     try edit(&settings)
     let cluster = values.current.value
     let author = author ?? AdministrativeChange.Author(tokenName: nil, address: nil, host: cluster.topology.hostName)
-    let isConfined = cluster.access.tokens.token(named: author.tokenName)?.grants.permit(Need(.manage)) == false
-    try settings.checkRoom(after: version.settings, isConfined: isConfined, subject)
+    let isConfined = cluster.access.tokens.token(named: author.tokenName)?.grants.permit(RequiredPermission(.manage)) == false
+    try settings.checkCapacity(after: version.settings, isConfined: isConfined, subject)
     let stamp =
       switch era {
       case .new(let stamp): max(version.stamp, stamp).nextEra(nonce: nonce)
@@ -192,7 +192,7 @@ struct SettingsRecord: Sendable {
       {
         return (.none, isLost)
       }
-      throw error.told(of: request, subject)
+      throw error.reworded(of: request, subject)
     }
   }
 
@@ -219,7 +219,7 @@ struct SettingsRecord: Sendable {
       } catch {
         if error.kind == .preconditionFailed { return false }
         guard error.kind == .unavailable, resends < Self.resendsMax else {
-          throw error.told(of: request, subject)
+          throw error.reworded(of: request, subject)
         }
       }
     }
@@ -245,7 +245,7 @@ struct SettingsRecord: Sendable {
 
 extension ExchangeError {
   /// Rewords a failure about an internal record so that it names `subject` instead of the record's key.
-  func told(of request: ValueRequest, _ subject: String) -> ExchangeError {
+  func reworded(of request: ValueRequest, _ subject: String) -> ExchangeError {
     guard case .refused(let failure) = self else { return self }
     let message = "\(subject): \(failure.reason(about: request.subject))"
     return .refused(Failure(failure.kind, message, outcome: request.operation.isRead ? WriteOutcome.none : .unknown))

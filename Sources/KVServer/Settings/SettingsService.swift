@@ -17,7 +17,7 @@ struct SettingsService: Sendable {
   func answer(
     _ request: SettingsRequest, from caller: Caller, allowed: Grants, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Response {
-    let (subject, isConfined) = (request.name, !allowed.permit(Need(.manage)))
+    let (subject, isConfined) = (request.name, !allowed.permit(RequiredPermission(.manage)))
     if request.isListing, settingsGate.lacksSettings {
       throw .refused(.settingsUnknown(subject))
     }
@@ -46,7 +46,7 @@ struct SettingsService: Sendable {
       let absent = try await record.change(subject) { settings throws(Failure) in
         let earlier = settings
         isFound = settings.remove(kinds, of: prefix) || isFound
-        try settings.checkSizes(after: earlier, isConfined: isConfined, subject)
+        try settings.checkQuotas(after: earlier, isConfined: isConfined, subject)
       }
       guard isFound else {
         let reason = "there is no such rule for '\(PrintableText.escape(prefix))' (kvctl rule list)"
@@ -76,7 +76,7 @@ struct SettingsService: Sendable {
         let following = rule.following?.granted(to: caller.name, after: earlier, atMilliseconds: now)
         settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
       }
-      try settings.checkSizes(after: before, isConfined: isConfined, subject)
+      try settings.checkQuotas(after: before, isConfined: isConfined, subject)
     }
     var features = Set(rules.compactMap(\.neededFeature))
     // For a quota, a host that is down only has to be able to read the rule.
@@ -177,7 +177,7 @@ struct SettingsService: Sendable {
       })
     if record.exchange.copy.isExpiryPaused { object.add("expiry", "paused") }
     // An undo counts back from the cluster's time, whereas the response's Date field is this host's time.
-    let time = HTTPDate(nanosecondsSince1970: record.values.own.store.clock.nanoseconds)
+    let time = HTTPDate(nanosecondsSince1970: record.values.local.store.clock.nanoseconds)
     if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > StampClock.toleranceSeconds {
       object.add("time", time.timestamp)
     }

@@ -6,7 +6,7 @@ import Synchronization
 
 /// The bytes that one write has reserved in the quotas of its key's prefixes. The write must call `end` to release
 /// them.
-final class SizeClaim: Sendable {
+final class QuotaClaim: Sendable {
   /// The quota that is freed by the value or part that the write replaces.
   struct Credit {
     /// Identifies the replaced value or part. All writes that replace it use the same name.
@@ -31,14 +31,14 @@ final class SizeClaim: Sendable {
   private static let pausesMax = 20
 
   private let key: [UInt8]
-  private let sizes: [PrefixSize]
+  private let sizes: [PrefixQuota]
   private let current: CurrentCluster
-  private let ledger: SizeLedger
+  private let ledger: QuotaLedger
   private let credit: Credit
   private let state = Mutex<(claimedBytes: Int, endedBytes: Int, allowance: Allowance?)>((0, 0, nil))
 
   /// Creates an empty claim. Returns nil if no prefix of the key has a quota.
-  init?(of key: [UInt8], in ledger: SizeLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
+  init?(of key: [UInt8], in ledger: QuotaLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
     sizes = current.value.sizes.filter { key.starts(with: $0.prefix) }
     guard !sizes.isEmpty else { return nil }
     (self.key, self.current, self.ledger, self.credit) = (key, current, ledger, credit)
@@ -50,7 +50,7 @@ final class SizeClaim: Sendable {
 
   /// Grows the reservation to `byteCount` bytes in total, or throws if that would exceed a quota.
   func grow(to byteCount: Int) async throws(ExchangeError) {
-    let totalBytes = min(byteCount, PrefixSize.byteCounts.upperBound)
+    let totalBytes = min(byteCount, PrefixQuota.byteCounts.upperBound)
     let addedBytes = totalBytes - state.withLock { $0.claimedBytes }
     guard addedBytes > 0 else { return }
     if totalBytes <= allowance?.bytes ?? 0 {
@@ -92,13 +92,13 @@ final class SizeClaim: Sendable {
       let creditBytes = try await readCredit()
       let neededBytes = totalBytes > creditBytes ? addedBytes - creditBytes : nil
       guard let full = ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: neededBytes) else { return }
-      guard full.roomBytes > lastRoomBytes, pauseCount < Self.pausesMax,
+      guard full.remainingBytes > lastRoomBytes, pauseCount < Self.pausesMax,
         await IOExecutor.current.wait(until: .after(Self.settlingPause)) == .timedOut
       else {
         let subject = "PUT \(PrintableText.escape(key))"
         throw .refused(full.refusal(ofBytes: addedBytes > 0 ? addedBytes : totalBytes, about: subject))
       }
-      lastRoomBytes = full.roomBytes
+      lastRoomBytes = full.remainingBytes
     }
   }
 
@@ -113,10 +113,10 @@ final class SizeClaim: Sendable {
 
   /// The claim's quotas with their current limits. An administrator may have raised or removed a quota to let a long
   /// upload finish.
-  private var presentSizes: [PrefixSize] {
+  private var presentSizes: [PrefixQuota] {
     let all = current.value.sizes
     return sizes.map { size in
-      all.first { $0.prefix == size.prefix } ?? PrefixSize(prefix: size.prefix, bytes: PrefixSize.byteCounts.upperBound)
+      all.first { $0.prefix == size.prefix } ?? PrefixQuota(prefix: size.prefix, bytes: PrefixQuota.byteCounts.upperBound)
     }
   }
 }

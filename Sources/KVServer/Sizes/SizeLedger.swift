@@ -6,9 +6,9 @@ import Synchronization
 
 /// This host's accounts of the prefixes that have a quota. Writes reserve bytes in the accounts, and `SizeCounter`
 /// supplies the counted usage.
-final class SizeLedger: Sendable {
+final class QuotaLedger: Sendable {
   /// How long a request waits for a new count before it uses the previous one.
-  private static let patience = SizeAccount.gracePeriod + .seconds(2)
+  private static let countTimeout = QuotaAccount.gracePeriod + .seconds(2)
   /// The number of concurrent writes to one key that may use its value's size as a credit: an attempt that hangs, and
   /// its retry.
   private static let creditsMax = 2
@@ -16,22 +16,22 @@ final class SizeLedger: Sendable {
   /// Signalled when a request is waiting for a count.
   let demand = Event()
   private let counted = Event()
-  private let accounts = Mutex<[[UInt8]: SizeAccount]>([:])
+  private let accounts = Mutex<[[UInt8]: QuotaAccount]>([:])
   private let creditCounts = Mutex<[[UInt8]: Int]>([:])
 
   /// Returns the usage from the latest count, for each of the quotas that has been counted.
-  func uses(of sizes: [PrefixSize]) -> [SizeUse] {
+  func uses(of sizes: [PrefixQuota]) -> [QuotaUsage] {
     accounts.withLock { accounts in sizes.compactMap { accounts[$0.prefix]?.countedUse(of: $0) } }
   }
 
   /// Waits for counts that include every write that has finished by now, on any host.
-  func recount(_ sizes: [PrefixSize]) async {
+  func recount(_ sizes: [PrefixQuota]) async {
     guard !sizes.isEmpty else { return }
     let numbers = accounts.withLock { accounts in
-      sizes.map { accounts[$0.prefix, default: SizeAccount()].requestCount() }
+      sizes.map { accounts[$0.prefix, default: QuotaAccount()].requestCount() }
     }
     demand.signal()
-    _ = await counted.wait(until: .after(Self.patience)) {
+    _ = await counted.wait(until: .after(Self.countTimeout)) {
       accounts.withLock { accounts in zip(sizes, numbers).allSatisfy { accounts[$0.prefix]?.hasCount($1) ?? true } }
     }
   }
@@ -39,7 +39,7 @@ final class SizeLedger: Sendable {
   // MARK: Writes
 
   /// Reserves the bytes in all the quotas if no new count is needed for that. Returns whether they were reserved.
-  func claimIfTrusted(bytes: Int, in sizes: [PrefixSize]) -> Bool {
+  func claimIfTrusted(bytes: Int, in sizes: [PrefixQuota]) -> Bool {
     accounts.withLock { [now = Instant.now] accounts in
       guard sizes.allSatisfy({ accounts[$0.prefix]?.isTrusted(forBytes: bytes, of: $0, at: now) == true }) else {
         return false
@@ -51,16 +51,16 @@ final class SizeLedger: Sendable {
 
   /// Reserves the bytes in all the quotas and returns nil, or returns the usage of a quota that has less than
   /// `neededBytes` left. If `neededBytes` is nil, the reservation always succeeds.
-  func claim(bytes: Int, in sizes: [PrefixSize], neededBytes: Int?) -> SizeUse? {
+  func claim(bytes: Int, in sizes: [PrefixQuota], neededBytes: Int?) -> QuotaUsage? {
     accounts.withLock { accounts in
-      let uses = sizes.map { accounts[$0.prefix, default: SizeAccount()].claimedUse(of: $0) }
-      if let neededBytes, let full = uses.first(where: { $0.roomBytes < neededBytes }) { return full }
-      for size in sizes { accounts[size.prefix, default: SizeAccount()].claim(bytes: bytes) }
+      let uses = sizes.map { accounts[$0.prefix, default: QuotaAccount()].claimedUse(of: $0) }
+      if let neededBytes, let full = uses.first(where: { $0.remainingBytes < neededBytes }) { return full }
+      for size in sizes { accounts[size.prefix, default: QuotaAccount()].claim(bytes: bytes) }
       return nil
     }
   }
 
-  func endClaim(bytes: Int, in sizes: [PrefixSize]) {
+  func endClaim(bytes: Int, in sizes: [PrefixQuota]) {
     accounts.withLock { for size in sizes { $0[size.prefix]?.endClaim(bytes: bytes) } }
   }
 
@@ -78,22 +78,22 @@ final class SizeLedger: Sendable {
 
   // MARK: Counts
 
-  func isUrgent(_ sizes: [PrefixSize]) -> Bool {
+  func isUrgent(_ sizes: [PrefixQuota]) -> Bool {
     accounts.withLock { accounts in sizes.contains { accounts[$0.prefix]?.isUrgent ?? true } }
   }
 
   /// Begins the counts that are due, and forgets the prefixes whose rules are gone.
-  func beginCounts(of sizes: [PrefixSize], idlePeriod: Duration) -> [(prefix: [UInt8], mark: SizeAccount.Mark)] {
+  func beginCounts(of sizes: [PrefixQuota], idlePeriod: Duration) -> [(prefix: [UInt8], mark: QuotaAccount.Mark)] {
     let (prefixes, now) = (sizes.map(\.prefix), Instant.now)
     return accounts.withLock { [kept = Set(prefixes)] accounts in
       accounts = accounts.filter { kept.contains($0.key) || $0.value.hasOpenClaims }
       return prefixes.filter { accounts[$0]?.isDue(at: now, idlePeriod: idlePeriod) ?? true }.map {
-        ($0, accounts[$0, default: SizeAccount()].beginCount(at: now))
+        ($0, accounts[$0, default: QuotaAccount()].beginCount(at: now))
       }
     }
   }
 
-  func record(_ count: SizeCount, of prefix: [UInt8], begunAt mark: SizeAccount.Mark) {
+  func record(_ count: QuotaCount, of prefix: [UInt8], begunAt mark: QuotaAccount.Mark) {
     accounts.withLock { $0[prefix]?.record(count, begunAt: mark, at: .now) }
     counted.signal()
   }

@@ -16,7 +16,7 @@ struct BackupWatch: Worker {
   func step() async {
     let start = Instant.now
     // The self-check reports a disk that cannot be read.
-    guard let traces = try? BackupTraces(in: store.dataDirectory.root) else { return }
+    guard let traces = try? BackupEvidence(in: store.dataDirectory.root) else { return }
     record.record(traces, in: path, lookedAt: start)
   }
 }

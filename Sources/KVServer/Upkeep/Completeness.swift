@@ -7,7 +7,7 @@ enum Completeness: Equatable, Sendable {
   case complete
   case incomplete(IncompleteValues.Finding)
   /// No part is known to be missing, but some parts could not be checked.
-  case unanswered
+  case inconclusive
 }
 
 extension LargeValues {
@@ -21,7 +21,7 @@ extension LargeValues {
     switch completeness {
     case .complete: incomplete.remove(key)
     case .incomplete(let finding): if current.value.topology.owns(key.slot) { incomplete.add(finding, of: key) }
-    case .unanswered: break
+    case .inconclusive: break
     }
     return completeness
   }
@@ -29,7 +29,7 @@ extension LargeValues {
   /// Checks a key's parts for a peer that has seen one of them fail. Throws if the check is inconclusive and the peer
   /// should retry.
   func examineForPeer(_ key: Key) async throws(ExchangeError) {
-    guard singleFiles.listing.incomplete.finding(of: key) == nil, await examine(key) == .unanswered else { return }
+    guard singleFiles.listing.incomplete.finding(of: key) == nil, await examine(key) == .inconclusive else { return }
     throw .refused(Failure(.unavailable, "PARTS \(key): not all hosts with its parts answer"))
   }
 
@@ -51,9 +51,9 @@ extension LargeValues {
         guard try await partList(of: key)?.list == list else { return .complete }
         return .incomplete(IncompleteValues.Finding(list: head.checksum, offset: parts[place].offsets.lowerBound))
       }
-      return isAnswered ? .complete : .unanswered
+      return isAnswered ? .complete : .inconclusive
     } catch {
-      return .unanswered
+      return .inconclusive
     }
   }
 }

@@ -11,20 +11,20 @@ extension Intake {
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
     switch await values.examine(key) {
-    case .complete: return .taken
-    case .unanswered: return .obstructed("not all hosts with parts of '\(key)' answer")
+    case .complete: return .imported
+    case .inconclusive: return .obstructed("not all hosts with parts of '\(key)' answer")
     case .incomplete: return try await replace(key, by: value, if: [Preconditions(holding: checksum)])
     }
   }
 
   /// Stores the value in place of a damaged file, if that was recorded with the same checksum.
-  func mend(
+  func repair(
     _ key: Key, from value: borrowing StoredValue, _ checksum: ValueChecksum
   ) async throws(ExchangeError) -> Outcome {
     // The conditions are fetched first, so that they cannot match a newer value than the one that is compared below.
     let isLost = await values.singleFiles.conditionsIfLost(key)
     guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
-    guard held.descriptor.checksum == checksum else { return .refused(.isOccupiedByDamage) }
+    guard held.registerValue.checksum == checksum else { return .refused(.isOccupiedByDamage) }
     return try await replace(key, by: value, if: isLost)
   }
 
@@ -36,8 +36,8 @@ extension Intake {
 
   /// Returns the metadata that the key's owners have recorded for its value, which survives the loss of the value's
   /// bytes.
-  private func recorded(_ key: Key) async -> AcceptedVersion? {
-    let (cluster, coordinator) = (current.value, values.singleFiles.shared.coordinator)
+  private func recorded(_ key: Key) async -> AcceptedValue? {
+    let (cluster, coordinator) = (current.value, values.singleFiles.replicated.coordinator)
     guard let layout = cluster.topology.layout else { return try? await coordinator.store.records.held(key) }
     guard case .chosen(let held, _, _)? = try? await coordinator.read(key, layout, cluster) else { return nil }
     return held

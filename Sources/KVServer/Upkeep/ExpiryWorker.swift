@@ -134,7 +134,7 @@ struct ExpiryWorker: Worker {
       do throws(ExchangeError) { try await advance(index, at: now) } catch { obstacle = error.reason }
     }
     guard let due = census, isCensusDue else { return obstacle }
-    do throws(ExchangeError) { census = try await takeCensus(due, at: now) } catch { obstacle = error.reason }
+    do throws(ExchangeError) { census = try await advanceCensus(due, at: now) } catch { obstacle = error.reason }
     return obstacle
   }
 
@@ -142,7 +142,7 @@ struct ExpiryWorker: Worker {
     let cluster = values.current.value
     let (rules, released) = (cluster.settings.rules, cluster.settings.releasedPrefixes)
     let hasVersions =
-      exchange.copy.hasSeenVersions || values.own.store.features.mayHaveVersions || !cluster.versionRules.isEmpty
+      exchange.copy.hasSeenVersions || values.local.store.features.mayHaveVersions || !cluster.versionRules.isEmpty
     if let planned, planned == (rules, released, hasVersions) { return }
     planned = (rules, released, hasVersions)
     census = hasVersions ? Census() : nil
@@ -172,7 +172,7 @@ struct ExpiryWorker: Worker {
   /// owners and can give this host keys that it stored without owning them.
   private mutating func followChanges() {
     guard !sweeps.isEmpty else { return }
-    let (taken, layoutVersion) = (feeds().map { $0.take() }, values.current.value.topology.layoutVersion)
+    let (taken, layoutVersion) = (feeds().map { $0.drain() }, values.current.value.topology.layoutVersion)
     if taken.contains(where: { $0 == nil }) || layoutVersion != renewed.layoutVersion
       || Instant.now.since(renewed.at) > Self.renewalPause
     {
@@ -223,7 +223,7 @@ struct ExpiryWorker: Worker {
     await rest(after: page, outcome)
   }
 
-  private mutating func takeCensus(_ census: Census, at now: HTTPDate) async throws(ExchangeError) -> Census {
+  private mutating func advanceCensus(_ census: Census, at now: HTTPDate) async throws(ExchangeError) -> Census {
     var census = census
     let page = try await page(below: Key.oldVersionsPrefix, from: census.from)
     let expiry = oldVersions(at: now)

@@ -19,7 +19,7 @@ struct GrowthKeeper: Worker {
     guard let space = try? store.reserve.space() else { return }
     var growth = record.value
     let seconds = Int(Instant.wallNanoseconds / 1_000_000_000)
-    guard growth.take(usedBytes: space.totalBytes - space.freeBytes, at: seconds) else { return }
+    guard growth.addSample(usedBytes: space.totalBytes - space.freeBytes, at: seconds) else { return }
     record.value = growth
     // A failed write is ignored: a sample that a full disk rejects would be of no use after a restart either.
     store.record(growth)

@@ -20,7 +20,7 @@ struct HorizonKeeper: Worker {
   mutating func step() async {
     var file = "the data directory's file 'node'"
     do throws(SystemError) {
-      try votes.keepAhead()
+      try votes.raiseHorizonIfNear()
       try votes.noteVotes()
       file = "the state directory's file 'progress'"
       try votes.rememberProgress()

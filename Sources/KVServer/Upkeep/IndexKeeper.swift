@@ -23,7 +23,7 @@ struct IndexKeeper: Worker {
   private var nextAudit = Instant.now
   private var notBefore = Instant.now
   /// The time at which the directories and the unreadable files are next checked.
-  private var nextLook = Instant.after(Self.retryPause)
+  private var nextDirectoryCheck = Instant.after(Self.retryPause)
   private var nextSaving = Instant.after(Self.retryPause)
   private var unreadable = RepeatedError()
   private var unreadableKeys = UnreadableKeysFile()
@@ -101,11 +101,11 @@ struct IndexKeeper: Worker {
   private mutating func keepUp() async {
     store.indexer.update()
     store.keyLogWriter.logNewKeys()
-    if Instant.now >= nextLook {
+    if Instant.now >= nextDirectoryCheck {
       store.indexer.retryUnreadable()
       unreadableKeys.pass(to: store.files, from: store.index)
-      store.indexer.lookAtDirectories()
-      nextLook = .after(Self.retryPause)
+      store.indexer.detectExternalChanges()
+      nextDirectoryCheck = .after(Self.retryPause)
     }
     guard store.index.needsBuilding, Instant.now >= notBefore else { return }
     let failure = store.index.failure

@@ -25,7 +25,7 @@ struct Intake: Sendable {
   /// The result of an attempt to import one file.
   enum Outcome: Sendable {
     /// The cluster has the value.
-    case taken
+    case imported
     /// The file no longer exists.
     case gone
     /// The value previously belonged to a cluster, which may have replaced or deleted it since.
@@ -46,7 +46,7 @@ struct Intake: Sendable {
   let isAwaited: @Sendable (Key) -> Bool
 
   /// Stores the file's value under the key.
-  func take(_ key: Key, _ name: String, in place: Walk.Place, of store: Store) async -> Outcome {
+  func importValue(_ key: Key, _ name: String, in place: Walk.Place, of store: Store) async -> Outcome {
     do throws(StoreError) {
       guard let value = try store.shelves.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
@@ -54,8 +54,8 @@ struct Intake: Sendable {
       // The access keys and rules of a standalone host do not apply to the cluster.
       if key == SettingsVersion.key || key.bytes.starts(with: FollowerReport.keyPrefix) { return .outdated }
       if key.isOldVersion, value.isAdopted { return .refused(.isOldVersion) }
-      if await takeHere(key, value, in: store) { return .taken }
-      return await take(key, value)
+      if await importLocally(key, value, in: store) { return .imported }
+      return await importValue(key, value)
     } catch {
       return switch error {
       case .damaged: .refused(.isDamaged)
@@ -65,7 +65,7 @@ struct Intake: Sendable {
     }
   }
 
-  private func take(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
+  private func importValue(_ key: Key, _ value: borrowing StoredValue) async -> Outcome {
     do throws(ExchangeError) {
       if let outcome = try await put(key, value, if: try await conditions(key, value)) { return outcome }
       let outcome = try await compare(key, value)
@@ -93,7 +93,7 @@ struct Intake: Sendable {
     let request = try request(key, value, if: condition)
     if value.adoptedWhole != nil { return try await copyParts(listedIn: value, as: request) }
     let file = try mappingStoreErrors(request) { () throws(StoreError) in try value.duplicate() }
-    let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.own.store)
+    let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.local.store)
     do throws(ExchangeError) {
       _ = try await bytes.closing { () async throws(ExchangeError) in
         try await values.put(request) { () async throws(ExchangeError) in
@@ -102,7 +102,7 @@ struct Intake: Sendable {
           return piece
         }
       }
-      return .taken
+      return .imported
     } catch {
       if let fault = bytes.fault { return .refused(fault == .wrongBytes ? .isDamaged : .isUnreadable) }
       guard case .refused(let failure) = error, failure.kind == .preconditionFailed else { throw error }
@@ -152,7 +152,7 @@ struct Intake: Sendable {
     do throws(ExchangeError) { found = try await values.head(key) } catch {
       guard error.kind == .storeFailed else { throw error }
       guard let own = Self.checksum(of: value) else { return .refused(.isUnreadable) }
-      return try await mend(key, from: value, own)
+      return try await repair(key, from: value, own)
     }
     guard let present = found else {
       // An earlier attempt may have replaced the value, which was then deleted.
@@ -200,7 +200,7 @@ struct Intake: Sendable {
     var request = ValueRequest(.put, key)
     (request.body, request.valueBytes) = (.length(head.byteCount), head.byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
-    try request.takeFields(of: head, about: request.subject)
+    try request.copyFields(of: head, about: request.subject)
     request.preconditions = condition
     return request
   }

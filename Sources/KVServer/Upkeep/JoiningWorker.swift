@@ -10,7 +10,7 @@ import Logging
 struct JoiningWorker: Worker {
   /// The number of values that are imported concurrently. Imports of small values spend most of their time waiting for
   /// disks.
-  private static let width = 8
+  private static let concurrentImportsMax = 8
   /// After this many consecutive values could not be stored, their owner is assumed to be down and the worker moves on
   /// to the next group.
   private static let obstructedMax = 8
@@ -30,7 +30,7 @@ struct JoiningWorker: Worker {
   /// Signalled by the first layout, which leaves values to be imported.
   let events: [Event]
   private let restingPace: Duration
-  private let turns = KeyLocks()
+  private let keyLocks = KeyLocks()
   private var notBefore = Instant.now
   private var countedAt: Instant?
   private var refusedChangeSeen: Int64?
@@ -50,7 +50,7 @@ struct JoiningWorker: Worker {
   mutating func step() async {
     do throws(SystemError) {
       try countRefused()
-      let beginnings = record.beginnings
+      let beginnings = record.beginCount
       let groups = try store.shelves.groups(in: StoreName.joining)
       guard !groups.isEmpty else {
         countedAt = nil
@@ -58,7 +58,7 @@ struct JoiningWorker: Worker {
       }
       try await countWaiting(groups)
       guard isReady, Instant.now >= notBefore else { return }
-      try await take(groups)
+      try await importValues(groups)
     } catch {
       notBefore = .after(Self.retryPause)
       record.trouble = "\(error)"
@@ -66,10 +66,10 @@ struct JoiningWorker: Worker {
   }
 
   /// Imports the key's value immediately if one is waiting. Returns false if the value may still be waiting afterwards.
-  func takeFirst(_ key: Key) async -> Bool {
+  func importNow(_ key: Key) async -> Bool {
     do throws(SystemError) {
       guard isReady, let found = try await store.shelves.place(of: key, in: StoreName.joining) else { return true }
-      return await store.receiving(from: .cluster) { await take(key, found.name, in: found.place) }
+      return await store.receiving(from: .cluster) { await importValues(key, found.name, in: found.place) }
     } catch {
       // A value may still be waiting.
       record.trouble = "\(error)"
@@ -84,12 +84,12 @@ struct JoiningWorker: Worker {
     return cluster.configuration.peers.isEmpty
   }
 
-  private mutating func take(_ groups: [Int]) async throws(SystemError) {
+  private mutating func importValues(_ groups: [Int]) async throws(SystemError) {
     let before = record.refusedCount
     record.trouble = nil
     var isWhole = true
     for group in groups where !Task.isCancelled {
-      let isDone = try await take(group)
+      let isDone = try await importValues(group)
       isWhole = isWhole && isDone
     }
     try store.shelves.pruneJoining()
@@ -104,7 +104,7 @@ struct JoiningWorker: Worker {
   }
 
   /// Imports the values of one group. Returns false if some of them must be retried.
-  private func take(_ group: Int) async throws(SystemError) -> Bool {
+  private func importValues(_ group: Int) async throws(SystemError) -> Bool {
     guard var walk = try store.shelves.walk(group, in: StoreName.joining) else { return true }
     return await withTaskGroup(of: Bool.self) { tasks in
       var (running, obstructed, isWhole) = (0, 0, true)
@@ -113,12 +113,12 @@ struct JoiningWorker: Worker {
           if case .unreadable = entry { isWhole = false }
           continue
         }
-        if running == Self.width, let isDone = await tasks.next() {
+        if running == Self.concurrentImportsMax, let isDone = await tasks.next() {
           running -= 1
           obstructed = isDone ? 0 : obstructed + 1
           isWhole = isWhole && isDone
         }
-        tasks.addTask { await take(key, name, in: place) }
+        tasks.addTask { await importValues(key, name, in: place) }
         running += 1
       }
       for await isDone in tasks { isWhole = isWhole && isDone }
@@ -140,14 +140,14 @@ struct JoiningWorker: Worker {
   }
 
   /// Imports one value. Returns false if it must be retried.
-  private func take(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
-    let isDone = await turns.withTurn(of: key) { () async -> Bool in
+  private func importValues(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
+    let isDone = await keyLocks.withLock(of: key) { () async -> Bool in
       let outcome = await JoiningRecord.$isTaking.withValue(true) {
-        await intake.take(key, name, in: place, of: store)
+        await intake.importValue(key, name, in: place, of: store)
       }
       do throws(SystemError) {
         switch outcome {
-        case .taken, .gone: try await store.shelves.removeTaken(name, in: place)
+        case .imported, .gone: try await store.shelves.removeStored(name, in: place)
         case .outdated: try store.shelves.putAside(name, of: key, in: place)
         case .refused(let reason): try store.shelves.refuse(key, name, in: place, because: reason.rawValue)
         case .obstructed(let reason):

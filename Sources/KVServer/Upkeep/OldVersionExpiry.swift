@@ -93,7 +93,7 @@ struct OldVersionExpiry: Sendable {
   }
 
   /// Returns the ID of the key's current version according to this host's index.
-  private func ownNumber(of key: Key) async -> VersionNumber? {
+  private func ownNumber(of key: Key) async -> VersionID? {
     var request = ListRequest(prefix: key.bytes)
     (request.limit, request.isOwnOnly, request.isPartial) = (1, true, true)
     let page = try? await versions.singleFiles.list(request, versions.values.current.value)

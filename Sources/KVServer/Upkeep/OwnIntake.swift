@@ -8,12 +8,12 @@ import KVStore
 extension Intake {
   /// Stores the value locally if this host is its only owner and the key has no value. Returns false if that is not
   /// possible. The caller then uses the general path, which determines the reason.
-  func takeHere(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
+  func importLocally(_ key: Key, _ value: borrowing StoredValue, in store: Store) async -> Bool {
     let (cluster, singleFiles, request) = (current.value, values.singleFiles, ValueRequest(.put, key))
     let byteCount = value.head.byteCount
     guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
       !ownership.isShared, value.adoptedWhole == nil,
-      await settingsGate.mayChange(key), !request.changesHistory(singleFiles.own.versionRules()),
+      await settingsGate.mayChange(key), !request.changesHistory(singleFiles.local.versionRules()),
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
       ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
@@ -24,7 +24,7 @@ extension Intake {
       var staged = try store.writer.stage(key, byteCount: nil, epoch: ownership.epoch)
       staged.storedAtNanoseconds = value.storedAtNanoseconds
       guard try await copy(value, of: key, to: &staged) else { return false }
-      return (try? await singleFiles.own.commit(&staged, value.head.fields, condition, request, ownership.epoch)) != nil
+      return (try? await singleFiles.local.commit(&staged, value.head.fields, condition, request, ownership.epoch)) != nil
     } catch {
       return false
     }
@@ -42,7 +42,7 @@ extension Intake {
     var turn = TimeSlice()
     while staged.byteCount < byteCount {
       let offsets = staged.byteCount..<byteCount
-      let count = try staged.take(from: value.file, by: reader, offsets, sharedTo: sharedTo) { checksum.update($0) }
+      let count = try staged.copyPiece(from: value.file, by: reader, offsets, sharedTo: sharedTo) { checksum.update($0) }
       guard count > 0 else { return false }
       await turn.moved(count)
       if !isAwaited(key) { await pace.moved(count) }

@@ -28,7 +28,7 @@ struct PartListCheck: Worker {
   let store: Store
   let layoutStatus: LayoutStatus
   let reports: PeerReports
-  let peers: any PeerQuestions
+  let peers: any PeerTextClient
   let logger: Logger
   let pace: Duration
   private var checkedIn: Circumstances?
@@ -37,12 +37,12 @@ struct PartListCheck: Worker {
   /// The earliest start of the next pass. Limits passes that `kvctl check` did not request to a tenth of the time.
   private var earliestPass = Instant.now
   /// Suspected keys whose other owners could not be notified.
-  private var untold: Set<Key> = []
+  private var unnotifiedKeys: Set<Key> = []
   private var unreviewed: [Key] = []
   private var trouble = RepeatedError()
 
   init(
-    values: LargeValues, store: Store, layoutStatus: LayoutStatus, reports: PeerReports, peers: any PeerQuestions,
+    values: LargeValues, store: Store, layoutStatus: LayoutStatus, reports: PeerReports, peers: any PeerTextClient,
     logger: Logger, pace: Duration
   ) {
     (self.values, self.store, self.layoutStatus, self.reports) = (values, store, layoutStatus, reports)
@@ -77,11 +77,11 @@ struct PartListCheck: Worker {
   /// Checks all part lists on this host and schedules a retry if needed. Returns nil if the lists cannot be enumerated
   /// now.
   private mutating func pass(since start: Instant) async -> PartsReport? {
-    for key in untold where await tellOwners(of: key) { untold.remove(key) }
+    for key in unnotifiedKeys where await notifyOwners(of: key) { unnotifiedKeys.remove(key) }
     let report = try? await checkLists(PartsReport(begunAt: start))
     earliestPass = .after(Instant.now.since(start) * 9)
     retryAt = nil
-    if report != PartsReport(begunAt: start) || !untold.isEmpty {
+    if report != PartsReport(begunAt: start) || !unnotifiedKeys.isEmpty {
       retryAt = .after(retryPause)
       retryPause = min(retryPause * 2, Self.retryPauses.upperBound)
     }
@@ -100,8 +100,8 @@ struct PartListCheck: Worker {
       case .incomplete where incomplete.finding(of: key) == nil: report.furtherCount += 1
       // A listing shows what most owners report, so all owners are notified. A later step retries a failed
       // notification.
-      case .incomplete: if !wasKnown, await !tellOwners(of: key) { incomplete.suspect(key) }
-      case .unanswered: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
+      case .incomplete: if !wasKnown, await !notifyOwners(of: key) { incomplete.suspect(key) }
+      case .inconclusive: report.unansweredCount += incomplete.finding(of: key) == nil ? 1 : 0
       }
     }
     report.gaps = incomplete.findings.map { PartsReport.Gap(key: $0.key, offset: $0.value.offset) }
@@ -115,8 +115,8 @@ struct PartListCheck: Worker {
     if values.current.value.topology.owns(key.slot), incomplete.finding(of: key) == nil {
       isDone = await values.examine(key) == .complete
     }
-    if await !tellOwners(of: key) {
-      if untold.count < IncompleteValues.suspectsMax { untold.insert(key) }
+    if await !notifyOwners(of: key) {
+      if unnotifiedKeys.count < IncompleteValues.suspectsMax { unnotifiedKeys.insert(key) }
       isDone = false
     }
     guard !isDone else { return }
@@ -125,7 +125,7 @@ struct PartListCheck: Worker {
   }
 
   /// Asks the other owners of a key to check its parts. Returns false if any of them cannot do so now.
-  private func tellOwners(of key: Key) async -> Bool {
+  private func notifyOwners(of key: Key) async -> Bool {
     let cluster = values.current.value
     let topology = cluster.topology
     var isTold = true
@@ -134,8 +134,8 @@ struct PartListCheck: Worker {
       let head = HTTPRequestHead(
         method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)),
         fields: PeerProtocol.fields(to: peer, mark: topology.relayMark))
-      let question = PeerQuestion(subject: "PARTS", head: head, answerBytesMax: PartList.writtenBytesMax)
-      do throws(ExchangeError) { _ = try await peers.ask(question, of: peer, cluster.limits) } catch {
+      let request = PeerTextRequest(subject: "PARTS", head: head, answerBytesMax: PartList.writtenBytesMax)
+      do throws(ExchangeError) { _ = try await peers.ask(request, of: peer, cluster.limits) } catch {
         if error.kind == nil || error.kind == .unavailable { isTold = false }
       }
     }

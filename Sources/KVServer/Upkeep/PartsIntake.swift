@@ -21,13 +21,13 @@ extension Intake {
       guard error.kind == .preconditionFailed else { throw error }
       return nil
     }
-    return .taken
+    return .imported
   }
 
   /// Ensures that the cluster has a part, importing it if it is still waiting on this disk. Returns nil on success, and
   /// otherwise the outcome that prevents the copy.
   private func restore(_ part: Key) async throws(ExchangeError) -> Outcome? {
-    let store = values.singleFiles.own.store
+    let store = values.singleFiles.local.store
     // The directories are searched in the order in which a concurrent `kvctl adopt` moves the part.
     for shelf in [StoreName.refused, StoreName.joining] {
       let found: (place: Walk.Place, name: String)?
@@ -35,7 +35,7 @@ extension Intake {
         return .obstructed("\(error)")
       }
       guard let (place, name) = found else { continue }
-      if case .obstructed(let reason) = await take(part, name, in: place, of: store) { return .obstructed(reason) }
+      if case .obstructed(let reason) = await importValue(part, name, in: place, of: store) { return .obstructed(reason) }
     }
     do throws(ExchangeError) { return try await values.head(part) == nil ? .refused(.lacksPart) : nil } catch {
       guard error.kind == .storeFailed else { throw error }

@@ -18,7 +18,7 @@ struct PeerProbe: Worker {
   let current: CurrentCluster
   let network: IOExecutor
   let pace = Duration.seconds(1)
-  private var lookout = PeerLookout()
+  private var schedule = ProbeSchedule()
 
   init(peers: PeerClient, current: CurrentCluster, network: IOExecutor) {
     (self.peers, self.current, self.network) = (peers, current, network)
@@ -26,26 +26,26 @@ struct PeerProbe: Worker {
 
   mutating func step() async {
     let cluster = current.value
-    let due = lookout.due(
+    let due = schedule.due(
       among: cluster.topology.otherPeers, at: .now, heardAt: { peers.watch.heardAt($0) },
       chance: { .random(in: 0...1) })
-    await look(at: due, cluster)
+    await probe(at: due, cluster)
   }
 
-  func look(at due: [Peer], _ cluster: Cluster) async {
+  func probe(at due: [Peer], _ cluster: Cluster) async {
     await withTaskGroup(of: Void.self) { group in
       for (index, peer) in due.enumerated() {
         if index >= Self.atOnceMax { await group.next() }
-        group.addTask(executorPreference: network) { await look(at: peer, cluster) }
+        group.addTask(executorPreference: network) { await probe(at: peer, cluster) }
       }
     }
   }
 
-  private func look(at peer: Peer, _ cluster: Cluster) async {
+  private func probe(at peer: Peer, _ cluster: Cluster) async {
     var limits = cluster.limits
     limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
-    await PeerLink(peers: peers, peer: peer, limits: limits, subject: "HEAD /", isLook: true)
-      .look(cluster.topology.relayMark)
+    await PeerLink(peers: peers, peer: peer, limits: limits, subject: "HEAD /", isBackground: true)
+      .probe(cluster.topology.relayMark)
   }
 }
 
@@ -54,7 +54,7 @@ extension PeerLink {
   ///
   /// The probe uses its own connection and closes it afterwards, so that it leaves no unneeded connection open at the
   /// peer.
-  func look(_ mark: RelayMark) async {
+  func probe(_ mark: RelayMark) async {
     do throws(ExchangeError) {
       var connection = try await connect(isRepeatable: false)
       let head = HTTPRequestHead(

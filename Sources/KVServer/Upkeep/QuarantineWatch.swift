@@ -48,35 +48,35 @@ struct QuarantineWatch: Worker {
 
   /// Performs the first scan and count, which waits for the groups that are missing from the index.
   mutating func begin() async {
-    known = look(knowing: [:])
-    lastCheck.look()
+    known = scan(knowing: [:])
+    lastCheck.refresh()
     if let known, !known.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": known.count]).line)") }
     for name in (known ?? [:]).keys { _ = note(name) }
     await countValues()
   }
 
   mutating func step() async {
-    lastCheck.look()
+    lastCheck.refresh()
     correctGuess()
-    guard let files = look(knowing: known ?? [:]), files != known else {
+    guard let files = scan(knowing: known ?? [:]), files != known else {
       // A damaged value that was repaired immediately may have entered and left quarantine since the last scan.
       if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
       if let recount, .now >= recount { await countValues() }
       return
     }
-    if let known { tell(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
+    if let known { reportDamaged(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
     known = files
     // An operator who empties quarantine/ may remove the marks too.
-    store.indexer.lookAtDirectories()
+    store.indexer.detectExternalChanges()
     await countValues()
   }
 
   /// Returns the values in quarantine/, or nil if the directory cannot be read. `known` is the result of the previous
   /// scan.
-  private mutating func look(knowing known: Files) -> Files? {
+  private mutating func scan(knowing known: Files) -> Files? {
     do throws(SystemError) {
       var found = Files()
-      for name in try store.dataDirectory.quarantine.names() where !MovedKey.isOwnFile(name) {
+      for name in try store.dataDirectory.quarantine.names() where !MovedKey.isSidecarFile(name) {
         let changedAt = (try? store.dataDirectory.quarantine.status(of: name))?.changedAtNanoseconds ?? known[name] ?? 0
         // A mark is stored in quarantine/ briefly, before it is exchanged with its value.
         if known[name] == changedAt || !isUnusedMark(name) { found[name] = changedAt }
@@ -104,7 +104,7 @@ struct QuarantineWatch: Worker {
     return true
   }
 
-  private func tell(_ names: [String]) {
+  private func reportDamaged(_ names: [String]) {
     if names.map(note).contains(false) { store.index.suspect(Array(ValuePath.shards.indices)) }
     for name in names.prefix(Self.namedMax) {
       let key = key(of: name)?.description ?? "unknown"
@@ -125,8 +125,8 @@ struct QuarantineWatch: Worker {
 
   /// Recounts one shard in which a read has failed. The error may persist, so this is done rarely.
   private mutating func correctGuess() {
-    guard .now >= nextCorrection, let shard = store.usage.takeGuessedShard() else { return }
-    if (try? store.indexer.count(shard: shard)) == nil { store.usage.noteGuess(shard: shard) }
+    guard .now >= nextCorrection, let shard = store.usage.popInexactShard() else { return }
+    if (try? store.indexer.count(shard: shard)) == nil { store.usage.markInexact(shard: shard) }
     nextCorrection = .after(Self.recountPause)
   }
 

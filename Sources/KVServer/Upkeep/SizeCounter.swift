@@ -6,17 +6,17 @@ import KVStore
 
 /// The worker that collects from all disks the usage of each prefix that has a quota, and records it in this host's
 /// ledger.
-struct SizeCounter: Worker {
+struct QuotaCounter: Worker {
   private typealias Answers = [Member: [OwnerSums?]]
 
   private static let retryPause = Duration.milliseconds(100)
   /// How long to wait for the remaining disks once a majority of each slot's owners has responded.
-  private static let patience = Duration.seconds(1)
+  private static let stragglerTimeout = Duration.seconds(1)
   /// Limits the counts that no write has triggered, so that in a large cluster they query only this many disks per
   /// second.
-  private static let idleQuestionsPerSecond = 2
+  private static let idleRequestsPerSecond = 2
 
-  private let ledger: SizeLedger
+  private let ledger: QuotaLedger
   private let own: PrefixSums
   private let settings: SettingsCopy
   private let peers: PeerClient
@@ -24,7 +24,7 @@ struct SizeCounter: Worker {
   /// The cached result of `gaps`. Computing the gaps examines every slot, and a host may be down for days.
   private var lastGaps: (layoutVersion: UInt64, absent: Set<Member>, gaps: Set<Member>)?
 
-  init(_ ledger: SizeLedger, own: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
+  init(_ ledger: QuotaLedger, own: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
     (self.ledger, self.own, self.settings, self.peers, self.network) = (ledger, own, settings, peers, network)
   }
 
@@ -32,20 +32,20 @@ struct SizeCounter: Worker {
 
   var pace: Duration {
     let sizes = settings.current.value.sizes
-    return sizes.isEmpty ? Self.idlePace : ledger.isUrgent(sizes) ? Self.retryPause : SizeAccount.trustedAge / 2
+    return sizes.isEmpty ? Self.idlePace : ledger.isUrgent(sizes) ? Self.retryPause : QuotaAccount.trustedAge / 2
   }
 
   mutating func step() async {
     let cluster = settings.current.value
     let memberCount = cluster.topology.layout?.members.count ?? 1
     let due = ledger.beginCounts(
-      of: cluster.sizes, idlePeriod: max(Self.idlePace, .seconds(memberCount / Self.idleQuestionsPerSecond)))
-    for start in stride(from: 0, to: due.count, by: SizeQuestion.prefixesMax) {
-      let batch = due[start...].prefix(SizeQuestion.prefixesMax)
+      of: cluster.sizes, idlePeriod: max(Self.idlePace, .seconds(memberCount / Self.idleRequestsPerSecond)))
+    for start in stride(from: 0, to: due.count, by: PrefixSumsRequest.prefixesMax) {
+      let batch = due[start...].prefix(PrefixSumsRequest.prefixesMax)
       let answers = await answers(about: batch.map(\.prefix), cluster)
       for (place, (prefix, mark)) in batch.enumerated() {
         let sums = answers.compactMapValues { $0[place] }
-        let count = SizeCount(sums, gaps: gaps(beside: Set(sums.keys), cluster.topology.layout))
+        let count = QuotaCount(sums, gaps: gaps(beside: Set(sums.keys), cluster.topology.layout))
         ledger.record(count, of: prefix, begunAt: mark)
       }
     }
@@ -69,7 +69,7 @@ struct SizeCounter: Worker {
     let storing = layout.storingMembers
     // A disk and its replacement have the same name.
     let named = Dictionary(grouping: layout.members.filter { storing.contains($0.member) }, by: \.name)
-    let gathering = PartsGathering<Answers>(peers: peers, network: network, patience: Self.patience) { name in
+    let gathering = PartsGathering<Answers>(peers: peers, network: network, stragglerTimeout: Self.stragglerTimeout) { name in
       await answer(about: prefixes, of: named[name]?.map(\.member) ?? [], layout, cluster)
     }
     func merged(_ parts: [String: Result<Answers, ExchangeError>]) -> Answers {
@@ -88,8 +88,8 @@ struct SizeCounter: Worker {
   {
     // Silent hosts are skipped: writes wait for the count, and must not wait for a host that hangs.
     for member in members where cluster.topology.peer(of: member).map(peers.health.state) != .silent {
-      let question = SizeQuestion(layoutVersion: layout.version, member: member, prefixes: prefixes)
-      if case .sizes(let sums)? = await peers.ask(.sizes(question), of: member, cluster), sums.count == prefixes.count {
+      let request = PrefixSumsRequest(layoutVersion: layout.version, member: member, prefixes: prefixes)
+      if case .sizes(let sums)? = await peers.ask(.sizes(request), of: member, cluster), sums.count == prefixes.count {
         return .success([member: sums])
       }
     }

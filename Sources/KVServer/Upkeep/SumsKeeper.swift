@@ -24,7 +24,7 @@ struct SumsKeeper: Worker {
       }
       guard let prefix = unfilled.popLast() else { return }
       if sums.fill(prefix) { unfilled.insert(prefix, at: 0) }
-      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
   }
 }

@@ -55,7 +55,7 @@ struct UploadCollector: Worker {
       keptBytes += group.parts.reduce(0) { $0 + ($1.use == .kept ? $1.listed.byteCount : 0) }
       await sweep(group)
     }
-    if isWhole != nil { values.singleFiles.own.store.usage.oldPartBytes.store(keptBytes, ordering: .relaxed) }
+    if isWhole != nil { values.singleFiles.local.store.usage.oldPartBytes.store(keptBytes, ordering: .relaxed) }
   }
 
   private mutating func sweepRecords() async {

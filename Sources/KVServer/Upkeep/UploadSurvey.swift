@@ -69,18 +69,18 @@ struct UploadSurvey: Sendable {
     }
     var (inquiry, upload) = (PartInquiry(about: address.handle, mayBeListed: !address.isMultipart), PartUpload?.none)
     var isOld: [PartName: Bool] = [:]
-    while let question = inquiry.question {
+    while let request = inquiry.nextRead {
       do throws(ExchangeError) {
-        switch question {
+        switch request {
         case .record:
           upload = try await PartUpload(at: address, values)
-          inquiry.take(.record(upload?.record))
+          inquiry.record(.record(upload?.record))
         case .key:
           isOld = try await listedParts.find(parts.compactMap { PartName(key: $0.key.bytes) }, in: key, values)
-          inquiry.take(.key(Set(isOld.keys)))
+          inquiry.record(.key(Set(isOld.keys)))
         }
       } catch {
-        inquiry.take(.unknown)
+        inquiry.record(.unknown)
       }
     }
     let judged = parts.map { part, listed -> (Key, ListedValue, Use) in

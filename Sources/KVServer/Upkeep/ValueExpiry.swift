@@ -47,7 +47,7 @@ struct ValueExpiry: Sendable {
     else { return false }
     try checkRules()
     do throws(ExchangeError) {
-      guard try await values.delete(key, if: Preconditions(holding: checksum, version: file.upload)) else {
+      guard try await values.delete(key, if: Preconditions(holding: checksum, version: file.blob)) else {
         return false
       }
     } catch {

@@ -6,7 +6,7 @@ import KVWire
 
 /// Sends answers to clients. Only failures take another path, through `RequestLog`.
 struct AnswerSender: Sendable {
-  let own: LocalValues
+  let local: LocalValues
   let relay: Relay
 
   /// Sends a complete answer: the response and the bytes of its value.
@@ -33,23 +33,23 @@ struct AnswerSender: Sendable {
       do throws(StreamError) { try await stream.send(bytes) } catch { throw .broken(reason: "\(error)") }
       return bytes.count
     case .file(let file, let offsets):
-      try await own.store.using(file) { value async throws(ExchangeError) in
-        try await own.send(value, offsets, to: stream)
+      try await local.store.using(file) { value async throws(ExchangeError) in
+        try await local.send(value, offsets, to: stream)
       }
       return offsets.count
     case .disk(let value):
-      let rest = try await own.transfers.run { () async throws(ExchangeError) in try await value.send(to: stream) }
+      let rest = try await local.transfers.run { () async throws(ExchangeError) in try await value.send(to: stream) }
       if let rest { try await relay.pass(rest, to: stream) }
       return value.offsets.count
     case .growing(let blob, let offset):
-      return try await own.store.using(blob) { blob async throws(ExchangeError) in
+      return try await local.store.using(blob) { blob async throws(ExchangeError) in
         try await blob.send(from: offset, to: stream)
       }
     case .peer(let value):
       try await relay.pass(value, to: stream)
       return value.offsets.count
     case .cache(let reading):
-      try await reading.send(to: stream, own, relay)
+      try await reading.send(to: stream, local, relay)
       return reading.offsets.count
     case .parts(let reading):
       try await reading.send(to: stream, by: self)

@@ -39,7 +39,7 @@ struct ArrivingDigests: ~Copyable {
   /// Checks the size and digests of a received value, and returns the fields to store with it. A paused body (see
   /// `FirstFile`) cannot be checked yet and yields no fields.
   nonisolated(nonsending) func fields(
-    after byteCount: Int, of body: BodyReader, _ size: ValueSize
+    after byteCount: Int, of body: BodyReader, _ size: ValueSizeCheck
   ) async -> Result<ValueFields, ExchangeError> {
     if body.isPaused { return .success(ValueFields()) }
     let computed: [StatedDigest]?

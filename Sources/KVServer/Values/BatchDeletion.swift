@@ -69,9 +69,9 @@ extension ValueService {
   private func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
     while let slot = rest.first?.slot {
-      let (cluster, batch) = (current.value, Array(rest.prefix(ReadQuestion.countMax)))
+      let (cluster, batch) = (current.value, Array(rest.prefix(ReadRequest.countMax)))
       guard let owner = preferredOwner(of: slot, cluster),
-        await relay.peers.ask(.delete(batch), of: owner, cluster) == .noted
+        await relay.peers.ask(.delete(batch), of: owner, cluster) == .acknowledged
       else { break }
       rest = rest.dropFirst(batch.count)
     }

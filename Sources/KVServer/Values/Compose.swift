@@ -15,7 +15,7 @@ extension LocalValues {
   /// Composes a value from the sources listed in the request body, and seals it for the owners' vote. Must be called
   /// inside `Store.receiving`.
   func composeToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ find: PartFinder?,
+    _ request: ValueRequest, _ limits: Limits, as blob: BlobID, _ push: BlobPush?, _ find: PartFinder?,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let composition = try await receiveComposition(request, limits, &body)
@@ -23,13 +23,13 @@ extension LocalValues {
     let isLarge = composition.byteCount > SmallContent.bytesMax
     var copies = isLarge ? push?.compose(composition, request) : nil
     do throws(ExchangeError) {
-      let received = try await seal(composition, request, as: upload, find, body)
-      var progress = ProgressNotes()
-      try await copies?.wait { () async throws(ExchangeError) in try await progress.tell(body) }
+      let received = try await seal(composition, request, as: blob, find, body)
+      var progress = InterimProgress()
+      try await copies?.wait { () async throws(ExchangeError) in try await progress.reportIfDue(body) }
       return received
     } catch {
-      push?.takeBack(request)
-      await store.blobs.dropUpload(upload, of: request.key)
+      push?.discard(request)
+      await store.blobs.dropUpload(blob, of: request.key)
       // No round has begun, so the caller may send the bytes to the other owners.
       guard case .refused(let failure) = error, failure.kind == .storeFailed else { throw error }
       throw .refused(failure.withNothingWritten)
@@ -37,16 +37,16 @@ extension LocalValues {
   }
 
   private func seal(
-    _ composition: Composition, _ request: ValueRequest, as upload: VersionID, _ find: PartFinder?,
+    _ composition: Composition, _ request: ValueRequest, as blob: BlobID, _ find: PartFinder?,
     _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     // The version that is replaced keeps its file.
     let mayEditFile = request.options.versionTerms.amends || !request.changesHistory(versionRules())
     if mayEditFile, composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
       let sealed = try mappingStoreErrors(
-        request, { () throws(StoreError) in try store.blobs.seal(change, of: request.key, as: upload) })
+        request, { () throws(StoreError) in try store.blobs.seal(change, of: request.key, as: blob) })
     {
-      return ReceivedValue(descriptor: sealed.descriptor, digests: sealed.fields.digests)
+      return ReceivedValue(registerValue: sealed.descriptor, digests: sealed.fields.digests)
     }
     var value = try mappingStoreErrors(request) { () throws(StoreError) in
       try store.writer.stage(request.key, byteCount: nil)
@@ -54,7 +54,7 @@ extension LocalValues {
     value.request = request.token
     value.storedAtNanoseconds = request.options.storedAtNanoseconds
     let fields = try await compose(composition, request, into: &value, find, body)
-    return try await seal(&value, fields, request, as: upload)
+    return try await seal(&value, fields, request, as: blob)
   }
 
   /// Composes a value from the sources listed in the request body, and commits it if this node decides alone. Must be
@@ -100,7 +100,7 @@ extension LocalValues {
     if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
       throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
     }
-    try mappingFailures { () throws(Failure) in try ValueSize(of: request, limits: limits).check(composition.byteCount)
+    try mappingFailures { () throws(Failure) in try ValueSizeCheck(of: request, limits: limits).check(composition.byteCount)
     }
     return composition
   }
@@ -113,7 +113,7 @@ extension LocalValues {
     let digests = BodyDigests(request)
     let byteCount = composition.byteCount
     var turn = TimeSlice()
-    var progress = ProgressNotes()
+    var progress = InterimProgress()
     for part in composition.parts {
       var source = try await source(of: part, request, find)
       while !source.isComplete {
@@ -122,7 +122,7 @@ extension LocalValues {
           throw .refused(Failure(composing: request, error))
         }
         await turn.moved(count)
-        try await progress.tell(body)
+        try await progress.reportIfDue(body)
       }
     }
     return try mappingFailures { () throws(Failure) in request.options.fields.with(try digests.finish(request)) }
@@ -187,16 +187,16 @@ extension FieldsChange {
 }
 
 /// Sends a progress report every few seconds to a client that is waiting for a slow request.
-struct ProgressNotes {
+struct InterimProgress {
   private let interval: Duration
   private var last = Instant.now
 
   init(every interval: Duration = .seconds(5)) { self.interval = interval }
 
   /// Sends a progress report if the interval has elapsed.
-  mutating func tell(_ body: borrowing RequestBody) async throws(ExchangeError) {
+  mutating func reportIfDue(_ body: borrowing RequestBody) async throws(ExchangeError) {
     guard Instant.now.since(last) >= interval else { return }
     last = .now
-    try await body.tellProgress()
+    try await body.sendProgressInExchange()
   }
 }

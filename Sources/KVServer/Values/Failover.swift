@@ -13,16 +13,16 @@ struct Failover: Sendable {
   private let key: Key
   private var owners: [Peer]
   /// Owners that were abandoned for being too slow. They are used as a last resort.
-  private var crawlers: [Peer] = []
+  private var slowOwners: [Peer] = []
   /// The ID of the blob being read. If it is nil, no owner can identify the value, and failover is impossible.
-  var upload: VersionID?
+  var blob: BlobID?
 
   init(_ peers: PeerClient, _ cluster: Cluster, _ key: Key, _ owners: [Peer]) {
     (self.peers, self.cluster, self.key, self.owners) = (peers, cluster, key, owners)
   }
 
   /// Whether another owner can be asked for the same value.
-  var isToBeHad: Bool { upload != nil && !(owners.isEmpty && crawlers.isEmpty) }
+  var hasAlternative: Bool { blob != nil && !(owners.isEmpty && slowOwners.isEmpty) }
 
   /// Opens a connection that delivers `offsets` from another owner, or returns nil if no owner has them. `crawler` is
   /// the current source if it is slow but still sending; in that case only healthy owners are tried, with a short
@@ -30,15 +30,15 @@ struct Failover: Sendable {
   mutating func next(_ offsets: Range<Int>, crawler: Peer? = nil) async -> (
     connection: Handoff<PeerConnection>, link: PeerLink
   )? {
-    guard upload != nil, !offsets.isEmpty else { return nil }
+    guard blob != nil, !offsets.isEmpty else { return nil }
     let isNeeded = crawler == nil
     // The long timeout, for an owner that is merely slow, applies only after all owners have been tried.
     for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
-      for owner in isNeeded ? owners + crawlers : owners.filter({ peers.health.state(of: $0) == .healthy }) {
+      for owner in isNeeded ? owners + slowOwners : owners.filter({ peers.health.state(of: $0) == .healthy }) {
         do throws(ExchangeError) {
           let connection = try await connection(to: owner, offsets, within: timeout)
           owners.removeAll { $0 == owner }
-          crawlers = crawlers.filter { $0 != owner } + (crawler.map { [$0] } ?? [])
+          slowOwners = slowOwners.filter { $0 != owner } + (crawler.map { [$0] } ?? [])
           return (Handoff(connection), link(to: owner))
         } catch { continue }
       }
@@ -56,7 +56,7 @@ struct Failover: Sendable {
   /// Returns whether `piece` arrived so slowly from `source` that the rest should come from another owner. A host that
   /// is not known to be slow gets a grace period, because its disk may have to seek.
   func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
-    isToBeHad && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
+    hasAlternative && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
       && peers.slow.isCrawling(.download, piece, beside: owners)
   }
 
@@ -70,7 +70,7 @@ struct Failover: Sendable {
     to owner: Peer, _ offsets: Range<Int>, within timeout: Duration, if accepts: (ValueHead) -> Bool = { _ in true }
   ) async throws(ExchangeError) -> PeerConnection {
     var asked = ValueRequest(.get, key)
-    asked.options.peerOperation = upload.map { .blob(BlobRequest(.read, $0)) }
+    asked.options.peerOperation = blob.map { .blob(BlobRequest(.read, $0)) }
     asked.options.range = "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)"
     let link = link(to: owner)
     var connection = try await link.connect(isRepeatable: true)

@@ -38,8 +38,8 @@ extension LocalValues {
     _ file: borrowing File, of key: Key? = nil, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) -> Int {
     file.expectSequentialReading()
-    stream.setFillsPackets(true)
-    defer { stream.setFillsPackets(false) }
+    stream.setCorked(true)
+    defer { stream.setCorked(false) }
     var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
     defer { if case .failed(let error)? = sending.failure { store.files.readFailures.note(.failed(error), of: key) } }
     if sending.findsNextCached(in: file) {

@@ -37,7 +37,7 @@ extension LocalValues {
   func limitToOneFile(_ body: inout RequestBody) -> Int? {
     guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.reserve.space() else { return nil }
     let (bytes, partBytes) = PartSize.firstFile(
-      splitAboveBytes: splitAboveBytes, roomBytes: store.reserve.room(in: space), diskBytes: space.totalBytes)
+      splitAboveBytes: splitAboveBytes, roomBytes: store.reserve.availableBytes(in: space), diskBytes: space.totalBytes)
     body.reader.pause(after: bytes)
     return partBytes
   }
@@ -46,12 +46,12 @@ extension LocalValues {
   func takeFirstFile(
     _ received: ReceivedValue, of request: ValueRequest, partBytes: Int?
   ) async throws(ExchangeError) -> FirstFile {
-    guard let file = try? await store.blobs.takeUpload(received.descriptor.upload, of: request.key), let partBytes
+    guard let file = try? await store.blobs.openAndUnlinkUpload(received.registerValue.blob, of: request.key), let partBytes
     else {
       throw .refused(
         Failure(
           .storeFailed, "\(request.subject): it cannot go on in parts; nothing was done", outcome: WriteOutcome.none))
     }
-    return FirstFile(file: file, byteCount: received.descriptor.valueBytes, partBytes: partBytes)
+    return FirstFile(file: file, byteCount: received.registerValue.valueBytes, partBytes: partBytes)
   }
 }

@@ -10,11 +10,11 @@ extension LocalValues {
   private static let cachedBytesMax = 64 << 10
 
   /// The condition that the locally stored value must meet to be served.
-  enum Claim: Sendable {
+  enum CopyRequirement: Sendable {
     /// Any stored value, because this node decides about the key alone.
     case own
     /// The copy with the given blob ID. Without an ID, any copy is accepted, because too few owners could be reached.
-    case copy(VersionID?)
+    case copy(BlobID?)
 
     /// The consistency that the response reports.
     fileprivate var consistency: ReadConsistency { if case .copy(nil) = self { .any } else { .majority } }
@@ -24,7 +24,7 @@ extension LocalValues {
 
     fileprivate func admits(_ value: borrowing StoredValue) -> Bool {
       guard case .copy(let upload?) = self else { return true }
-      return value.attribute?.upload == upload
+      return value.attribute?.blob == upload
     }
   }
 
@@ -42,14 +42,14 @@ extension LocalValues {
   /// A small value that was read before and is in the page cache is read on the connection's thread, because switching
   /// threads would cost more than the read. All other reads run on the disk threads.
   nonisolated(nonsending) func answer(
-    _ request: ValueRequest, with claim: Claim
+    _ request: ValueRequest, with claim: CopyRequirement
   ) async throws(ExchangeError) -> Answer? {
-    if let answer = try answerAgain(request, claim) { return answer }
+    if let answer = try answerFromOpenFile(request, claim) { return answer }
     let openedAtNanoseconds = Instant.wallNanoseconds
     guard let opened = store.files.openCached(request.key) else {
       return try await answerFromDisk(nil, to: request, claim)
     }
-    guard let answer = try Self.answerAtOnce(to: request, opened, nil, claim) else {
+    guard let answer = try Self.answerWithoutDiskIO(to: request, opened, nil, claim) else {
       if claim.admits(opened), request.options.range == nil, opened.head.byteCount > Self.cachedBytesMax {
         // No bytes are read until the answer is sent, so the disk threads are not needed yet.
         return try self.answer(opened, to: request, claim)
@@ -62,14 +62,14 @@ extension LocalValues {
 
   /// Serves a frequently read value whose file is kept open. The answer holds no reference to the file, because the
   /// last close of a deleted file waits for the disk, and a client may be slow.
-  private func answerAgain(_ request: ValueRequest, _ claim: Claim) throws(ExchangeError) -> Answer? {
+  private func answerFromOpenFile(_ request: ValueRequest, _ claim: CopyRequirement) throws(ExchangeError) -> Answer? {
     guard let kept = store.files.openAgain(request.key) else { return nil }
-    return try Self.answerAtOnce(to: request, kept.value, kept.prepared, claim)
+    return try Self.answerWithoutDiskIO(to: request, kept.value, kept.prepared, claim)
   }
 
   /// Returns the answer if it can be made without disk I/O, and nil otherwise.
-  private static func answerAtOnce(
-    to request: ValueRequest, _ value: borrowing StoredValue, _ prepared: PreparedValue?, _ claim: Claim
+  private static func answerWithoutDiskIO(
+    to request: ValueRequest, _ value: borrowing StoredValue, _ prepared: PreparedValue?, _ claim: CopyRequirement
   ) throws(ExchangeError) -> Answer? {
     guard claim.admits(value) else { return nil }
     let (response, offsets) = try response(to: request, value, prepared?.head ?? value.head, claim)
@@ -83,7 +83,7 @@ extension LocalValues {
   /// Serves the request on the disk threads. An already opened value is closed there too, because the last close of a
   /// deleted file blocks while its space is freed.
   private func answerFromDisk(
-    _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: Claim
+    _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: CopyRequirement
   ) async throws(ExchangeError) -> Answer? {
     try await store.using(Handoff(opened)) { opened async throws(ExchangeError) in
       guard let value = try await open(request, claim, unless: opened), claim.admits(value) else { return nil }
@@ -92,7 +92,7 @@ extension LocalValues {
   }
 
   private func open(
-    _ request: ValueRequest, _ claim: Claim, unless opened: consuming StoredValue?
+    _ request: ValueRequest, _ claim: CopyRequirement, unless opened: consuming StoredValue?
   ) async throws(ExchangeError) -> StoredValue? {
     if let value = consume opened { return value }
     guard claim.mayBePending else {
@@ -106,7 +106,7 @@ extension LocalValues {
   /// Returns the answer with the requested range of `value`. A small range is read at once, so the call must be inside
   /// `Store.using` if the range may be small.
   func answer(
-    _ value: consuming StoredValue, to request: ValueRequest, _ claim: Claim = .own
+    _ value: consuming StoredValue, to request: ValueRequest, _ claim: CopyRequirement = .own
   ) throws(ExchangeError) -> Answer {
     let (response, offsets) = try Self.response(to: request, value, value.head, claim)
     guard let offsets else { return Answer(response) }
@@ -121,12 +121,12 @@ extension LocalValues {
   /// relays a copy needs it to fetch the rest from another owner, and a node that requested the head can make a write
   /// conditional on it.
   private static func response(
-    to request: ValueRequest, _ value: borrowing StoredValue, _ head: ValueHead, _ claim: Claim
+    to request: ValueRequest, _ value: borrowing StoredValue, _ head: ValueHead, _ claim: CopyRequirement
   ) throws(ExchangeError) -> (Response, Range<Int>?) {
     var head = head
     var namesVersion = request.operation == .head
     if case .copy = claim { (head.consistency, namesVersion) = (claim.consistency, true) }
-    if namesVersion, request.isOfNode { head.upload = value.attribute?.upload }
+    if namesVersion, request.isOfNode { head.blob = value.attribute?.blob }
     return try ReadOutcome.answer(to: request, head)
   }
 }

@@ -8,7 +8,7 @@ import KVWire
 
 /// A value that has been received completely and is waiting for the owners' vote.
 struct ReceivedValue: Sendable {
-  let descriptor: ValueVersion
+  let registerValue: RegisterValue
   /// The digests that are stored with the value, formatted as a header field.
   let digests: String?
 }

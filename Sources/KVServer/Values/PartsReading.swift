@@ -69,5 +69,5 @@ final class PartsReading: Sendable {
 
 extension ValueService {
   /// The sender for this service's answers.
-  var sender: AnswerSender { AnswerSender(own: own, relay: relay) }
+  var sender: AnswerSender { AnswerSender(local: local, relay: relay) }
 }

@@ -34,7 +34,7 @@ extension LocalValues {
   /// `epoch`.
   func stage(_ request: ValueRequest, _ epoch: UInt64) async throws(ExchangeError) -> StagedValue {
     var value = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      if let roomBytes = request.options.roomBytes { try await store.freeSpace.checkRoom(for: roomBytes) }
+      if let roomBytes = request.options.requiredFreeBytes { try await store.freeSpace.checkCapacity(for: roomBytes) }
       return try store.writer.stage(request.key, byteCount: request.storedBytes, epoch: epoch)
     }
     value.request = request.token
@@ -67,7 +67,7 @@ extension LocalValues {
         if case .versioned = error { return nil }
         guard case .shared = error else { throw .refused(error.failure(request.operation, request.key)) }
       }
-      guard await awaitFirstLayout() else { throw .refused(.foundingLasts(request.subject)) }
+      guard await awaitFirstLayout() else { throw .refused(.firstLayoutPending(request.subject)) }
       if !store.isAlone(request.key, since: epoch) { return nil }
     }
   }
@@ -75,17 +75,17 @@ extension LocalValues {
   /// Receives a value that has other owners too, and seals it for their vote. `push` streams it to them meanwhile. Must
   /// be called inside `Store.receiving`.
   func receiveToSeal(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ push: BlobPush?, _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as blobID: BlobID, _ push: BlobPush?, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
-    let blob = push.map { _ in growing.add(upload, in: value.shared) }
-    defer { if blob != nil { growing.remove(upload) } }
+    let blob = push.map { _ in growing.add(blobID, in: value.shared) }
+    defer { if blob != nil { growing.remove(blobID) } }
     guard var transfer = try await push?.begin(request) else {
       let fields = try await receive(&value, request, size, &body)
-      return try await seal(&value, fields, request, as: upload)
+      return try await seal(&value, fields, request, as: blobID)
     }
-    try await body.invite()
+    try await body.sendContinue()
     let digests = ArrivingDigests(request, of: value.shared, on: digestThreads)
     var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
     let meter = push?.ownMeter()
@@ -107,7 +107,7 @@ extension LocalValues {
     let received: Result<ReceivedValue, ExchangeError>
     do throws(ExchangeError) {
       let began = Instant.now
-      received = .success(try await seal(&value, try fields.get(), request, as: upload))
+      received = .success(try await seal(&value, try fields.get(), request, as: blobID))
       meter?.waited(since: began)
       meter?.moved(value.byteCount)
       meter?.finish()
@@ -123,7 +123,7 @@ extension LocalValues {
   /// Receives into memory a value that is small enough to travel with the vote request to all owners, including this
   /// disk.
   func receiveToSend(
-    _ request: ValueRequest, _ limits: Limits, as upload: VersionID, _ body: inout RequestBody
+    _ request: ValueRequest, _ limits: Limits, as blob: BlobID, _ body: inout RequestBody
   ) async throws(ExchangeError) -> (ReceivedValue, SmallContent) {
     let size = try checkHead(of: request, limits)
     let checksum = Checksum()
@@ -133,18 +133,18 @@ extension LocalValues {
       value.append(copying: bytes)
       return nil
     }
-    let descriptor = ValueVersion(
-      upload: upload, kind: .value, valueBytes: value.count,
+    let registerValue = RegisterValue(
+      blob: blob, kind: .value, valueBytes: value.count,
       committedAtNanoseconds: request.options.storedAtNanoseconds ?? store.clock.nanoseconds, checksum: checksum.value,
       request: request.token)
     return (
-      ReceivedValue(descriptor: descriptor, digests: fields.digests), SmallContent(bytes: value, fields: fields)
+      ReceivedValue(registerValue: registerValue, digests: fields.digests), SmallContent(bytes: value, fields: fields)
     )
   }
 
   /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its bytes.
-  func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSize {
-    let size = ValueSize(of: request, limits: limits)
+  func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSizeCheck {
+    let size = ValueSizeCheck(of: request, limits: limits)
     try mappingFailures { () throws(Failure) in try size.checkStated() }
     let options = request.options
     if options.fields.isEmpty, options.wantedDigests.isEmpty { return size }
@@ -157,12 +157,12 @@ extension LocalValues {
   /// Seals a staged value for a vote. A large value is made durable now, and a small one shortly afterwards, when it is
   /// accepted.
   func seal(
-    _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as upload: VersionID? = nil
+    _ value: inout StagedValue, _ fields: ValueFields, _ request: ValueRequest, as blob: BlobID? = nil
   ) async throws(ExchangeError) -> ReceivedValue {
     let isDurable = value.byteCount > SmallContent.bytesMax
     do throws(StoreError) {
-      let descriptor = try await value.seal(fields, as: upload, isDurable: isDurable)
-      return ReceivedValue(descriptor: descriptor, digests: fields.digests)
+      let registerValue = try await value.seal(fields, as: blob, isDurable: isDurable)
+      return ReceivedValue(registerValue: registerValue, digests: fields.digests)
     } catch {
       throw .refused(error.failure(request.operation, request.key))
     }
@@ -170,7 +170,7 @@ extension LocalValues {
 
   /// Receives the rest of a value.
   func receive(
-    _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody,
+    _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSizeCheck, _ body: inout RequestBody,
     growing blob: GrowingBlob? = nil
   ) async throws(ExchangeError) -> ValueFields {
     try await receive(request, size, &body, into: value.shared, from: value.byteCount, blob) { bytes in
@@ -182,10 +182,10 @@ extension LocalValues {
   /// Receives the rest of a value and checks it. `store` is called with each piece and returns a failure to abort.
   /// Returns the fields to store with the value.
   private func receive(
-    _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, into file: SharedFile? = nil,
+    _ request: ValueRequest, _ size: ValueSizeCheck, _ body: inout RequestBody, into file: SharedFile? = nil,
     from offset: Int = 0, _ blob: GrowingBlob? = nil, store: (RawSpan) -> Failure?
   ) async throws(ExchangeError) -> ValueFields {
-    try await body.invite()
+    try await body.sendContinue()
     let digests = ArrivingDigests(request, of: file, on: digestThreads)
     var turn = TimeSlice()
     var byteCount = offset
@@ -217,10 +217,10 @@ extension LocalValues {
 
 extension Failure {
   /// Whether it is certain that nothing was written and that nothing will be.
-  var isFinal: Bool { outcome == nil ? !isOurs || kind == .diskFull : outcome == WriteOutcome.none }
+  var isCertainlyUnwritten: Bool { outcome == nil ? !isServerError || kind == .diskFull : outcome == WriteOutcome.none }
 
   /// Returns the failure for a request that timed out waiting for the first layout.
-  static func foundingLasts(_ subject: String) -> Failure {
+  static func firstLayoutPending(_ subject: String) -> Failure {
     Failure(
       .unavailable, "\(subject): the hosts are agreeing on who answers for it, so nothing was done; try again",
       outcome: WriteOutcome.none)

@@ -18,7 +18,7 @@ struct Relay: Sendable {
   func serve(
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    let size = ValueSize(of: request, limits: cluster.limits)
+    let size = ValueSizeCheck(of: request, limits: cluster.limits)
     try mappingFailures { () throws(Failure) in try size.checkStated() }
     if request.operation == .get, let answer = try await answerFromBatch(request, at: first, cluster) { return answer }
     var attempts = RelayAttempts(request, at: first, or: others, cluster.limits)
@@ -28,7 +28,7 @@ struct Relay: Sendable {
         return try await serve(request, size, attempts, cluster, &body, &progress)
       } catch {
         guard case .refused(let failure) = error else { throw error }
-        try mappingFailures { () throws(Failure) in try attempts.goOn(after: failure, progress) }
+        try mappingFailures { () throws(Failure) in try attempts.advance(after: failure, progress) }
       }
     }
   }
@@ -46,14 +46,14 @@ struct Relay: Sendable {
 
   /// Makes one attempt at `attempts.owner`, and records in `progress` how far the attempt got.
   private func serve(
-    _ request: ValueRequest, _ size: ValueSize, _ attempts: RelayAttempts, _ cluster: Cluster,
+    _ request: ValueRequest, _ size: ValueSizeCheck, _ attempts: RelayAttempts, _ cluster: Cluster,
     _ body: inout RequestBody, _ progress: inout RelayAttempts.Progress
   ) async throws(ExchangeError) -> Answer {
     let owner = attempts.owner
     let link = PeerLink(peers: peers, peer: owner, limits: cluster.limits, subject: request.subject)
     if link.isLocal { return try await call(request, link, attempts, cluster, &body, &progress) }
     var connection = try await link.connect(isRepeatable: request.operation != .delete)
-    progress = request.operation == .delete ? .ordered : .asked
+    progress = request.operation == .delete ? .requestComplete : .headSent
     connection.answerTimeout = attempts.answerTimeout
     let head = PeerProtocol.head(request, to: owner, mark: cluster.topology.relayMark)
     let meter = meter(for: request, at: owner)
@@ -62,24 +62,24 @@ struct Relay: Sendable {
     // The size of the request body, or nil until all of it has been sent.
     var sentBytes = request.operation == .put ? nil : 0
     if request.operation == .put && answer.status == 100 {
-      progress = .begun
-      try await body.invite()
-      connection.bePatient()
+      progress = .bodyBegun
+      try await body.sendContinue()
+      connection.useIdleTimeout()
       connection.answerTimeout = nil
       sentBytes = try await forward(request, size, &body, to: &connection, link, meter)
       // An owner discards an incomplete value, so only a complete one can have been written.
-      if sentBytes != nil { progress = .ordered }
+      if sentBytes != nil { progress = .requestComplete }
       answer = try await meter.timing { () async throws(ExchangeError) in
         try await link.receiveAnswer(&connection) { () async throws(ExchangeError) in
-          if request.expectsProgress { try await body.tellProgress() }
+          if request.expectsProgress { try await body.sendProgressInExchange() }
         }
       }
     }
-    if sentBytes == nil { connection.spoil() }
+    if sentBytes == nil { connection.markNotReusable() }
     let response = try await link.response(answer, to: request, isAllSent: sentBytes != nil, &connection)
     if case .failure(let failure) = response {
       link.release(connection)
-      if failure.isOurs { link.count(.refused) }
+      if failure.isServerError { link.count(.refused) }
       throw .refused(failure)
     }
     let rest = Failover(peers, cluster, request.key, attempts.others)
@@ -93,11 +93,11 @@ struct Relay: Sendable {
 
   /// Forwards the client's value to the owner and returns its size, or nil if the owner responds before the end.
   private func forward(
-    _ request: ValueRequest, _ size: ValueSize, _ body: inout RequestBody, to connection: inout PeerConnection,
+    _ request: ValueRequest, _ size: ValueSizeCheck, _ body: inout RequestBody, to connection: inout PeerConnection,
     _ link: PeerLink, _ meter: WaitMeter?
   ) async throws(ExchangeError) -> Int? {
     var pump = Pump(
-      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, heedsSink: true, size: size)
+      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, watchesSinkResponse: true, size: size)
     pump.sinkMeter = meter
     do throws(PumpError) {
       let end = try await lanes.move(request.valueBytes) { () async throws(PumpError) in
@@ -105,7 +105,7 @@ struct Relay: Sendable {
       }
       switch end {
       case .complete(let byteCount): return byteCount
-      case .sinkSpoke, .crawled: return nil
+      case .sinkResponded, .sourceTooSlow: return nil
       }
     } catch {
       switch error {
@@ -129,8 +129,8 @@ struct Relay: Sendable {
       return Answer(response, receivedBytes: receivedBytes)
     }
     var rest = rest
-    rest.upload = head.upload ?? request.options.blob?.id
-    if !request.isOfNode { head.upload = nil }
+    rest.blob = head.blob ?? request.options.blob?.id
+    if !request.isOfNode { head.blob = nil }
     guard request.operation == .get else {
       link.release(connection)
       return Answer(.value(head))

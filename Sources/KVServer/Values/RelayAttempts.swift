@@ -9,13 +9,13 @@ struct RelayAttempts {
   enum Progress: Comparable {
     case connecting
     /// The head has been sent.
-    case asked
+    case headSent
     /// The owner has responded to the head. Nothing has been changed.
     case answered
     /// The client has begun to send the body.
-    case begun
+    case bodyBegun
     /// The owner has the whole request and may execute it.
-    case ordered
+    case requestComplete
   }
 
   /// How long an owner may be silent, before or during a value, if another owner can send that value.
@@ -49,35 +49,35 @@ struct RelayAttempts {
   }
 
   /// Advances to the next owner after a failure, or throws the failure to report to the client.
-  mutating func goOn(after failure: Failure, _ progress: Progress) throws(Failure) {
+  mutating func advance(after failure: Failure, _ progress: Progress) throws(Failure) {
     // A node that is not the owner declines before it changes anything, and so does a host whose disk is out of
     // service.
     let isDeclined = failure.kind == .misdirected || owner.diskNumber > 0 && failure.outcome == WriteOutcome.none
     let isUndone = progress <= .answered || isDeclined && request.operation == .delete
-    guard isUndone, mayOthersDo(failure.kind) else { throw telling(failure, progress) }
+    guard isUndone, mayOthersSucceed(failure.kind) else { throw withWriteOutcome(failure, progress) }
     if progress < .answered { silent.insert(owner.name) }
     if progress == .answered, request.operation.isRead, failure.kind == .unavailable, !failure.isLogged {
       explanation = failure.message
     }
     if !others.isEmpty {
-      if progress == .asked, request.operation != .put, passedOver == nil { passedOver = owner }
+      if progress == .headSent, request.operation != .put, passedOver == nil { passedOver = owner }
       owner = others.removeFirst()
     } else if progress < .answered || isDeclined, let slow = passedOver.take() {
       // If the last owner responded, it has already waited for the slow owners, unless its disk is gone.
-      (waitedFor, owner, isSecondChance) = (progress == .asked ? owner : nil, slow, true)
+      (waitedFor, owner, isSecondChance) = (progress == .headSent ? owner : nil, slow, true)
     } else if progress < .answered, let last = waitedFor.take() {
       (owner, isSecondChance) = (last, false)
     } else if progress < .answered, silent.count > 1 {
       let names = silent.sorted().joined(separator: ", ")
       let message = explanation ?? "\(failure.message) (no answer from \(names))"
-      throw telling(Failure(failure.kind, message, outcome: failure.outcome), progress)
+      throw withWriteOutcome(Failure(failure.kind, message, outcome: failure.outcome), progress)
     } else {
-      throw telling(failure, progress)
+      throw withWriteOutcome(failure, progress)
     }
   }
 
   /// Returns whether another owner may succeed after a failure of this kind.
-  private func mayOthersDo(_ kind: Failure.Kind) -> Bool {
+  private func mayOthersSucceed(_ kind: Failure.Kind) -> Bool {
     switch kind {
     case .unavailable, .storeFailed, .diskFull: true
     // A host that has lost its disk keeps its name, but counts as a different member until it has been rebuilt.
@@ -88,10 +88,10 @@ struct RelayAttempts {
   }
 
   /// Adds the write outcome (none or unknown) to the failure of an unconfirmed write, unless the owner stated one.
-  private func telling(_ failure: Failure, _ progress: Progress) -> Failure {
+  private func withWriteOutcome(_ failure: Failure, _ progress: Progress) -> Failure {
     guard request.operation == .put || request.operation == .delete, failure.outcome == nil,
       failure.kind == .unavailable
     else { return failure }
-    return Failure(failure.kind, failure.message, outcome: progress == .ordered ? .unknown : WriteOutcome.none)
+    return Failure(failure.kind, failure.message, outcome: progress == .requestComplete ? .unknown : WriteOutcome.none)
   }
 }

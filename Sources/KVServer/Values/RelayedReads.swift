@@ -42,7 +42,7 @@ extension ValueService {
     let answer = try await relay.serve(request, at: owner, or: rest, cluster, &body)
     if case .peer(let value) = answer.value {
       isStreaming = true
-      value.whenOver { reads.end(key, at: owner) }
+      value.onCompletion { reads.end(key, at: owner) }
     }
     return answer
   }

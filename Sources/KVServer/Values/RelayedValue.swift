@@ -27,7 +27,7 @@ final class RelayedValue: Sendable {
   deinit { ending.withLock { $0 }?() }
 
   /// Registers an action that runs when the value has been relayed or abandoned.
-  func whenOver(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
+  func onCompletion(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
 }
 
 extension Relay {
@@ -39,16 +39,16 @@ extension Relay {
     var mayLeave = true
     while true {
       var body = BodyReader(.length(offsets.count))
-      var pump = Pump(pipes: pipes, framesChunks: false, heedsSink: false, size: nil)
-      if rest.isToBeHad { pump.stallMax = RelayAttempts.stallMax }
+      var pump = Pump(pipes: pipes, framesChunks: false, watchesSinkResponse: false, size: nil)
+      if rest.hasAlternative { pump.stallMax = RelayAttempts.stallMax }
       pump.sourceMeter = meter
-      if mayLeave, let meter { pump.isCrawling = { [rest, link] in rest.isCrawling($0, meter, at: link.peer) } }
+      if mayLeave, let meter { pump.isSourceTooSlow = { [rest, link] in rest.isCrawling($0, meter, at: link.peer) } }
       var failure: ExchangeError?
       do throws(PumpError) {
         let end = try await lanes.move(offsets.count) { () async throws(PumpError) in
           try await pump.run(&body, from: &connection.stream, to: sink)
         }
-        guard end == .crawled else {
+        guard end == .sourceTooSlow else {
           meter?.finish()
           return link.release(connection)
         }
@@ -73,7 +73,7 @@ extension Relay {
     case .source(.stream(let error)):
       link.count(PeerError.stream(error).kind)
       return .broken(reason: "\(link.peer) failed amid the value: \(error)")
-    case .source(.brokenOff):
+    case .source(.truncated):
       link.count(.broken)
       return .broken(reason: "\(link.peer) closed the connection amid the value")
     case .sink(let error): return .broken(reason: "the client does not take the value: \(error)")

@@ -19,7 +19,7 @@ extension ReplicatedValues {
   func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer?
   {
-    if let answer = try await own.answer(request, with: .copy(nil)) { return answer }
+    if let answer = try await local.answer(request, with: .copy(nil)) { return answer }
     // The node that relayed the request tries the next owner itself.
     guard request.relayed == nil else { return nil }
     do throws(ExchangeError) {
@@ -35,17 +35,17 @@ extension ReplicatedValues {
   ) async throws(ExchangeError) -> Answer {
     // A part never changes, so a local copy needs no quorum read.
     if request.key.isPart, request.consistency == .any,
-      let answer = try? await own.answer(request, with: .copy(nil))
+      let answer = try? await local.answer(request, with: .copy(nil))
     {
       return answer
     }
     for attempt in 0..<Self.attemptsMax {
-      guard let (held, holders) = try await chosen(request, cluster), held.descriptor.kind == .value else {
+      guard let (held, holders) = try await chosen(request, cluster), held.registerValue.kind == .value else {
         throw .refused(.absent(request.operation, request.key))
       }
       if let own = cluster.topology.ownMember, holders.contains(own) {
         do throws(ExchangeError) {
-          if let answer = try await self.own.answer(request, with: .copy(held.descriptor.upload)) { return answer }
+          if let answer = try await self.local.answer(request, with: .copy(held.registerValue.blob)) { return answer }
         } catch {
           // Another owner may have the copy that this disk cannot read.
           guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }
@@ -63,12 +63,12 @@ extension ReplicatedValues {
 
   /// Serves the chosen value from another owner. Returns nil if no owner has it any more.
   private func relay(
-    _ held: AcceptedVersion, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster,
+    _ held: AcceptedValue, of holders: [Member], _ request: ValueRequest, _ cluster: Cluster,
     _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     let others = holders.filter { $0 != cluster.topology.ownMember }.compactMap(cluster.topology.peer(of:))
     var asked = request
-    asked.options.peerOperation = .blob(BlobRequest(.read, held.descriptor.upload))
+    asked.options.peerOperation = .blob(BlobRequest(.read, held.registerValue.blob))
     do throws(ExchangeError) {
       return try await ask(others, asked, cluster, &body)
     } catch {
@@ -90,7 +90,7 @@ extension ReplicatedValues {
   /// chosen. Runs a round if the owners disagree.
   nonisolated(nonsending) func chosen(
     _ request: ValueRequest, _ cluster: Cluster
-  ) async throws(ExchangeError) -> (held: AcceptedVersion, holders: [Member])? {
+  ) async throws(ExchangeError) -> (held: AcceptedValue, holders: [Member])? {
     var decision: Decision
     do throws(StaleLayout) {
       decision = try await coordinator.decision(request.key, cluster)
@@ -103,7 +103,7 @@ extension ReplicatedValues {
     if case .unsettled = decision {
       // If the local copy is damaged, that is a more useful error than "unavailable".
       try await mappingStoreErrors(request) { () async throws(StoreError) in
-        try await own.store.files.checkReadable(request.key)
+        try await local.store.files.checkReadable(request.key)
       }
     }
     throw .refused(unavailable(request))

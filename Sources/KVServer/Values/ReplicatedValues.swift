@@ -26,7 +26,7 @@ struct ReplicatedValues: Sendable {
   /// The maximum size of a value that is received into memory. It is no larger than a connection's buffer for heads.
   private static let sentBytesMax = 16 << 10
 
-  let own: LocalValues
+  let local: LocalValues
   let coordinator: Coordinator
   let writes: Writes
   let current: CurrentCluster
@@ -50,35 +50,35 @@ struct ReplicatedValues: Sendable {
   ) async throws(ExchangeError) -> FileOutcome {
     try await checkEarly(request, cluster)
     if let answer = try await putElsewhere(request, cluster, &body) { return .done(answer) }
-    let upload = try await newUpload(request)
+    let upload = try await newBlobID(request)
     if let byteCount = request.storedBytes, byteCount <= Self.sentBytesMax {
-      let (received, content) = try await own.receiveToSend(request, cluster.limits, as: upload, &body)
+      let (received, content) = try await local.receiveToSend(request, cluster.limits, as: upload, &body)
       return .done(try await decidePut(request, received, content, isStaged: false, telling: body))
     }
-    own.store.staging.begin(upload)
-    defer { own.store.staging.end(upload) }
+    local.store.staging.begin(upload)
+    defer { local.store.staging.end(upload) }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
-      let (received, first) = try await own.store.receiving(from: request.origin) {
+      let (received, first) = try await local.store.receiving(from: request.origin) {
         () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
         if request.options.isComposed {
           return (
-            try await own.composeToSeal(request, cluster.limits, as: upload, push, { await find($0) }, &body), nil
+            try await local.composeToSeal(request, cluster.limits, as: upload, push, { await find($0) }, &body), nil
           )
         }
-        let partBytes = own.limitToOneFile(&body)
+        let partBytes = local.limitToOneFile(&body)
         defer { body.reader.resume() }
-        let received = try await own.receiveToSeal(request, cluster.limits, as: upload, push, &body)
+        let received = try await local.receiveToSeal(request, cluster.limits, as: upload, push, &body)
         guard body.reader.isPaused else { return (received, nil) }
-        return (received, try await own.takeFirstFile(received, of: request, partBytes: partBytes))
+        return (received, try await local.takeFirstFile(received, of: request, partBytes: partBytes))
       }
       guard let first else { return .done(try await finishPut(request, received, push, telling: body)) }
-      push?.takeBack(request)
+      push?.discard(request)
       return .outgrown(first)
     } catch {
       // No round needs the bytes any more, unless the outcome is unknown. In that case a round may still be running,
       // and `UploadSweeper` removes them later.
-      if case .refused(let failure) = error, failure.outcome != .unknown { push?.takeBack(request) }
+      if case .refused(let failure) = error, failure.outcome != .unknown { push?.discard(request) }
       throw error
     }
   }
@@ -91,12 +91,12 @@ struct ReplicatedValues: Sendable {
         try await chosen(ValueRequest(.get, part.key), cluster)
       }
     }
-    guard let chosen = found, chosen.held.descriptor.checksum == part.checksum else { return nil }
+    guard let chosen = found, chosen.held.registerValue.checksum == part.checksum else { return nil }
     defer { coordinator.acceptors.missed.note(part.key) }
-    let (cluster, descriptor) = (current.value, chosen.held.descriptor)
+    let (cluster, registerValue) = (current.value, chosen.held.registerValue)
     for holder in chosen.holders {
-      guard await coordinator.acceptors.fetch(descriptor, of: part.key, from: holder, cluster) else { continue }
-      if let value = try? await own.store.blobs.takeUpload(descriptor.upload, of: part.key) { return value }
+      guard await coordinator.acceptors.fetch(registerValue, of: part.key, from: holder, cluster) else { continue }
+      if let value = try? await local.store.blobs.openAndUnlinkUpload(registerValue.blob, of: part.key) { return value }
     }
     return nil
   }
@@ -107,8 +107,8 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer? {
     do throws(StoreError) {
-      try await own.store.freeSpace.checkRoom(
-        for: max(request.storedBytes ?? 0, request.options.roomBytes ?? 0), of: request.key)
+      try await local.store.freeSpace.checkCapacity(
+        for: max(request.storedBytes ?? 0, request.options.requiredFreeBytes ?? 0), of: request.key)
       return nil
     } catch {
       // The node that relayed the request tries the next owner itself.
@@ -125,10 +125,10 @@ struct ReplicatedValues: Sendable {
       .compactMap(cluster.topology.peer(of:))
   }
 
-  nonisolated(nonsending) func newUpload(_ request: ValueRequest) async throws(ExchangeError) -> VersionID {
+  nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
     do throws(SystemError) {
-      let stamp = try await own.store.stamp()
-      return VersionID(member: stamp.member, counter: stamp.counter)
+      let stamp = try await local.store.stamp()
+      return BlobID(member: stamp.member, counter: stamp.counter)
     } catch {
       // Nothing was done, so the host that has relayed the request may ask the next owner.
       throw .refused(StoreError.failed(error).failure(request.operation, request.key).withNothingWritten)
@@ -137,15 +137,15 @@ struct ReplicatedValues: Sendable {
 
   /// Returns the push that streams the bytes to the other owners, or nil if there are no other owners or the value is
   /// small enough to travel with the vote request.
-  private func push(of request: ValueRequest, as upload: VersionID, _ cluster: Cluster) -> BlobPush? {
+  private func push(of request: ValueRequest, as blob: BlobID, _ cluster: Cluster) -> BlobPush? {
     if let byteCount = request.storedBytes, byteCount <= SmallContent.bytesMax { return nil }
     guard let layout = cluster.topology.layout, layout.view(of: request.key.slot).voters.count > 1 else { return nil }
     let countMin = layout.view(of: request.key.slot).owners.count / 2
-    return push(as: upload, to: otherOwners(of: request, cluster), countMin: countMin)
+    return push(as: blob, to: otherOwners(of: request, cluster), countMin: countMin)
   }
 
-  private func push(as upload: VersionID, to owners: [Peer], countMin: Int) -> BlobPush {
-    BlobPush(upload, to: owners, countMin: countMin, relay, coordinator.backgroundTasks, current)
+  private func push(as blob: BlobID, to owners: [Peer], countMin: Int) -> BlobPush {
+    BlobPush(blob, to: owners, countMin: countMin, relay, coordinator.backgroundTasks, current)
   }
 
   /// Refuses a PUT whose condition fails already, before its bytes are sent.
@@ -154,7 +154,7 @@ struct ReplicatedValues: Sendable {
   {
     guard !request.preconditions.isEmpty else { return }
     let held = try await chosen(request, cluster)?.held
-    let present = held?.descriptor.kind == .value ? held?.descriptor : nil
+    let present = held?.registerValue.kind == .value ? held?.registerValue : nil
     // A retry must not fail its precondition because of its own earlier attempt.
     if let token = request.token, present?.request == token { return }
     if !WriteCondition(request.preconditions, for: .put).holds(present) {
@@ -167,10 +167,10 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ received: ReceivedValue, _ push: BlobPush? = nil,
     telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
-    own.store.staging.begin(received.descriptor.upload)
-    defer { own.store.staging.end(received.descriptor.upload) }
+    local.store.staging.begin(received.registerValue.blob)
+    defer { local.store.staging.end(received.registerValue.blob) }
     let content = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      try await own.store.blobs.smallContent(of: received.descriptor, request.key)
+      try await local.store.blobs.smallContent(of: received.registerValue, request.key)
     }
     return try await decidePut(request, received, content, isStaged: true, push, telling: body)
   }
@@ -179,41 +179,41 @@ struct ReplicatedValues: Sendable {
     _ request: ValueRequest, _ received: ReceivedValue, _ content: SmallContent?, isStaged: Bool,
     _ push: BlobPush? = nil, telling body: borrowing RequestBody
   ) async throws(ExchangeError) -> Answer {
-    let descriptor = received.descriptor
-    let push = push ?? (content == nil ? self.push(as: descriptor.upload, to: [], countMin: 0) : nil)
+    let registerValue = received.registerValue
+    let push = push ?? (content == nil ? self.push(as: registerValue.blob, to: [], countMin: 0) : nil)
     let written: Written
     do throws(ExchangeError) {
-      try await checkRoomIfLeft(request, byteCount: descriptor.valueBytes, offered: push?.owners ?? [])
-      written = try await write(descriptor, content, request) { cluster in
-        guard content == nil, var copies = push?.supply(request, byteCount: descriptor.valueBytes, from: own, cluster)
+      try await checkOwnersSpaceIfNotMember(request, byteCount: registerValue.valueBytes, offered: push?.owners ?? [])
+      written = try await write(registerValue, content, request) { cluster in
+        guard content == nil, var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster)
         else { return }
-        var progress = ProgressNotes(every: cluster.limits.idleTimeout / 3)
+        var progress = InterimProgress(every: cluster.limits.idleTimeout / 3)
         // The value is stored even if the client has disconnected, as with any other PUT.
         try? await copies.wait { () async throws(ExchangeError) in
-          if request.relayed != nil { try await progress.tell(body) }
+          if request.relayed != nil { try await progress.reportIfDue(body) }
         }
       }
     } catch {
       // If the write was or may have been chosen, this disk may still be accepting the blob, so it must be kept.
       if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
-        await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
-        push?.takeBack(request)
+        await local.store.blobs.dropUpload(registerValue.blob, of: request.key)
+        push?.discard(request)
       }
       throw error
     }
     if isStaged, !written.isNew || current.value.topology.ownMember == nil {
-      await own.store.blobs.dropUpload(descriptor.upload, of: request.key)
-      if !written.isNew { push?.takeBack(request) }
+      await local.store.blobs.dropUpload(registerValue.blob, of: request.key)
+      if !written.isNew { push?.discard(request) }
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
-      request.key, checksum: descriptor.checksum, created: created, digests: received.digests, version: written.record)
-    return Answer(response, receivedBytes: descriptor.valueBytes)
+      request.key, checksum: registerValue.checksum, created: created, digests: received.digests, version: written.record)
+    return Answer(response, receivedBytes: registerValue.valueBytes)
   }
 
   /// Checks the owners' free space if this disk has left the layout, since its own free space is then irrelevant. A
   /// round could not distinguish a full owner from a silent one.
-  nonisolated(nonsending) private func checkRoomIfLeft(_ request: ValueRequest, byteCount: Int, offered: [Peer])
+  nonisolated(nonsending) private func checkOwnersSpaceIfNotMember(_ request: ValueRequest, byteCount: Int, offered: [Peer])
     async throws(ExchangeError)
   {
     let cluster = current.value
@@ -223,12 +223,12 @@ struct ReplicatedValues: Sendable {
     guard lackingCount > 0 else { return }
     // The probe uses its own blob ID, so that the owners do not discard the real bytes when they clean up after it.
     let trial = push(
-      as: try await newUpload(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
-    try await trial.checkRoom(for: request.streaming(byteCount))
+      as: try await newBlobID(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
+    try await trial.checkFreeSpace(for: request.streaming(byteCount))
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    let written = try await write(.deletion(try await newUpload(request), Instant.wallNanoseconds), nil, request)
+    let written = try await write(.deletion(try await newBlobID(request), Instant.wallNanoseconds), nil, request)
     return Answer(.deleted(request.key, existed: written.existed ?? true, marker: written.record))
   }
 
@@ -243,14 +243,14 @@ struct ReplicatedValues: Sendable {
 
   /// Writes if the condition holds. A DELETE without a value changes nothing. `prepare` is called before each round.
   nonisolated(nonsending) private func write(
-    _ descriptor: ValueVersion, _ content: SmallContent?, _ request: ValueRequest,
+    _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
   ) async throws(ExchangeError) -> Written {
     // The terms also cause an owner that has no rules yet to fetch them.
     let terms = request.options.versionTerms
-    let isPlain = terms == VersionTerms() && !request.changesHistory(own.versionRules())
-    let order = Writes.Order(
-      key: request.key, descriptor: descriptor, content: content, preconditions: request.preconditions,
+    let isPlain = terms == VersionTerms() && !request.changesHistory(local.versionRules())
+    let order = Writes.Command(
+      key: request.key, registerValue: registerValue, content: content, preconditions: request.preconditions,
       change: isPlain ? nil : .write(terms))
     switch await writes.decide(order, preparing: prepare) {
     case .done(let existed): return Written(existed: existed)
@@ -261,10 +261,10 @@ struct ReplicatedValues: Sendable {
     case .declined(let refusal): throw .refused(Failure(refusal, about: request.subject))
     case .doneBefore: return Written(existed: nil, isNew: false)
     case .refused(exists: false)
-    where descriptor.kind == .deletion && WriteCondition(request.preconditions, for: .delete).holds(nil):
+    where registerValue.kind == .deletion && WriteCondition(request.preconditions, for: .delete).holds(nil):
       return Written(existed: false)
-    case .repeatedOtherwise:
-      throw .refused(StoreError.repeatedOtherwise.failure(request.operation, request.key))
+    case .idempotencyConflict:
+      throw .refused(StoreError.idempotencyConflict.failure(request.operation, request.key))
     case .refused: throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
     case .notWritten, .moved: throw .refused(unavailable(request))
     case .unknown: throw .refused(unknown(request))

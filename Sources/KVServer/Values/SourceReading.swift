@@ -27,7 +27,7 @@ final class SourceReading {
   /// Records that copies of a file have failed in earlier attempts to read it.
   struct Damage {
     /// The file's blob ID. If the owners do not report it, no other copy can be requested.
-    let version: VersionID?
+    let version: BlobID?
     /// The error to report if no other copy can be read; nil if the first copy had wrong bytes.
     let error: ExchangeError?
     var failureCount = 1
@@ -97,7 +97,7 @@ final class SourceReading {
     request.options.range = "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)"
     request.options.isInternal = true
     // Other reads may share this quorum read, and they must not wait for this node's disk.
-    let answer = try await withTaskExecutorPreference(values.shared.coordinator.network) {
+    let answer = try await withTaskExecutorPreference(values.replicated.coordinator.network) {
       () async throws(ExchangeError) in try await copy(request)
     }
     let what = "\(subject): its source '\(file.key)'"
@@ -106,7 +106,7 @@ final class SourceReading {
     else { throw .refused(Failure(.conflict, "\(what) is not there, or has been replaced")) }
     // A file with the label of a list is sent whole.
     let sent = head.offsets == offsets ? blocks : BlockChecksums(whole: file.checksum, byteCount: file.byteCount)
-    open = (file.key, VerifiedBytes(wanted, of: answer.value, sent, about: what, values.own.store))
+    open = (file.key, VerifiedBytes(wanted, of: answer.value, sent, about: what, values.local.store))
   }
 
   /// Requests any copy of the file at first, and after a failure each owner's copy in turn.
@@ -129,7 +129,7 @@ final class SourceReading {
 final class VerifiedBlocks: Sendable {
   private static let countMax = 32
 
-  private let turns = Turns<ValueChecksum>()
+  private let locks = KeyedLock<ValueChecksum>()
   /// Keyed by the checksum of the whole value, so no entry is ever stale. The most recently used entry is last.
   private let known = Mutex<[(whole: ValueChecksum, blocks: BlockChecksums)]>([])
 
@@ -138,7 +138,7 @@ final class VerifiedBlocks: Sendable {
   func blocks(
     of whole: ValueChecksum, about subject: String, _ compute: () async throws(ExchangeError) -> BlockChecksums
   ) async throws(ExchangeError) -> BlockChecksums {
-    let outcome = await turns.withTurn(of: whole) {
+    let outcome = await locks.withLock(of: whole) {
       await Result(of: { () async throws(ExchangeError) in
         let found = known.withLock { $0.first { $0.whole == whole }?.blocks }
         let blocks = if let found { found } else { try await compute() }

@@ -63,7 +63,7 @@ extension ValueService {
   /// Returns the verified bytes of an answer that carries a whole value, or nil if the value is larger than `bytesMax`.
   func bytes(of answer: Answer, to request: ValueRequest, max bytesMax: Int) async throws(ExchangeError) -> [UInt8]? {
     guard case .value(let head) = answer.response, head.byteCount <= bytesMax else { return nil }
-    let bytes = VerifiedBytes(of: answer.value, head, about: "\(request.subject): the stored value", own.store)
+    let bytes = VerifiedBytes(of: answer.value, head, about: "\(request.subject): the stored value", local.store)
     do throws(ExchangeError) {
       return try await bytes.closing { () async throws(ExchangeError) in
         var all: [UInt8] = []
@@ -89,8 +89,8 @@ extension ValueService {
   /// Asks every owner to verify its copy, because a reader cannot tell which of them sent the wrong bytes. An owner
   /// that misses the request finds the damage in its next scrub. Returns the value's blob ID.
   @discardableResult
-  private func reportDamage(of key: Key) async -> VersionID? {
-    guard let version = try? await head(key)?.upload else { return nil }
+  private func reportDamage(of key: Key) async -> BlobID? {
+    guard let version = try? await head(key)?.blob else { return nil }
     let request = ValueRequest(.verify, blob: version, of: key)
     _ = await current.value.topology.ownerNames(of: key.slot).requestEach { owner throws(ExchangeError) in
       try await self.answer(request, at: owner)
@@ -100,10 +100,10 @@ extension ValueService {
 }
 
 /// Verifies local values in the background after a reader has received wrong bytes.
-final class Suspects: Sendable {
+final class SuspectVerifier: Sendable {
   private let store: Store
   private let backgroundTasks: BackgroundTasks
-  private let turns = KeyLocks()
+  private let keyLocks = KeyLocks()
 
   init(_ store: Store, _ backgroundTasks: BackgroundTasks) {
     (self.store, self.backgroundTasks) = (store, backgroundTasks)
@@ -111,10 +111,10 @@ final class Suspects: Sendable {
 
   /// Starts to verify a blob, which is quarantined if it is damaged. `QuarantineWatch` then logs the damage and starts
   /// the repair.
-  func verify(_ version: VersionID, of key: Key) {
+  func verify(_ version: BlobID, of key: Key) {
     // A blob that cannot be verified now is left to the next scrub.
-    _ = backgroundTasks.take(about: nil) { [store, turns] in
-      _ = await turns.withTurn(of: key) { try? await store.verifier.verify(version, of: key) }
+    _ = backgroundTasks.submit(about: nil) { [store, keyLocks] in
+      _ = await keyLocks.withLock(of: key) { try? await store.verifier.verify(version, of: key) }
     }
   }
 }

@@ -14,7 +14,7 @@ extension ValueService {
 
   /// Returns the merged response of all disks, or nil if this cluster cannot provide digests, in which case the
   /// follower has to list all keys.
-  func slots(_ request: SlotsRequest) async throws(ExchangeError) -> SlotsAnswer? {
+  func slots(_ request: SlotsRequest) async throws(ExchangeError) -> SlotsResponse? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let (topology, watch) = (cluster.topology, relay.peers.watch)
       guard let layout = topology.layout else {
@@ -22,31 +22,31 @@ extension ValueService {
           ? try await ownSlots(request, cluster) : nil
       }
       guard !topology.otherStoringPeers.contains(where: { watch.lacks(.secondSites, $0) }) else { return nil }
-      let answer = SlotsAnswer(merging: try await parts(request, layout, cluster), to: request, layout)
+      let answer = SlotsResponse(merging: try await parts(request, layout, cluster), to: request, layout)
       guard current.value.topology.layoutVersion == layout.version else { throw .staleLayout(.listingOutdated) }
       return answer
     }
   }
 
   /// Returns this disk's response to the peer that sent `mark`.
-  func slots(_ request: SlotsRequest, for mark: RelayMark) async throws(ExchangeError) -> SlotsAnswer {
+  func slots(_ request: SlotsRequest, for mark: RelayMark) async throws(ExchangeError) -> SlotsResponse {
     if current.value.topology.isBehind(mark) { await peerRequests.catchUp(with: mark.node, current.value) }
     let cluster = current.value
     if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
     return try await ownSlots(request, cluster)
   }
 
-  private func ownSlots(_ request: SlotsRequest, _ cluster: Cluster) async throws(ExchangeError) -> SlotsAnswer {
+  private func ownSlots(_ request: SlotsRequest, _ cluster: Cluster) async throws(ExchangeError) -> SlotsResponse {
     let (name, hasCopies) = (cluster.configuration.nodeName, cluster.topology.layout?.hasCopies == true)
     guard !hasCopies || listing.decisions.mayVote else {
       throw .refused(Failure(.unavailable, "\(Self.subject): what is on the disk of \(name) does not count yet"))
     }
-    var answer: SlotsAnswer
+    var answer: SlotsResponse
     do throws(StoreError) { answer = try await slotFiles.answer(to: request) } catch {
       throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(error.reason)"))
     }
     // An unreadable file is missing from every digest. Only other copies can compensate for that.
-    let unreadable = own.store.index.unreadable
+    let unreadable = local.store.index.unreadable
     if let reason = unreadable.text, unreadable.hidesKeys || !hasCopies {
       throw .refused(Failure(.storeFailed, "\(Self.subject): \(name): \(reason)"))
     }
@@ -55,19 +55,19 @@ extension ValueService {
   }
 
   private func parts(_ request: SlotsRequest, _ layout: Layout, _ cluster: Cluster) async throws(ExchangeError)
-    -> [Member: SlotsAnswer]
+    -> [Member: SlotsResponse]
   {
     let storing = layout.storingMembers
     let names = Set(layout.members.filter { storing.contains($0.member) }.map(\.name))
-    let byMember = { (outcomes: [String: Result<SlotsAnswer, ExchangeError>]) in
-      var parts: [Member: SlotsAnswer] = [:]
+    let byMember = { (outcomes: [String: Result<SlotsResponse, ExchangeError>]) in
+      var parts: [Member: SlotsResponse] = [:]
       for case .success(let part) in outcomes.values {
         if let member = part.member, storing.contains(member) { parts[member] = part }
       }
       return parts
     }
     let isWhole = { layout.hasMajorities(without: storing.subtracting(byMember($0).keys)) }
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, patience: Self.slotsPatience) {
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slotsPatience) {
       name in
       await Result(of: { () async throws(ExchangeError) in try await self.part(request, of: name, cluster) })
     }
@@ -76,7 +76,7 @@ extension ValueService {
     return byMember(outcomes)
   }
 
-  private static func shortfall(_ outcomes: [String: Result<SlotsAnswer, ExchangeError>]) -> ExchangeError {
+  private static func shortfall(_ outcomes: [String: Result<SlotsResponse, ExchangeError>]) -> ExchangeError {
     let failures = outcomes.sorted { $0.key < $1.key }.compactMap { _, outcome -> Failure? in
       if case .failure(.refused(let failure)) = outcome { failure } else { nil }
     }
@@ -86,7 +86,7 @@ extension ValueService {
   }
 
   private func part(_ request: SlotsRequest, of name: String, _ cluster: Cluster) async throws(ExchangeError)
-    -> SlotsAnswer
+    -> SlotsResponse
   {
     if name == cluster.configuration.nodeName { return try await ownSlots(request, cluster) }
     guard let peer = cluster.topology.peer(named: name) else {
@@ -98,11 +98,11 @@ extension ValueService {
         try await disk.slots(request, for: mark)
       }
     }
-    let question = PeerQuestion(
-      subject: Self.subject, head: request.head(to: peer, mark: mark), answerBytesMax: SlotsAnswer.bytesMax)
-    let bytes = try await listing.peers.ask(question, of: peer, cluster.limits)
-    do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
-      throw listing.peers.malformed(.bad("\(error)"), question, of: peer)
+    let message = PeerTextRequest(
+      subject: Self.subject, head: request.head(to: peer, mark: mark), answerBytesMax: SlotsResponse.bytesMax)
+    let bytes = try await listing.peers.ask(message, of: peer, cluster.limits)
+    do throws(ByteReader.Malformed) { return try SlotsResponse(bytes, to: request) } catch {
+      throw listing.peers.malformed(.bad("\(error)"), message, of: peer)
     }
   }
 }

@@ -12,8 +12,8 @@ import Synchronization
 /// an idle connection needs.
 final class ValueService: Sendable {
   let current: CurrentCluster
-  let own: LocalValues
-  let shared: ReplicatedValues
+  let local: LocalValues
+  let replicated: ReplicatedValues
   let relay: Relay
   let cached: CachedValues
   let listing: Listing
@@ -23,7 +23,7 @@ final class ValueService: Sendable {
   let verifiedBlocks = VerifiedBlocks()
   /// The number of active `DiskVisit`s.
   let visitCount = Atomic(0)
-  private let suspects: Suspects
+  private let suspects: SuspectVerifier
   private let layoutStatus: LayoutStatus
   private let reports: PeerReports
   private let joining: JoiningRecord
@@ -31,15 +31,15 @@ final class ValueService: Sendable {
   private let settingsGate: SettingsGate
 
   init(
-    current: CurrentCluster, own: LocalValues, shared: ReplicatedValues, relay: Relay, cached: CachedValues,
+    current: CurrentCluster, local: LocalValues, replicated: ReplicatedValues, relay: Relay, cached: CachedValues,
     listing: Listing, peerRequests: PeerRequestHandler, layoutStatus: LayoutStatus, reports: PeerReports,
     joining: JoiningRecord, settings: SettingsExchange, settingsGate: SettingsGate
   ) {
-    (self.current, self.own, self.shared, self.relay) = (current, own, shared, relay)
+    (self.current, self.local, self.replicated, self.relay) = (current, local, replicated, relay)
     (self.cached, self.listing, self.peerRequests, self.layoutStatus) = (cached, listing, peerRequests, layoutStatus)
     (self.reports, self.joining, self.settings, self.settingsGate) = (reports, joining, settings, settingsGate)
-    slotFiles = SlotFiles(own.store)
-    suspects = Suspects(own.store, shared.coordinator.backgroundTasks)
+    slotFiles = SlotFiles(local.store)
+    suspects = SuspectVerifier(local.store, replicated.coordinator.backgroundTasks)
   }
 
   /// Executes a request about a value.
@@ -70,9 +70,9 @@ final class ValueService: Sendable {
     _ blob: BlobRequest, _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     if blob.action == .verify { suspects.verify(blob.id, of: request.key) }
-    do throws(ExchangeError) { return try await own.serve(blob, request, relay.peers, cluster, &body) } catch {
+    do throws(ExchangeError) { return try await local.serve(blob, request, relay.peers, cluster, &body) } catch {
       guard blob.action == .read, !request.options.isInternal,
-        let answer = try await cached.answerWithPresent(request, .majority, cluster)
+        let answer = try await cached.answerWithCachedVersion(request, .majority, cluster)
       else { throw error }
       return answer
     }
@@ -152,7 +152,7 @@ final class ValueService: Sendable {
     } catch {
       guard isCoordinator, request.operation.isRead, request.consistency == .any,
         case .refused(let failure) = error, failure.kind == .unavailable,
-        let answer = try await shared.getAnyCopy(request, current.value, &body)
+        let answer = try await replicated.getAnyCopy(request, current.value, &body)
       else { throw error }
       return .done(answer)
     }
@@ -164,16 +164,16 @@ final class ValueService: Sendable {
     _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
   ) async throws(ExchangeError) -> Cluster {
     let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
-    if isRetry, own.store.isHeld, await !own.awaitFirstLayout() { throw .refused(.foundingLasts(request.subject)) }
-    if joining.mayHave(request) { try await takeWaiting(request) }
+    if isRetry, local.store.isHeld, await !local.awaitFirstLayout() { throw .refused(.firstLayoutPending(request.subject)) }
+    if joining.mayHave(request) { try await importPreJoinValue(request) }
     // The checks above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster
   }
 
   /// Imports the key's value into the cluster first, if this host stored one before it joined. Until that succeeds, the
   /// key's state is unknown and requests fail, except for an unconditional PUT, which does not depend on it.
-  private func takeWaiting(_ request: ValueRequest) async throws(ExchangeError) {
-    if await joining.takeFirst(request.key) { return }
+  private func importPreJoinValue(_ request: ValueRequest) async throws(ExchangeError) {
+    if await joining.importFirst(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
     let reason = joining.trouble.map { ": \($0)" } ?? ""
     throw .refused(
@@ -191,22 +191,22 @@ final class ValueService: Sendable {
       throw .refused(.settingsUnknown(request.subject))
     }
     switch route {
-    case .own where !request.operation.isRead && request.changesHistory(own.versionRules()):
-      try request.checkFitsVersions(in: own.store)
+    case .own where !request.operation.isRead && request.changesHistory(local.versionRules()):
+      try request.checkFitsVersions(in: local.store)
       guard cluster.topology.layout != nil else {
         // Before the first layout no version has an id.
         if request.options.versionTerms.expected != nil { throw .refused(Failure(.outdated, about: request.subject)) }
-        throw .staleLayout(.foundingLasts(request.subject))
+        throw .staleLayout(.firstLayoutPending(request.subject))
       }
-      return try await shared.serve(request, cluster, &body)
+      return try await replicated.serve(request, cluster, &body)
     case .own(let ownership) where ownership.isShared:
-      return try await shared.serve(request, cluster, &body)
+      return try await replicated.serve(request, cluster, &body)
     case .own(let ownership):
-      switch try await own.serve(request, cluster.limits, since: ownership.epoch, &body) {
+      switch try await local.serve(request, cluster.limits, since: ownership.epoch, &body) {
       case .done(let answer): return .done(answer)
       case .outgrown(let first): return .outgrown(first)
-      case .versioned: return try await shared.serve(request, cluster, &body)
-      case .shared(let received): return .done(try await shared.finishPut(request, received, telling: body))
+      case .versioned: return try await replicated.serve(request, cluster, &body)
+      case .shared(let received): return .done(try await replicated.finishPut(request, received, telling: body))
       }
     case .peer(let owner, let others):
       let owners = relay.peers.health.order([owner] + others, tryingFor: request.speedMeasure)
@@ -249,8 +249,8 @@ final class ValueService: Sendable {
     let hasDisks = if case .peer = route { cluster.topology.layout?.current.hasDisks == true } else { false }
     let cause =
       cluster.topology.layout?.hasCopies == true ? " (a new disk lacks the value, and too few others answer)" : ""
-    let told = hasDisks ? Failure(.unavailable, failure.message + cause, outcome: WriteOutcome.none) : failure
-    return isCurrent(cluster) ? .refused(told) : .staleLayout(told)
+    let reported = hasDisks ? Failure(.unavailable, failure.message + cause, outcome: WriteOutcome.none) : failure
+    return isCurrent(cluster) ? .refused(reported) : .staleLayout(reported)
   }
 }
 

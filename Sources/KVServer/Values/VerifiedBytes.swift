@@ -125,7 +125,7 @@ private final class SourcePieces {
       case .done(let piece)?:
         disk = value
         return piece[...]
-      case .goesOn(let relayed)?: peer = (relayed.connection, relayed.rest, relayed.link)
+      case .failedOver(let relayed)?: peer = (relayed.connection, relayed.rest, relayed.link)
       case nil: throw .brokenOff
       }
     }
@@ -160,7 +160,7 @@ private final class SourcePieces {
   private func receive(_ bytesMax: Int, of rest: Range<Int>) async throws(Failure) -> ArraySlice<UInt8> {
     while var (handed, others, link) = peer.take() {
       var connection = handed.take()
-      let deadline = others.isToBeHad ? Instant.after(RelayAttempts.stallMax) : nil
+      let deadline = others.hasAlternative ? Instant.after(RelayAttempts.stallMax) : nil
       if connection.stream.unread.isEmpty { _ = try? await connection.stream.fill(bytesMax: bytesMax, until: deadline) }
       let piece = connection.stream.takeUnread(bytesMax)
       if piece.isEmpty {

@@ -8,16 +8,16 @@ import KVStore
 extension ValueService {
   /// Returns the key's chosen value, even if its bytes are damaged, or nil if there is none or it is a tombstone.
   /// Before the first layout no key has versions.
-  func chosen(_ key: Key, about subject: String) async throws(ExchangeError) -> ValueVersion? {
+  func chosen(_ key: Key, about subject: String) async throws(ExchangeError) -> RegisterValue? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let decision: Decision
-      do throws(StaleLayout) { decision = try await shared.coordinator.decision(key, cluster) } catch {
+      do throws(StaleLayout) { decision = try await replicated.coordinator.decision(key, cluster) } catch {
         throw .staleLayout(about: subject)
       }
       guard case .chosen(let held, _) = decision else {
-        throw .refused(shared.unavailable(ValueRequest(.get, key), about: subject))
+        throw .refused(replicated.unavailable(ValueRequest(.get, key), about: subject))
       }
-      return held.flatMap { $0.descriptor.isTombstone ? nil : $0.descriptor }
+      return held.flatMap { $0.registerValue.isTombstone ? nil : $0.registerValue }
     }
   }
 
@@ -31,7 +31,7 @@ extension ValueService {
 
   /// Calls `look` for a key's old versions, newest first, and returns its first non-nil result.
   func firstOldVersion<Result>(
-    of key: Key, before number: VersionNumber = .highest, pageSize: Int = ListRequest.entriesDefault,
+    of key: Key, before number: VersionID = .highest, pageSize: Int = ListRequest.entriesDefault,
     _ look: (Key, ListedValue) async throws(ExchangeError) -> Result?
   ) async throws(ExchangeError) -> Result? {
     guard let start = key.oldVersion(number) else { return nil }

@@ -54,7 +54,7 @@ struct DeletedBuckets: Sendable {
 
   /// Deletes a deleted bucket's record. Errors are ignored, because a leftover record does no harm.
   private func forget(_ record: ValueHead, under key: Key) async {
-    _ = try? await values.delete(key, if: Preconditions(holding: record.checksum, version: record.upload))
+    _ = try? await values.delete(key, if: Preconditions(holding: record.checksum, version: record.blob))
   }
 
   private func hasOldVersions(_ name: [UInt8]) async throws(ExchangeError) -> Bool {
@@ -67,7 +67,7 @@ struct DeletedBuckets: Sendable {
   private func store(_ record: ValueHead, under key: Key, if condition: Preconditions) async throws(ExchangeError) {
     var request = ValueRequest(.put, key)
     request.preconditions = condition
-    try request.takeFields(of: record, about: request.subject)
+    try request.copyFields(of: record, about: request.subject)
     _ = try await values.answer(request)
   }
 }

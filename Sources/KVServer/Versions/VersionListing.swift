@@ -13,13 +13,13 @@ extension VersionedValues {
   private static let pagesMax = 32
 
   /// The versions of one key, as far as they were listed.
-  private struct History {
+  private struct ListedVersions {
     let key: [UInt8]
     var current: ListedValue?
-    var olds: [VersionNumber: ListedValue] = [:]
+    var olds: [VersionID: ListedValue] = [:]
 
     /// Adds an entry from the listing of old versions and delete markers.
-    mutating func add(_ value: ListedValue, _ number: VersionNumber?) {
+    mutating func add(_ value: ListedValue, _ number: VersionID?) {
       if let number = number ?? value.versionRecord.flatMap({ $0.replacedAtMilliseconds == nil ? nil : $0.number }) {
         olds[number] = value
         // A value that predates versioning has been given a version ID since the first listing.
@@ -50,15 +50,15 @@ extension VersionedValues {
   }
 
   /// Returns the position at which the listing starts, or nil if nothing can follow the requested position.
-  private static func start(of request: VersionListRequest) -> VersionPlace? {
+  private static func start(of request: VersionListRequest) -> VersionCursor? {
     let from = request.from
     if from.key.lexicographicallyPrecedes(request.prefix) { return .start(of: request.prefix) }
     guard request.isOfOneKey ? from.key == request.prefix : from.key.starts(with: request.prefix) else { return nil }
     guard from.after != .highest, let group = request.ofValues.group(of: from.key) else { return from }
-    return ListGathering.firstName(behind: group).map(VersionPlace.start)
+    return ListPageBuilder.firstName(behind: group).map(VersionCursor.start)
   }
 
-  private func extend(_ page: inout VersionPage, from: VersionPlace, _ request: VersionListRequest)
+  private func extend(_ page: inout VersionPage, from: VersionCursor, _ request: VersionListRequest)
     async throws(ExchangeError)
   {
     var (ofValues, ofOlds) = (request.ofValues, request.ofOldVersions(from: from))
@@ -76,7 +76,7 @@ extension VersionedValues {
     if ofOlds.prefix.count <= Key.bytesMax {
       olds = try await singleFiles.oldVersions(ofOlds).withWholeValues
     }
-    let end = [currents.next.map(VersionPlace.start), olds.next.map(VersionPlace.init(oldVersionsName:))]
+    let end = [currents.next.map(VersionCursor.start), olds.next.map(VersionCursor.init(oldVersionsName:))]
       .compactMap(\.self).min()
     page.next = end
     var last = from
@@ -88,7 +88,7 @@ extension VersionedValues {
         var isShown = !request.isForS3 || currentGroups.contains(entry.key)
         if !isShown { isShown = try await showsAnyToS3(below: entry.key) }
         if isShown { page.groups.append(entry.key) }
-        guard let behind = ListGathering.firstName(behind: entry.key) else { return page.next = nil }
+        guard let behind = ListPageBuilder.firstName(behind: entry.key) else { return page.next = nil }
         last = .start(of: behind)
         page.next = end.map { max($0, last) }
         continue
@@ -127,7 +127,7 @@ extension VersionedValues {
 
   /// An entry of the merged listing: the versions of one key, or a common prefix.
   private enum Entry {
-    case history(History)
+    case history(ListedVersions)
     case group([UInt8])
 
     var key: [UInt8] {
@@ -139,11 +139,11 @@ extension VersionedValues {
   }
 
   private static func merged(_ currents: ListPage, _ olds: ListPage) -> [Entry] {
-    var (histories, groups) = ([[UInt8]: History](), Set<[UInt8]>())
+    var (histories, groups) = ([[UInt8]: ListedVersions](), Set<[UInt8]>())
     for entry in currents.entries {
       switch entry {
       case .group(let prefix): groups.insert(prefix)
-      case .value(let value): histories[value.key] = History(key: value.key, current: value)
+      case .value(let value): histories[value.key] = ListedVersions(key: value.key, current: value)
       }
     }
     for entry in olds.entries {
@@ -154,13 +154,13 @@ extension VersionedValues {
       guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
       value.key = key.bytes
       if let number { value.numberIfUnrecorded(number) }
-      histories[key.bytes, default: History(key: key.bytes)].add(value, number)
+      histories[key.bytes, default: ListedVersions(key: key.bytes)].add(value, number)
     }
     return (histories.values.map(Entry.history) + groups.map(Entry.group))
       .sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 
-  private func versions(_ history: History, _ request: VersionListRequest) async throws(ExchangeError)
+  private func versions(_ history: ListedVersions, _ request: VersionListRequest) async throws(ExchangeError)
     -> [ListedVersion]
   {
     var current = history.current
@@ -168,7 +168,7 @@ extension VersionedValues {
     if current == nil, let key = try? Key(history.key) { current = try await listedCurrent(key) }
     let record = current?.versionRecord
     var olds = history.olds.filter { $0.key != record?.number }
-    let isNewer = { (number: VersionNumber) in record.map { $0.number < number } ?? false }
+    let isNewer = { (number: VersionID) in record.map { $0.number < number } ?? false }
     // Newer old versions were written after the current version was listed, and are omitted unless that version is
     // still current.
     if olds.keys.contains(where: isNewer), let key = try? Key(history.key),
@@ -186,7 +186,7 @@ extension VersionedValues {
   /// Returns the listing entry for a key's current version, which may be a delete marker.
   private func listedCurrent(_ key: Key) async throws(ExchangeError) -> ListedValue? {
     let subject = "VERSIONS \(key)"
-    var previous: ValueVersion?
+    var previous: RegisterValue?
     for _ in 0..<Self.attemptsMax {
       do throws(ExchangeError) {
         if let head = try await singleFiles.head(key, consistency: .majority) {
@@ -202,7 +202,7 @@ extension VersionedValues {
       // after the HEAD is read again.
       if exchange(&previous, with: chosen) == chosen { return ListedValue(key: key.bytes, chosen) }
     }
-    throw Self.crowded(subject)
+    throw Self.tooManyConcurrentWrites(subject)
   }
 }
 
@@ -213,7 +213,7 @@ extension VersionListRequest {
     return request
   }
 
-  fileprivate func ofOldVersions(from place: VersionPlace) -> ListRequest {
+  fileprivate func ofOldVersions(from place: VersionCursor) -> ListRequest {
     var request = ListRequest(prefix: Key.oldVersionsPrefix(below: prefix) + (isOfOneKey ? [0] : []))
     let rest = place.after == .highest ? [] : [0] + place.after.description.utf8
     request.from = Array((Key.oldVersionsPrefix(below: place.key) + rest).prefix(Key.bytesMax))

@@ -62,7 +62,7 @@ struct VersionedValues: Sendable {
       let before = exchange(&current, with: try await singleFiles.chosen(key, about: subject))
       if before == current { return nil }
     }
-    throw Self.crowded(subject)
+    throw Self.tooManyConcurrentWrites(subject)
   }
 
   /// Serves a GET or HEAD of a version. Returns nil if there is no such version; for a delete marker, `answer` is nil.
@@ -82,7 +82,7 @@ struct VersionedValues: Sendable {
         throw .refused(failure)
       }
     }
-    throw Self.crowded(request.subject)
+    throw Self.tooManyConcurrentWrites(request.subject)
   }
 
   /// Returns whether `version` was still the key's current version when it was read.
@@ -131,7 +131,7 @@ struct VersionedValues: Sendable {
       // The bucket is restored first, because a repeated undo skips the keys that already have their values.
       try await DeletedBuckets(values: singleFiles).restoreBucket(of: key)
       var request = put
-      try request.takeFields(of: head, about: subject)
+      try request.copyFields(of: head, about: subject)
       do throws(ExchangeError) {
         let files = try await values.sources(0..<head.byteCount, of: version.storedKey, head.checksum, for: request)
         return try await values.copy(files, as: request)
@@ -140,7 +140,7 @@ struct VersionedValues: Sendable {
         guard error.kind == .conflict, version.isCurrent else { throw error }
       }
     }
-    throw Self.crowded(subject)
+    throw Self.tooManyConcurrentWrites(subject)
   }
 
   /// Runs the owners' vote on a change of the history. Returns nil on success, or the refusal if reading the history
@@ -150,15 +150,15 @@ struct VersionedValues: Sendable {
   )
     async throws(ExchangeError) -> VersionRefusal?
   {
-    let (shared, request) = (singleFiles.shared, ValueRequest(.delete, key))
-    let order = Writes.Order(
-      key: key, descriptor: .deletion(try await shared.newUpload(request), Instant.wallNanoseconds), content: nil,
+    let (shared, request) = (singleFiles.replicated, ValueRequest(.delete, key))
+    let order = Writes.Command(
+      key: key, registerValue: .deletion(try await shared.newBlobID(request), Instant.wallNanoseconds), content: nil,
       preconditions: conditions, change: change)
     switch await shared.writes.decide(order, preparing: { _ in }) {
     case .versioned, .done, .doneBefore: return nil
     case .declined(let refusal) where refusal == .absent || refusal == .outdated: return refusal
     case .declined(let refusal): throw .refused(Failure(refusal, about: subject))
-    case .refused, .repeatedOtherwise: throw .refused(StoreError.preconditionFailed.failure(.delete, key))
+    case .refused, .idempotencyConflict: throw .refused(StoreError.preconditionFailed.failure(.delete, key))
     case .notWritten, .moved: throw .refused(shared.unavailable(request, about: subject))
     case .unknown: throw .refused(shared.unknown(request, about: subject))
     }
@@ -176,7 +176,7 @@ struct VersionedValues: Sendable {
         if try await decide(change, of: key, about: subject, if: conditions) == nil { return version }
         isTried = true
       }
-      throw Self.crowded(subject)
+      throw Self.tooManyConcurrentWrites(subject)
     } catch {
       // An attempt that found the history changed may already have begun to change it, so the outcome is unknown.
       guard isTried, case .refused(let failure) = error, failure.kind == .unavailable else { throw error }
@@ -186,14 +186,14 @@ struct VersionedValues: Sendable {
 
   /// Returns the ID of the newest version before `record` that S3 shows. No earlier version can appear while a version
   /// exists, so the owners need only check that the predecessor has not been removed.
-  private func predecessor(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionNumber? {
+  private func predecessor(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionID? {
     guard let record else { return nil }
     return try await singleFiles.firstOldVersion(of: key, before: record.number, pageSize: 4) { old, listed in
       listed.versionRecord?.isShownToS3(current: record) ?? true ? old.versionOf?.number : nil
     }
   }
 
-  static func crowded(_ subject: String) -> ExchangeError {
+  static func tooManyConcurrentWrites(_ subject: String) -> ExchangeError {
     .refused(Failure(.unavailable, "\(subject): too many concurrent writes; try again"))
   }
 }
@@ -229,7 +229,7 @@ extension ValueRequest {
   }
 
   /// Copies the fields of `head` to this PUT, and requests the same digests.
-  mutating func takeFields(of head: ValueHead, about subject: String) throws(ExchangeError) {
+  mutating func copyFields(of head: ValueHead, about subject: String) throws(ExchangeError) {
     var kept: HTTPFields = [:]
     head.fields.append(to: &kept)
     options.wantedDigests = StatedDigest.kept(in: head.fields.digests).map(\.algorithm)

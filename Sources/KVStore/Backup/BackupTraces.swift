@@ -3,7 +3,7 @@ import KVLinux
 
 /// The evidence of backups in a data directory: the record of the last backup, and any snapshots. Times are in seconds
 /// since 1970.
-package struct BackupTraces: Sendable {
+package struct BackupEvidence: Sendable {
   /// When the last complete `kvctl backup` began.
   package var lastBackupSeconds: Int?
   /// The target of the last complete backup, as printable text. Nil if a release before 0.11.0 made that backup.

@@ -6,7 +6,7 @@ import KVLinux
 /// `finish`, nodes of every release refuse to open the directory.
 package final class StoreReplacement {
   /// The file that must not be copied with the others: `finish` writes it.
-  package static let lastName = StoreName.format
+  package static let formatFileName = StoreName.format
   /// The directories of a store, apart from snapshots. Any other directory belongs to the administrator and is left in
   /// place.
   package static let directoryNames = [
@@ -57,7 +57,7 @@ package final class StoreReplacement {
   }
 
   /// Durably erases the store. `kvctl reset` calls this instead of `finish`.
-  package func empty() throws(SystemError) {
+  package func erase() throws(SystemError) {
     for name in try Self.ownNames(in: root) where name != StoreName.format { try Snapshot.remove(name, in: root) }
     try root.syncFileSystem()
     _ = try root.removeFile(StoreName.format)
@@ -73,7 +73,7 @@ package final class StoreReplacement {
   /// Clears the record of a node's stores in its state directory, which confirms that the stores were changed on
   /// purpose.
   package static func confirm(inStateDirectory state: borrowing Directory) throws(SystemError) {
-    _ = try state.removeFile(StoreMemory.markerName)
+    _ = try state.removeFile(HostStoreRecord.markerName)
     for name in try state.names() where name.hasPrefix("disk-") { try Snapshot.remove(name, in: state) }
     try state.sync()
   }

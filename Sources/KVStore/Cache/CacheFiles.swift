@@ -20,7 +20,7 @@ package final class CacheFiles: Sendable {
   /// called on any thread.
   package func capacity(_ size: DiskAmount) -> Int {
     guard let space = try? reserve.space() else { return 0 }
-    return min(size.bytes(filesystemBytes: space.totalBytes), reserve.room(in: space))
+    return min(size.bytes(filesystemBytes: space.totalBytes), reserve.availableBytes(in: space))
   }
 
   /// Adds the files left by an earlier process to the cache, and removes incomplete ones. Only the first call has an
@@ -34,7 +34,7 @@ package final class CacheFiles: Sendable {
       var found: [(value: CachedValue, writtenAtNanoseconds: Int64)] = []
       for name in (try? directory.names()) ?? [] {
         if let trailer = CacheTrailer.read(name, in: directory), let status = try? directory.status(of: name) {
-          found.append((CachedValue(trailer.key, trailer.descriptor, name: name), status.modifiedAtNanoseconds))
+          found.append((CachedValue(trailer.key, trailer.registerValue, name: name), status.modifiedAtNanoseconds))
         } else {
           removeFile(name)
         }
@@ -81,16 +81,16 @@ package final class CacheFiles: Sendable {
   /// the value is already outdated.
   package func createFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
     try cache.changing.withLock { _ throws(SystemError) in
-      let othersBytesMax = capacity(size) - value.descriptor.valueBytes
+      let othersBytesMax = capacity(size) - value.registerValue.valueBytes
       guard othersBytesMax >= cache.fillingBytes else { return false }
       trim(toBytes: othersBytesMax)
       // A removed file still occupies disk space while it is being read, so check the actual free space too.
-      guard cache.counts.bytes <= othersBytesMax, (try? reserve.checkSpace(for: value.descriptor.valueBytes)) != nil,
+      guard cache.counts.bytes <= othersBytesMax, (try? reserve.checkSpace(for: value.registerValue.valueBytes)) != nil,
         cache.addFile(of: value)
       else { return false }
       try value.output.withLock { file throws(SystemError) in
         file = try dataDirectory.root.makeAndOpen(StoreName.cache).createFile(value.name)
-        _ = try file?.preallocate(byteCount: value.descriptor.valueBytes)
+        _ = try file?.preallocate(byteCount: value.registerValue.valueBytes)
       }
       return true
     }
@@ -100,8 +100,8 @@ package final class CacheFiles: Sendable {
   /// trailer is usable by this process, but is removed at the next start.
   package func closeFile(of value: CachedValue, isWhole: Bool) {
     if isWhole, let fields = value.progress.head?.fields {
-      let trailer = CacheTrailer(key: value.key, descriptor: value.descriptor, fields: fields).encoded
-      try? trailer.withBytes { try value.write($0, at: value.descriptor.valueBytes) }
+      let trailer = CacheTrailer(key: value.key, registerValue: value.registerValue, fields: fields).encoded
+      try? trailer.withBytes { try value.write($0, at: value.registerValue.valueBytes) }
     }
     value.output.withLock { $0 = nil }
   }
@@ -127,8 +127,8 @@ package final class CacheFiles: Sendable {
         let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
       else { return .abandoned }
       file.expectSequentialReading()
-      let found = try? await PlainReader(nil).checksum(of: file, upTo: value.descriptor.valueBytes)
-      guard found == value.descriptor.checksum else { return .damaged }
+      let found = try? await PlainReader(nil).checksum(of: file, upTo: value.registerValue.valueBytes)
+      guard found == value.registerValue.checksum else { return .damaged }
       value.begin(trailer.fields)
       return .complete
     }

@@ -29,16 +29,16 @@ package final class CachedValue: Sendable {
   }
 
   package let key: Key
-  package let descriptor: ValueVersion
+  package let registerValue: RegisterValue
   /// The name of the value's file in `cache/`.
   let name: String
   /// The file while it is being written. Setting this to nil prevents any further write.
   let output = Mutex<File?>(nil)
   private let state = Mutex<(progress: Progress, readers: [Interrupter])>((Progress(), []))
 
-  init(_ key: Key, _ descriptor: ValueVersion, name: String? = nil) {
-    (self.key, self.descriptor) = (key, descriptor)
-    self.name = name ?? "\(descriptor.valueBytes)-\(Hexadecimal.digits([UInt8].random(count: 8)))"
+  init(_ key: Key, _ registerValue: RegisterValue, name: String? = nil) {
+    (self.key, self.registerValue) = (key, registerValue)
+    self.name = name ?? "\(registerValue.valueBytes)-\(Hexadecimal.digits([UInt8].random(count: 8)))"
   }
 
   package var progress: Progress { state.withLock { $0.progress } }
@@ -63,14 +63,14 @@ package final class CachedValue: Sendable {
   }
 
   /// Publishes the value's head, so that waiting readers can start their responses.
-  package func begin(_ fields: ValueFields) { update { $0.head = ValueHead(descriptor, fields) } }
+  package func begin(_ fields: ValueFields) { update { $0.head = ValueHead(registerValue, fields) } }
 
   /// Writes the next bytes and makes them available to readers. Must be called on the disk threads.
   package func write(_ bytes: RawSpan, at offset: Int) throws(SystemError) {
     try output.withLock { file throws(SystemError) in
       guard try file?.write(bytes, at: offset) != nil else { throw .full(call: "write") }
     }
-    let end = min(offset + bytes.byteCount, descriptor.valueBytes - 1)
+    let end = min(offset + bytes.byteCount, registerValue.valueBytes - 1)
     update { $0.readableBytes = end }
   }
 
@@ -79,7 +79,7 @@ package final class CachedValue: Sendable {
     update { progress in
       guard progress.phase == .filling else { return }
       progress.phase = phase
-      if phase == .complete { progress.readableBytes = descriptor.valueBytes }
+      if phase == .complete { progress.readableBytes = registerValue.valueBytes }
     }
   }
 
@@ -98,13 +98,13 @@ struct CacheTrailer {
   private static let bytesMax = 8 << 10
 
   let key: Key
-  let descriptor: ValueVersion
+  let registerValue: RegisterValue
   let fields: ValueFields
 
   var encoded: [UInt8] {
     var writer = ByteWriter()
     writer.write(key.bytes)
-    writer.write(ValueAttribute(AcceptedVersion(ballot: .none, descriptor: descriptor, hasBytes: true)).encoded)
+    writer.write(ValueAttribute(AcceptedValue(ballot: .none, registerValue: registerValue, hasBytes: true)).encoded)
     writer.write(fields.encoded)
     let checksum = Checksum()
     writer.bytes.withBytes { checksum.update($0) }
@@ -122,7 +122,7 @@ struct CacheTrailer {
       let attribute = try? ValueAttribute(decoding: reader.bytes(max: ValueAttribute.byteCountMax)),
       let fields = try? reader.bytes(max: ValueFields.attributeBytesMax)
     else { return nil }
-    let trailer = CacheTrailer(key: key, descriptor: ValueVersion(attribute), fields: ValueFields(decoding: fields))
+    let trailer = CacheTrailer(key: key, registerValue: RegisterValue(attribute), fields: ValueFields(decoding: fields))
     return attribute.valueBytes == offset && trailer.encoded == bytes ? trailer : nil
   }
 }

@@ -70,7 +70,7 @@ package final class ValueCache: Sendable {
   var fillingBytes: Int {
     state.withLock { state in
       state.entries.values.reduce(0) {
-        $0 + ($1.hasFile && $1.trustedUntil == nil ? $1.value.descriptor.valueBytes : 0)
+        $0 + ($1.hasFile && $1.trustedUntil == nil ? $1.value.registerValue.valueBytes : 0)
       }
     }
   }
@@ -79,11 +79,11 @@ package final class ValueCache: Sendable {
   package var isLoaded: Bool { state.withLock { $0.isLoaded } }
 
   /// Returns the version of a key that is cached or being fetched, if any.
-  package func descriptor(of key: Key) -> ValueVersion? { state.withLock { $0.entries[key]?.value.descriptor } }
+  package func registerValue(of key: Key) -> RegisterValue? { state.withLock { $0.entries[key]?.value.registerValue } }
 
   /// Drops a key's cached value unless it is the given version. Reads in progress are not affected.
-  package func keepOnly(_ descriptor: ValueVersion?, of key: Key) {
-    state.withLock { if $0.entries[key]?.value.descriptor != descriptor { $0.outdate(key) } }
+  package func keepOnly(_ registerValue: RegisterValue?, of key: Key) {
+    state.withLock { if $0.entries[key]?.value.registerValue != registerValue { $0.outdate(key) } }
   }
 
   /// Forces a key's cached value to be verified before its next use.
@@ -91,17 +91,17 @@ package final class ValueCache: Sendable {
 
   /// Returns the cached value for the given version, with a duty if this caller must fetch or verify it. Returns nil if
   /// the version is absent and `mayFetch` is false, or if the duty would exceed `fillsMax`.
-  package func claim(_ descriptor: ValueVersion, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)? {
+  package func claim(_ registerValue: RegisterValue, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)? {
     let now = Instant.now
     return state.withLock { state in
-      let present = state.entries[key].flatMap { $0.value.descriptor == descriptor ? $0 : nil }
+      let present = state.entries[key].flatMap { $0.value.registerValue == registerValue ? $0 : nil }
       if let present, present.trustedUntil.map({ $0 > now }) ?? true {
         state.entries[key]?.usedAt = now
         return (present.value, nil)
       }
       guard state.fillCount < Self.fillsMax, present != nil || mayFetch else { return nil }
       if present == nil { state.outdate(key) }
-      let value = CachedValue(key, descriptor, name: present?.value.name)
+      let value = CachedValue(key, registerValue, name: present?.value.name)
       state.entries[key] = Entry(value: value, usedAt: now, hasFile: present != nil)
       state.fillCount += 1
       return (value, present == nil ? .fetch : .verify)
@@ -139,7 +139,7 @@ package final class ValueCache: Sendable {
         state.outdate(value.key)
         state.entries[value.key] = Entry(
           value: value, usedAt: Instant(nanoseconds: Int64(index)), trustedUntil: now, hasFile: true)
-        state.counts.bytes += value.descriptor.valueBytes
+        state.counts.bytes += value.registerValue.valueBytes
       }
       state.isLoaded = true
     }
@@ -150,7 +150,7 @@ package final class ValueCache: Sendable {
     state.withLock { state in
       guard state.entries[value.key]?.value === value else { return false }
       state.entries[value.key]?.hasFile = true
-      state.counts.bytes += value.descriptor.valueBytes
+      state.counts.bytes += value.registerValue.valueBytes
       return true
     }
   }
@@ -164,7 +164,7 @@ package final class ValueCache: Sendable {
         if let oldest = candidates.min(by: { $0.usedAt < $1.usedAt }) { state.outdate(oldest.value.key) }
       }
       guard let value = state.outdated.popLast() else { return nil }
-      state.counts.bytes -= value.descriptor.valueBytes
+      state.counts.bytes -= value.registerValue.valueBytes
       return value
     }
   }

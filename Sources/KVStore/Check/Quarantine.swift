@@ -45,7 +45,7 @@ package struct Quarantine: ~Copyable, Sendable {
 
   /// Moves a value's file into quarantine, leaves a mark in its place, and returns the file's new name. Returns nil if
   /// `name` no longer refers to `file`.
-  package func take(
+  package func moveIn(
     _ name: String, of key: Key, in source: borrowing Directory, _ file: borrowing File
   ) throws(SystemError) -> String? {
     let inode = try file.status().inode
@@ -70,7 +70,7 @@ package struct Quarantine: ~Copyable, Sendable {
           return nil
         case .outdated(let present):
           record = present
-          try note(present, in: markName)
+          try updateMark(present, in: markName)
         case nil: throw .locked
         }
       }
@@ -96,7 +96,7 @@ package struct Quarantine: ~Copyable, Sendable {
   }
 
   /// Durably replaces the mark's copy of its value's attribute.
-  private func note(_ record: [UInt8]?, in markName: String) throws(SystemError) {
+  private func updateMark(_ record: [UInt8]?, in markName: String) throws(SystemError) {
     guard let record, let mark = try directory.openFile(markName) else { throw .absent(call: "fgetxattr") }
     try mark.setAttribute(StoreName.markedRecordAttribute, record)
     try mark.sync()
@@ -173,7 +173,7 @@ extension Verifier {
   /// Calls `noteQuarantined` for every file in quarantine, and returns the keys of the values that have a part there.
   package func noteAllQuarantined() async -> [Key] {
     await files.perform {
-      ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isOwnFile($0) }.compactMap(
+      ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isSidecarFile($0) }.compactMap(
         noteQuarantined)
     }
   }

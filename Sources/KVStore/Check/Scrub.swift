@@ -51,7 +51,7 @@ package struct Scrub: ~Copyable, Sendable {
     var unreadableKeys: [Key] = []
 
     /// Counts and reports a path that could not be checked.
-    mutating func leave(_ path: [String], _ error: SystemError, _ report: (ScrubEvent) -> Void) {
+    mutating func reportUnchecked(_ path: [String], _ error: SystemError, _ report: (ScrubEvent) -> Void) {
       let event = ScrubEvent.unchecked(path: path.joined(separator: "/"), error)
       summary.count(event)
       report(event)
@@ -65,7 +65,7 @@ package struct Scrub: ~Copyable, Sendable {
     do throws(SystemError) {
       progress.summary.strays = Set(try values.names()).subtracting(ValuePath.shards).count
     } catch {
-      progress.leave(["values"], error, report)
+      progress.reportUnchecked(["values"], error, report)
     }
     for shard in ValuePath.shards where !Task.isCancelled {
       await visit(shard, &progress, report)
@@ -83,11 +83,11 @@ package struct Scrub: ~Copyable, Sendable {
     do throws(SystemError) {
       walk = try Walk(values: values, shard: shard)
     } catch {
-      return progress.leave(["values", shard], error, report)
+      return progress.reportUnchecked(["values", shard], error, report)
     }
     while !Task.isCancelled, let entry = walk.next() {
       switch entry {
-      case .unreadable(let path, let error): progress.leave(path, error, report)
+      case .unreadable(let path, let error): progress.reportUnchecked(path, error, report)
       case .value(let key, let place, let name) where ValuePath(key: key, slot: key.slot).directories[0] == shard:
         let path = place.path + [name]
         do throws(SystemError) {
@@ -95,7 +95,7 @@ package struct Scrub: ~Copyable, Sendable {
           progress.summary.count(event)
           report(event)
         } catch {
-          progress.leave(path, error, report)
+          progress.reportUnchecked(path, error, report)
         }
       case .value, .stray: progress.summary.strays += 1
       }
@@ -129,14 +129,14 @@ package struct Scrub: ~Copyable, Sendable {
         return .lost(key, path: namedPath, quarantinePath: "quarantine/\(PrintableText.escape(markedName))")
       }
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }
-      let fault = try await lastingFault(of: file, status, &progress)
+      let fault = try await persistentFault(of: file, status, &progress)
       progress.summary.values += 1
       guard let fault else {
         if ValueFields.isPartList(file, status) { progress.summary.lists += 1 }
         return nil
       }
-      if repairs { try? settleTwin(fault, key, file, inode: status.inode) }
-      return settle(fault, key, path, in: directory, file, inode: status.inode).map { .damaged($0) }
+      if repairs { try? quarantineTwin(fault, key, file, inode: status.inode) }
+      return handleFault(fault, key, path, in: directory, file, inode: status.inode).map { .damaged($0) }
     } catch  where error.isDiskFault {
       guard !isReplaced(name, in: directory, inode: inode) else { return nil }
       progress.summary.values += 1
@@ -154,7 +154,7 @@ package struct Scrub: ~Copyable, Sendable {
 
   /// Returns the file's fault, if any. A read error counts as a fault only if it repeats, other disks have copies, and
   /// the attribute is readable so that a mark can preserve the vote. Any other error is thrown.
-  private borrowing func lastingFault(of file: borrowing File, _ status: File.Status, _ progress: inout Progress)
+  private borrowing func persistentFault(of file: borrowing File, _ status: File.Status, _ progress: inout Progress)
     async throws(SystemError) -> ScrubFinding.Fault?
   {
     var attemptCount = 0
@@ -211,7 +211,7 @@ package struct Scrub: ~Copyable, Sendable {
 
   /// Quarantines a damaged file under its second key too, if it is a version with two hard links. If that fails, the
   /// scrub finds the damage again under the second key.
-  private borrowing func settleTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
+  private borrowing func quarantineTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
     throws(SystemError)
   {
     guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.twin) else { return }
@@ -219,12 +219,12 @@ package struct Scrub: ~Copyable, Sendable {
     var directory = try values.existing(path.directories[0])
     for name in path.directories.dropFirst() { directory = try directory.existing(name) }
     guard try directory.status(of: path.fileName)?.inode == inode else { return }
-    _ = settle(fault, twin, [path.fileName], in: directory, file, inode: inode)
+    _ = handleFault(fault, twin, [path.fileName], in: directory, file, inode: inode)
   }
 
   /// Returns the finding for a damaged file, after moving the file to quarantine if `repairs` is set. Returns nil if
   /// the name now refers to another file.
-  private borrowing func settle(
+  private borrowing func handleFault(
     _ fault: ScrubFinding.Fault, _ key: Key, _ path: [String], in directory: borrowing Directory,
     _ file: borrowing File, inode: UInt
   ) -> ScrubFinding? {
@@ -232,7 +232,7 @@ package struct Scrub: ~Copyable, Sendable {
     var finding = ScrubFinding(key: key, path: path.joined(separator: "/"), fault: fault)
     do throws(SystemError) {
       guard repairs else { return try directory.status(of: name)?.inode == inode ? finding : nil }
-      guard let moved = try quarantine.take(name, of: key, in: directory, file) else { return nil }
+      guard let moved = try quarantine.moveIn(name, of: key, in: directory, file) else { return nil }
       finding.quarantinePath = "quarantine/\(moved)"
       try quarantine.directory.sync()
       try directory.sync()

@@ -15,10 +15,10 @@ package final class Verifier: Sendable {
   private var readFailures: ReadFailures { files.readFailures }
 
   /// Reads a version of a key's value from the disk, and moves it to `quarantine/` if it is damaged.
-  package func verify(_ version: VersionID, of key: Key) async throws(StoreError) {
+  package func verify(_ version: BlobID, of key: Key) async throws(StoreError) {
     try await files.perform { () async throws(StoreError) in
       guard let place = try files.openPlace(of: key), let value = try files.value(in: place),
-        let attribute = value.attribute, attribute.upload == version, try await !value.isIntact(attribute)
+        let attribute = value.attribute, attribute.blob == version, try await !value.isIntact(attribute)
       else { return }
       // A version's file may have a second key. This key now has a mark, which ends the recursion.
       if try quarantine(value.file, in: place), let twin = attribute.versionRecord.flatMap(key.twin) {
@@ -49,7 +49,7 @@ package final class Verifier: Sendable {
     guard let file = opened else { return }
     let attribute = try StoreError.reading { () throws(SystemError) in try ValueAttribute.read(file, of: key) }
     do throws(StoreError) {
-      guard let value = try files.value(in: place), let attribute, value.attribute?.upload == attribute.upload,
+      guard let value = try files.value(in: place), let attribute, value.attribute?.blob == attribute.blob,
         try await !value.isIntact(attribute)
       else { return }
     } catch {
@@ -70,7 +70,7 @@ package final class Verifier: Sendable {
       // Do not call `claim`, because a running check may hold that lock. The lock of the value's directory prevents
       // both processes from moving the same file.
       let quarantine = Quarantine(directory: try files.dataDirectory.root.existing(StoreName.quarantine))
-      guard try quarantine.take(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
+      guard try quarantine.moveIn(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
         return false
       }
       noteMark(of: place.key)

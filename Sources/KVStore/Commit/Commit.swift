@@ -23,7 +23,7 @@ extension StagedValue {
     fields: ValueFields = ValueFields(), if condition: WriteCondition = .none
   ) async throws(StoreError) -> Commit {
     try files.syncs.checkWritable()
-    var attribute = try describe(fields)
+    var attribute = try writeAttribute(fields)
     try await syncContent()
     var outbidCount = 0
     var attempts = 0
@@ -37,17 +37,17 @@ extension StagedValue {
       } catch {
         // A DELETE of another key removed the directory when it became empty.
         if case .failed(let failure) = error, failure.isAbsent, attempts < ValueFiles.placeAttemptsMax { continue }
-        try await writer.awaitReason(of: error, key)
+        try await writer.awaitDurableCause(of: error, key)
         guard case .outbid = error, outbidCount < ValueWriter.outbidMax else { throw error }
         outbidCount += 1
-        attribute = try describe(fields)
+        attribute = try writeAttribute(fields)
         try await syncContent()
         continue
       }
       try await writer.changes.makeDurable(change, in: place)
       // A value with a given storage time may come from `joining/`, where its durable original is removed next. Sync it
       // even with `Durability=relaxed`.
-      if storedAtNanoseconds != nil, !files.syncs.isWanted { try files.syncs.all(of: files.dataDirectory.values) }
+      if storedAtNanoseconds != nil, !files.syncs.isEnabled { try files.syncs.syncFileSystem(of: files.dataDirectory.values) }
       return commit
     }
   }
@@ -60,17 +60,17 @@ extension StagedValue {
     var earlier: ValueAttribute?
     let made = try writer.changes.change(key, in: place, for: .client(epoch: epoch, ballot: attribute.ballot)) {
       () throws(StoreError) in
-      earlier = try writer.repeated(attribute.request, in: place)
+      earlier = try writer.attributeOfEarlierAttempt(attribute.requestToken, in: place)
       guard earlier == nil else { return nil }
       try writer.check(condition, in: place)
       return .replace(staged: name, listed: listed)
     }
     if var change = made {
-      leave(replacing: change.oldFile.take())
+      markCommitted(replacing: change.oldFile.take())
       return (Commit(attribute: attribute, created: !change.existed), change)
     }
     guard let earlier, earlier.checksum == attribute.checksum, earlier.valueBytes == attribute.valueBytes else {
-      throw .repeatedOtherwise
+      throw .idempotencyConflict
     }
     // The caller still syncs the directory, because the process that stored the value may have died before its sync.
     return (Commit(attribute: earlier, created: nil), KeyChange())

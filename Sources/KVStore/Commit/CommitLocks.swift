@@ -16,7 +16,7 @@ final class CommitLocks: Sendable {
   private let locks = (0..<64).map { _ in Lock() }
 
   /// Waits until every lock that is held now has been released.
-  func passAll() { for lock in locks { lock.mutex.withLock { _ in } } }
+  func waitForCurrentHolders() { for lock in locks { lock.mutex.withLock { _ in } } }
 
   /// Runs `body` while holding the key's lock.
   func withLock<Result, Failure: Error>(

@@ -37,7 +37,7 @@ package struct ComposedPart: ~Copyable {
     readAhead.advance(in: source.file, to: offset..<source.head.byteCount)
     let count: Int
     if part.offsets.contains(offset) {
-      count = try value.take(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedTo) {
+      count = try value.copyPiece(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedTo) {
         checksum.update($0)
         look($0)
       }

@@ -42,8 +42,8 @@ package struct FieldsChange: Sendable {
       return nil
     }
     var attribute = present
-    (attribute.ballot, attribute.request) = (ballot, nil)
-    attribute.upload = VersionID(member: ballot.member, counter: ballot.counter)
+    (attribute.ballot, attribute.requestToken) = (ballot, nil)
+    attribute.blob = BlobID(member: ballot.member, counter: ballot.counter)
     attribute.committedAtNanoseconds = storedAt(replacing: present, clock)
     return ChangedFields(attribute: attribute, fields: fields)
   }
@@ -97,7 +97,7 @@ extension ValueWriter {
         try await changes.makeDurable(made, in: place)
         return made.fields
       } catch {
-        try await awaitReason(of: error, key)
+        try await awaitDurableCause(of: error, key)
         guard case .outbid = error, outbidCount < Self.outbidMax else { throw error }
         outbidCount += 1
       }

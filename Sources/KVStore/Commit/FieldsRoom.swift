@@ -22,19 +22,19 @@ extension File {
   func fieldsBytesMax() throws(SystemError) -> Int? {
     // Reserve space for the longest attribute that a value without versions can have.
     try setAttribute(ValueAttribute.name, [UInt8](repeating: 0, count: ValueAttribute.byteCountWithToken))
-    if takesFields(ValueFields.attributeBytesMax) { return ValueFields.attributeBytesMax }
+    if acceptsFields(ValueFields.attributeBytesMax) { return ValueFields.attributeBytesMax }
     guard try hasSpace() else { return nil }
     var (taken, refused) = (0, ValueFields.attributeBytesMax)
     while refused - taken > 1 {
       let middle = (taken + refused) / 2
-      if takesFields(middle) { taken = middle } else { refused = middle }
+      if acceptsFields(middle) { taken = middle } else { refused = middle }
     }
     return try hasSpace() ? taken : nil
   }
 
   /// Returns whether the file accepts fields of this size. Any error counts as a refusal, because file systems report
   /// an oversized attribute in different ways.
-  private func takesFields(_ byteCount: Int) -> Bool {
+  private func acceptsFields(_ byteCount: Int) -> Bool {
     (try? setAttribute(ValueFields.attributeName, [UInt8](repeating: 0, count: byteCount))) != nil
   }
 

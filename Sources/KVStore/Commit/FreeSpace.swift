@@ -20,7 +20,7 @@ package final class FreeSpace: Sendable {
 
   /// Throws if the store is read-only, or if a value of this size does not fit even after replaced files are freed and
   /// cached values are evicted.
-  package func checkRoom(for byteCount: Int, of key: Key? = nil) async throws(StoreError) {
+  package func checkCapacity(for byteCount: Int, of key: Key? = nil) async throws(StoreError) {
     try syncs.checkWritable()
     if key?.mayUseReserve == true || (try? reserve.checkSpace(for: byteCount)) != nil { return }
     try await threads.perform { () throws(StoreError) in try awaitSpace(for: byteCount) }
@@ -28,8 +28,8 @@ package final class FreeSpace: Sendable {
 
   /// Returns the reason why a value of this size does not fit. Returns nil if it fits, or if the check fails for
   /// another reason than free space.
-  package func lackOfRoom(for byteCount: Int) async -> String? {
-    do throws(StoreError) { try await checkRoom(for: byteCount) } catch {
+  package func reasonForNoSpace(for byteCount: Int) async -> String? {
+    do throws(StoreError) { try await checkCapacity(for: byteCount) } catch {
       if case .full = error { return error.reason }
     }
     return nil
@@ -37,8 +37,8 @@ package final class FreeSpace: Sendable {
 
   /// Returns how many bytes of values fit above the reserve. Returns nil if there is no free space, or if the disk
   /// fails to report it.
-  package func roomBytes() async -> Int? {
-    await threads.perform { (try? reserve.space()).map(reserve.room(in:)).flatMap { $0 > 0 ? $0 : nil } }
+  package func availableBytes() async -> Int? {
+    await threads.perform { (try? reserve.space()).map(reserve.availableBytes(in:)).flatMap { $0 > 0 ? $0 : nil } }
   }
 
   /// Ensures that `byteCount` bytes fit, if necessary by waiting until replaced files are freed and by evicting cached

@@ -163,7 +163,7 @@ final class KeyChanges: Sendable {
     guard indexer.features.mayHaveVersions, case .held(let held?) = try indexer.records.recorded(place.key) else {
       return
     }
-    if held.descriptor.versionRecord != nil { throw .versioned }
+    if held.registerValue.versionRecord != nil { throw .versioned }
   }
 
   /// Applies the edit. An edit that will be acknowledged holds the directory's shared lock, so that `kvctl check` and

@@ -126,7 +126,7 @@ extension KeyChanges {
         // the change.
         try file.sync()
       } catch {
-        throw files.syncs.failed(error)
+        throw files.syncs.recordFailure(error)
       }
       throw error
     }

@@ -41,7 +41,7 @@ extension Store {
     let isVoting = gates.contains { $0.isShared }
     if isVoting { syncForVotes() }
     self.gates.set(gates)
-    passCommits()
+    waitForCommitsInFlight()
     if !isVoting { _ = syncs.set(isVoting: false) }
   }
 
@@ -53,8 +53,8 @@ extension Store {
     // The lock makes a second caller wait until the first caller's sync has finished.
     preparation.withLock { _ in
       guard syncs.set(isVoting: true) else { return }
-      passCommits()
-      _ = try? syncs.all(of: dataDirectory.values)
+      waitForCommitsInFlight()
+      _ = try? syncs.syncFileSystem(of: dataDirectory.values)
     }
   }
 
@@ -66,9 +66,9 @@ extension Store {
   package func hold(_ isHeld: Bool) {
     guard isHeld != gates.isHeld else { return }
     gates.hold(isHeld)
-    if isHeld { passCommits() }
+    if isHeld { waitForCommitsInFlight() }
   }
 
   /// Waits until every change that has already passed the fence has been applied.
-  package func passCommits() { files.locks.passAll() }
+  package func waitForCommitsInFlight() { files.locks.waitForCurrentHolders() }
 }

@@ -87,7 +87,7 @@ final class PendingSyncs: Sendable {
       switch await IOExecutor.current.wait(until: deadline, by: reader) {
       case .interrupted, .ready: continue
       case .timedOut, .failed, .cancelled:
-        leave(reader, key)
+        unregister(reader, key)
         throw .unsynced(reason: "the disk has not made it durable yet")
       }
     }
@@ -103,7 +103,7 @@ final class PendingSyncs: Sendable {
     }
   }
 
-  private func leave(_ reader: Interrupter, _ key: Key) {
+  private func unregister(_ reader: Interrupter, _ key: Key) {
     state.withLock { state in
       for index in state.entries[key]?.indices ?? 0..<0 {
         state.entries[key]?[index].readers.removeAll { $0 === reader }

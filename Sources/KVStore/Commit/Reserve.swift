@@ -39,7 +39,7 @@ package final class Reserve: Sendable {
   }
 
   /// Returns how many bytes can be stored before the reserve is reached.
-  package func room(in space: Directory.Space) -> Int {
+  package func availableBytes(in space: Directory.Space) -> Int {
     lacksInodes(space) ? 0 : max(0, space.freeBytes - minimumFree.bytes(filesystemBytes: space.totalBytes))
   }
 }

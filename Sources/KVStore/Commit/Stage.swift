@@ -70,7 +70,7 @@ package struct StagedValue: ~Copyable {
 
   /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
   /// `sharedTo` are only hashed, because `share` has already added their blocks.
-  package mutating func take(
+  package mutating func copyPiece(
     from file: borrowing File, by reader: PlainReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
     let isShared = offsets.lowerBound < sharedTo
@@ -97,7 +97,7 @@ package struct StagedValue: ~Copyable {
     if !isWritten { try write(bytes) }
     let before = byteCount
     byteCount += Int(bytes.byteCount)
-    if files.syncs.isWanted && byteCount - writeBackFrom >= Self.writeBackBytes {
+    if files.syncs.isEnabled && byteCount - writeBackFrom >= Self.writeBackBytes {
       shared.file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
       writeBackFrom = byteCount
     }
@@ -111,8 +111,8 @@ package struct StagedValue: ~Copyable {
   }
 
   /// Assigns a new ballot, writes the value's attribute and fields to the file, and returns the attribute.
-  mutating func describe(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
-    let attribute = try summary(fields)
+  mutating func writeAttribute(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
+    let attribute = try makeAttribute(fields)
     do throws(SystemError) { try shared.file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
       throw StoreError(writing: error)
     }
@@ -120,14 +120,14 @@ package struct StagedValue: ~Copyable {
   }
 
   /// Builds the value's attribute with a new ballot. Writes only the fields to the file, not the attribute.
-  private mutating func summary(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
+  private mutating func makeAttribute(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute: ValueAttribute
     do throws(SystemError) {
       let ballot = try writer.votes.stamp()
       attribute = ValueAttribute(
         valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? writer.clock.nanoseconds,
         checksum: checksum.value,
-        upload: VersionID(member: ballot.member, counter: ballot.counter), ballot: ballot, request: request)
+        blob: BlobID(member: ballot.member, counter: ballot.counter), ballot: ballot, requestToken: request)
       if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }
     } catch {
       throw StoreError(writing: error)
@@ -140,30 +140,30 @@ package struct StagedValue: ~Copyable {
   /// it is accepted. It is synced when it is accepted at the latest, and already here if `isDurable` is set, which
   /// suits large values.
   package mutating func seal(
-    _ fields: ValueFields, as upload: VersionID? = nil, isDurable: Bool = true
-  ) async throws(StoreError) -> ValueVersion {
-    var attribute = try summary(fields)
-    if let upload { attribute.upload = upload }
+    _ fields: ValueFields, as blob: BlobID? = nil, isDurable: Bool = true
+  ) async throws(StoreError) -> RegisterValue {
+    var attribute = try makeAttribute(fields)
+    if let blob { attribute.blob = blob }
     return try await seal(attribute, isDurable)
   }
 
   /// Finishes an upload that was copied from elsewhere, as `seal(_:as:isDurable:)` does. Throws if its length or
   /// checksum differs from `expected`.
   package mutating func seal(
-    _ fields: ValueFields, expected: ValueVersion, isDurable: Bool = true
-  ) async throws(StoreError) -> ValueVersion {
-    var attribute = try summary(fields)
-    attribute.upload = expected.upload
+    _ fields: ValueFields, expected: RegisterValue, isDurable: Bool = true
+  ) async throws(StoreError) -> RegisterValue {
+    var attribute = try makeAttribute(fields)
+    attribute.blob = expected.blob
     attribute.committedAtNanoseconds = expected.committedAtNanoseconds
-    attribute.request = expected.request
+    attribute.requestToken = expected.request
     guard attribute.checksum == expected.checksum, byteCount == expected.valueBytes else {
       throw .damaged(detail: "\(byteCount) bytes with the checksum \(attribute.checksum) came in its place")
     }
     return try await seal(attribute, isDurable)
   }
 
-  private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> ValueVersion {
-    let name = StoreName.upload(attribute.upload, of: key)
+  private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> RegisterValue {
+    let name = StoreName.blob(attribute.blob, of: key)
     do throws(SystemError) {
       try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
       // The same upload may arrive twice concurrently, and the other copy may be in the middle of being accepted.
@@ -175,12 +175,12 @@ package struct StagedValue: ~Copyable {
     }
     isCommitted = true
     if isDurable { try await syncContent() }
-    return ValueVersion(attribute)
+    return RegisterValue(attribute)
   }
 
   /// Writes and syncs a complete small value, with the attribute that it will have once it is accepted. Returns its
   /// listing entry.
-  mutating func take(
+  mutating func writeSmallContent(
     _ content: SmallContent, as attribute: ValueAttribute
   ) async throws(StoreError) -> ListedValue {
     try content.bytes.withBytes { bytes throws(StoreError) in try append(bytes) }
@@ -196,10 +196,10 @@ package struct StagedValue: ~Copyable {
 
   /// Records that the file has been renamed out of `staging/`, so that `deinit` does not remove it. `oldFile` is the
   /// file that it replaced, which `deinit` frees.
-  mutating func leave(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replaced) = (true, oldFile) }
+  mutating func markCommitted(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replaced) = (true, oldFile) }
 
   /// Ensures that the bytes and attributes are durable no later than the file's final name.
   func syncContent() async throws(StoreError) {
-    do throws(SystemError) { try await files.syncs.settle(shared.file) } catch { throw StoreError(writing: error) }
+    do throws(SystemError) { try await files.syncs.syncBeforeRename(shared.file) } catch { throw StoreError(writing: error) }
   }
 }

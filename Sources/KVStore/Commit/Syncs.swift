@@ -13,7 +13,7 @@ import Synchronization
 package final class Syncs: Sendable {
   private let durability: Durability
   /// Whether changes are made durable before they are acknowledged.
-  private let isWantedNow: Atomic<Bool>
+  private let isEnabledNow: Atomic<Bool>
   /// The dedicated sync threads; nil if every sync runs on the calling thread.
   private let threads: IOExecutor?
   /// Whether a sync also makes all earlier changes of the file system durable, as `Directory.syncsInOrder` reports.
@@ -28,7 +28,7 @@ package final class Syncs: Sendable {
 
   package init(_ durability: Durability, isOrdered: Bool, threads: IOExecutor?) {
     self.durability = durability
-    isWantedNow = Atomic(durability == .full)
+    isEnabledNow = Atomic(durability == .full)
     self.isOrdered = isOrdered
     self.threads = threads
   }
@@ -48,55 +48,55 @@ package final class Syncs: Sendable {
   package var usualMicroseconds: Int { Int(usualNanoseconds.load(ordering: .relaxed) / 1000) }
 
   /// Whether changes are made durable before they are acknowledged.
-  var isWanted: Bool { isWantedNow.load(ordering: .acquiring) }
+  var isEnabled: Bool { isEnabledNow.load(ordering: .acquiring) }
 
   /// Sets whether other hosts rely on this disk's votes. Votes must survive a power cut, so changes are then made
   /// durable even with `Durability=relaxed`. Returns true if the caller must still sync the earlier changes.
   func set(isVoting: Bool) -> Bool {
     guard durability == .relaxed else { return false }
-    return !isWantedNow.exchange(isVoting, ordering: .acquiringAndReleasing) && isVoting
+    return !isEnabledNow.exchange(isVoting, ordering: .acquiringAndReleasing) && isVoting
   }
 
   /// Makes a file's content and attributes durable, if `isWanted` is set.
   nonisolated(nonsending) func sync(_ file: borrowing File) async throws(SystemError) {
-    try await wait { () throws(SystemError) in try now(file) }
+    try await wait { () throws(SystemError) in try syncNow(file) }
   }
 
   /// Ensures that a file's content and attributes are durable no later than the name that it gets next, if `isWanted`
   /// is set. If syncs are ordered, it suffices to write the data out, because the directory's sync covers the rest.
-  nonisolated(nonsending) func settle(_ file: borrowing File) async throws(SystemError) {
+  nonisolated(nonsending) func syncBeforeRename(_ file: borrowing File) async throws(SystemError) {
     guard isOrdered else { return try await sync(file) }
     try await wait { () throws(SystemError) in
-      do throws(SystemError) { try file.writeOut() } catch { throw failed(error) }
+      do throws(SystemError) { try file.writeOut() } catch { throw recordFailure(error) }
     }
   }
 
   /// Makes a directory's entries durable, if `isWanted` is set.
   nonisolated(nonsending) func sync(_ directory: borrowing Directory) async throws(SystemError) {
     try await wait { () throws(SystemError) in
-      do throws(SystemError) { try directory.sync() } catch { throw failed(error) }
+      do throws(SystemError) { try directory.sync() } catch { throw recordFailure(error) }
       count.add(1, ordering: .relaxed)
     }
   }
 
   /// Makes a file durable on the calling thread, regardless of `isWanted`.
-  func now(_ file: borrowing File) throws(SystemError) {
-    do throws(SystemError) { try file.sync() } catch { throw failed(error) }
+  func syncNow(_ file: borrowing File) throws(SystemError) {
+    do throws(SystemError) { try file.sync() } catch { throw recordFailure(error) }
     count.add(1, ordering: .relaxed)
   }
 
   /// Syncs the whole file system of a directory on the calling thread, regardless of `isWanted`.
-  func all(of directory: borrowing Directory) throws(StoreError) {
-    do throws(SystemError) { try directory.syncFileSystem() } catch { throw StoreError(writing: failed(error)) }
+  func syncFileSystem(of directory: borrowing Directory) throws(StoreError) {
+    do throws(SystemError) { try directory.syncFileSystem() } catch { throw StoreError(writing: recordFailure(error)) }
   }
 
   /// Runs a blocking sync on a thread where it does not delay other requests. Does nothing unless `isWanted` is set.
   private func wait(for call: () throws(SystemError) -> Void) async throws(SystemError) {
-    guard isWanted else { return }
+    guard isEnabled else { return }
     let began = Instant.now
     defer { noteDuration(since: began) }
-    guard let threads = takePlace() else {
-      defer { leavePlace() }
+    guard let threads = acquireInlineSlot() else {
+      defer { releaseInlineSlot() }
       return try call()
     }
     try await withTaskExecutorPreference(threads) { () async throws(SystemError) in try call() }
@@ -111,18 +111,18 @@ package final class Syncs: Sendable {
 
   /// Returns the executor on which a sync must run, or nil if it may run on the calling thread. After nil, the caller
   /// must call `leavePlace`.
-  private func takePlace() -> IOExecutor? {
-    if let threads, IOExecutor.current.isSingle { return threads }
+  private func acquireInlineSlot() -> IOExecutor? {
+    if let threads, IOExecutor.current.isSingleThreaded { return threads }
     let isFirst = inPlaceCount.add(1, ordering: .relaxed).newValue <= Self.inPlaceMax
     guard let threads, !isFirst else { return nil }
-    leavePlace()
+    releaseInlineSlot()
     return threads
   }
 
-  private func leavePlace() { inPlaceCount.subtract(1, ordering: .relaxed) }
+  private func releaseInlineSlot() { inPlaceCount.subtract(1, ordering: .relaxed) }
 
   /// Records a failed sync, which makes the store read-only, and returns the error.
-  func failed(_ error: SystemError) -> SystemError {
+  func recordFailure(_ error: SystemError) -> SystemError {
     failure.withLock { $0 = $0 ?? error }
     return error
   }

@@ -50,16 +50,16 @@ package final class ValueWriter: Sendable {
         try check(condition, in: place)
       }
     } catch {
-      try await awaitReason(of: error, key)
+      try await awaitDurableCause(of: error, key)
       throw error
     }
   }
 
   /// If a write was refused because of the key's present value, waits until that value is durable. Must be called on a
   /// thread of an `IOExecutor`.
-  func awaitReason(of refusal: StoreError, _ key: Key) async throws(StoreError) {
+  func awaitDurableCause(of refusal: StoreError, _ key: Key) async throws(StoreError) {
     switch refusal {
-    case .preconditionFailed, .repeatedOtherwise: try await files.pendingSyncs.wait(for: key)
+    case .preconditionFailed, .idempotencyConflict: try await files.pendingSyncs.wait(for: key)
     default: break
     }
   }
@@ -87,7 +87,7 @@ package final class ValueWriter: Sendable {
         return .remove
       }
     } catch {
-      try await awaitReason(of: error, key)
+      try await awaitDurableCause(of: error, key)
       throw error
     }
     guard let removal else { preconditionFailure("a removal is made whatever lies there") }
@@ -100,11 +100,11 @@ package final class ValueWriter: Sendable {
 
   /// Returns the attribute of the value in `place` if a request with the same token stored it and the file has its full
   /// length. Returns nil otherwise.
-  func repeated(_ request: RequestToken?, in place: borrowing ValueFiles.Place) throws(StoreError) -> ValueAttribute? {
+  func attributeOfEarlierAttempt(_ request: RequestToken?, in place: borrowing ValueFiles.Place) throws(StoreError) -> ValueAttribute? {
     guard let request else { return nil }
     do throws(SystemError) {
       guard let file = try place.directory.openFile(place.path.fileName),
-        let attribute = try ValueAttribute.read(file), attribute.request == request, !attribute.isDeletion
+        let attribute = try ValueAttribute.read(file), attribute.requestToken == request, !attribute.isDeletion
       else { return nil }
       let status = try file.status()
       guard try Quarantine.markedName(file, status) == nil, try attribute.fits(file, status) else { return nil }
@@ -117,7 +117,7 @@ package final class ValueWriter: Sendable {
   /// Throws if the value in `place` does not satisfy the condition. A retry of the request that stored the value always
   /// passes.
   func check(_ condition: WriteCondition, in place: borrowing ValueFiles.Place) throws(StoreError) {
-    guard !condition.isEmpty, try repeated(condition.request, in: place) == nil else { return }
+    guard !condition.isEmpty, try attributeOfEarlierAttempt(condition.request, in: place) == nil else { return }
     do throws(StoreError) {
       try condition.check(try files.value(in: place)?.state)
     } catch {

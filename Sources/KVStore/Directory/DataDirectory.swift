@@ -19,7 +19,7 @@ package final class DataDirectory: Sendable {
   /// The store's permanent identifier.
   package let identifier: StoreIdentifier
   /// The host's record of this store in the state directory; nil without a state directory.
-  let memory: StoreMemory?
+  let memory: HostStoreRecord?
   /// Whether the directory was opened without being modified, because its file system is read-only.
   let isReadOnly: Bool
   /// Whether the directory is read-only and not known to be as recent as this host left it. It may then be a restored
@@ -27,7 +27,7 @@ package final class DataDirectory: Sendable {
   package let mayBeUnmarkedBackup: Bool
 
   private init(
-    _ root: consuming Directory, _ path: String, _ identifier: StoreIdentifier, _ memory: StoreMemory?,
+    _ root: consuming Directory, _ path: String, _ identifier: StoreIdentifier, _ memory: HostStoreRecord?,
     isReadOnly: Bool = false, mayBeUnmarkedBackup: Bool = false
   ) throws(StoreOpenError) {
     let values = try Self.subdirectory(StoreName.values, of: root, path)
@@ -48,11 +48,11 @@ package final class DataDirectory: Sendable {
     throws(StoreOpenError) -> DataDirectory
   {
     let root = try openRoot(path)
-    let memory = stateDirectory.map { StoreMemory(statePath: $0, dataPath: path) }
+    let memory = stateDirectory.map { HostStoreRecord(statePath: $0, dataPath: path) }
     let found = try StoreIdentifier.read(in: root, path)
     if let memory { try memory.check(root, hasFormat: try hasFormat(root, path), found) }
-    try settleFormat(path, root)
-    let isRecent = memory?.vouches(for: root)
+    try checkOrCreateFormat(path, root)
+    let isRecent = memory?.confirmsRecency(for: root)
     if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
       return try DataDirectory(root, path, found, nil, isReadOnly: true, mayBeUnmarkedBackup: isRecent != true)
     }
@@ -139,7 +139,7 @@ package final class DataDirectory: Sendable {
     return identifier
   }
 
-  private static func settleFormat(_ path: String, _ root: borrowing Directory) throws(StoreOpenError) {
+  private static func checkOrCreateFormat(_ path: String, _ root: borrowing Directory) throws(StoreOpenError) {
     let found: [UInt8]?
     do throws(SystemError) {
       found = try root.contents(of: StoreName.format, bytesMax: formatBytesMax)
@@ -187,7 +187,7 @@ package final class DataDirectory: Sendable {
 
   /// Tests the file system features that the store needs. Throws if extended attributes are unsupported. Returns a
   /// description of each other missing feature and its effect.
-  func tryFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
+  func probeFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
     let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
     func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
       do throws(SystemError) { try call() } catch { return error.isUnsupported || error.isRejected }
@@ -239,7 +239,7 @@ package enum StoreOpenError: Error, Sendable, CustomStringConvertible {
   /// Whether only an administrator can repair the cause or decide what is correct, so that retrying is pointless.
   package var needsAdministrator: Bool {
     switch self {
-    case .unusable(_, let error), .stateUnusable(_, let error): error.isForAdministrator
+    case .unusable(_, let error), .stateUnusable(_, let error): error.needsAdministrator
     // These errors are temporary: they end when the other process does.
     case .inUse, .beingRepaired, .beingPacked: false
     case .noStore, .unknownFormat, .withoutAttributes, .unknownIdentifier, .unknownNode, .vanished, .replaced,

@@ -10,7 +10,7 @@ package enum MovedKey {
   private static let suffix = ".key"
 
   /// Returns whether a name is that of a sidecar file. The names of moved files end in a number, so they never match.
-  package static func isOwnFile(_ name: String) -> Bool { name.hasSuffix(suffix) }
+  package static func isSidecarFile(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
   /// Records the key of a file that is about to be moved into `directory` as `newName`.
   static func write(

@@ -41,7 +41,7 @@ package struct Shelves: Sendable {
 
   /// Removes a value that the cluster has stored. The removal is synced, or a power cut could make the value look as if
   /// it still had to be stored.
-  package func removeTaken(_ name: String, in place: Walk.Place) async throws(SystemError) {
+  package func removeStored(_ name: String, in place: Walk.Place) async throws(SystemError) {
     _ = try place.directory.removeFile(name)
     try await syncs.sync(place.directory)
   }

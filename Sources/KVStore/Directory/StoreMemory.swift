@@ -49,7 +49,7 @@ package struct StoreIdentifier: Equatable, Sendable, CustomStringConvertible {
 ///
 /// The administrator confirms an intended change by removing one file, the marker. The recorded progress is enforced
 /// only while the marker exists.
-final class StoreMemory: Sendable {
+final class HostStoreRecord: Sendable {
   static let markerName = "store"
   private static let progressName = "progress"
   private static let markerBytesMax = 2048
@@ -87,7 +87,7 @@ final class StoreMemory: Sendable {
 
   /// Returns whether the directory is known to be as recent as this host left it, even if the administrator has removed
   /// the marker.
-  func vouches(for root: borrowing Directory) -> Bool {
+  func confirmsRecency(for root: borrowing Directory) -> Bool {
     (try? progress()?.isAhead(of: NodeRecord.read(in: root, dataPath))) == false
   }
 

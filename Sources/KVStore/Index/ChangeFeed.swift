@@ -37,7 +37,7 @@ package final class ChangeFeed: Sendable {
 
   /// Returns and clears the changes since the last call. Returns nil if some are unknown, as at the first call or after
   /// an overflow.
-  package func take() -> [Change]? { changes.withLock { exchange(&$0, with: []) } }
+  package func drain() -> [Change]? { changes.withLock { exchange(&$0, with: []) } }
 
   /// Stops collecting changes until the next call of `take`.
   package func close() { changes.withLock { $0 = nil } }

@@ -43,7 +43,7 @@ final class ChangingKeys: Sendable {
 
   /// Reads and removes the file that the previous process left. Returns nil if there is none, or if it does not certify
   /// the present index.
-  static func takeRemains(in place: IndexPlace) throws(SystemError) -> Remains? {
+  static func recoverState(in place: IndexPlace) throws(SystemError) -> Remains? {
     guard let file = try place.directory.openFile(name) else { return nil }
     // Remove the file first: if a damaged index crashes this process too, the next process starts a new index.
     _ = try place.directory.removeFile(name)
@@ -92,10 +92,10 @@ final class ChangingKeys: Sendable {
   func release(_ entries: [Int]) { state.withLock { $0.free += entries } }
 
   /// Writes a valid header, which certifies that the index has all changes except those of the keys in this file.
-  func vouch() { setHeader(try? Self.header(mount, place)) }
+  func markValid() { setHeader(try? Self.header(mount, place)) }
 
   /// Invalidates the header, so that the next start does not trust the index.
-  func withdraw() { setHeader([0]) }
+  func markInvalid() { setHeader([0]) }
 
   private func setHeader(_ header: [UInt8]?) {
     if let header, !state.withLock({ $0.isAbandoned }), (try? write(header, as: 0)) != nil { return }

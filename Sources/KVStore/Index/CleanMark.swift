@@ -34,7 +34,7 @@ final class CleanMark: Sendable {
 
   /// Reads and removes the mark of the previous process. Returns nil if there is none, or if the map has changed or a
   /// backup was restored since.
-  func takeRemains() throws(SystemError) -> Remains? {
+  func recoverState() throws(SystemError) -> Remains? {
     guard let file = try place.directory.openFile(StoreName.cleanIndex) else { return nil }
     let (text, isRestored) = (try file.contents(bytesMax: Self.bytesMax), place.isRestored(since: try file.status()))
     try remove()

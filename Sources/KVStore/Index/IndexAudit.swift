@@ -46,7 +46,7 @@ package struct IndexAudit: Sendable {
     // A missing file counts as lost only while an audit is due. At other times, the administrator has removed it.
     if isDue, indexer.hasVanished(key) { indexer.vanishedValues.add(key) }
     indexer.noteChange(of: key)
-    indexer.usage.noteGuess(shard: key.slot.group)
+    indexer.usage.markInexact(shard: key.slot.group)
   }
 
   private func auditedKeys(of group: Int, in map: IndexMap) throws(SystemError) -> Set<Key> {
@@ -57,7 +57,7 @@ package struct IndexAudit: Sendable {
       throw IndexSeal.damage
     }
     for state in states {
-      let indexed = try map.map.look { look throws(SystemError) in try map.indexed(state.key, look) }
+      let indexed = try map.map.withReadTransaction { look throws(SystemError) in try map.indexed(state.key, look) }
       guard let record = indexed.record, !record.isTombstone, record.state.ballot != .none else { continue }
       guard indexed.listed ?? indexed.marker != nil else { throw IndexSeal.damage }
     }

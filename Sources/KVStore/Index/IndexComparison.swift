@@ -28,7 +28,7 @@ struct IndexComparison {
 
   /// Runs the comparison. Returns the error if the group's directory cannot be read, and nil otherwise.
   mutating func run() async -> SystemError? {
-    indexer.lookAtDirectories(of: [group])
+    indexer.detectExternalChanges(of: [group])
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let place = index.place else { return nil }
     if known.record == nil { saved = SavedListing(group: group, in: place) }
@@ -46,7 +46,7 @@ struct IndexComparison {
     }
     guard !Task.isCancelled else { return nil }
     let record = GroupRecord(comparedAtNanoseconds: began, packedAtNanoseconds: packedAt, misplaced: misplaced)
-    finish(record, in: map, doubtCount: known.doubtCount)
+    finish(record, in: map, doubtCount: known.invalidationCount)
     // `QuarantineWatch` reports a group that cannot be counted.
     try? indexer.count(shard: group)
     await rest()
@@ -76,7 +76,7 @@ struct IndexComparison {
 
   private mutating func compare(_ batch: [Found]) {
     let indexed = index.use { map throws(SystemError) in
-      try map.map.look { look throws(SystemError) in
+      try map.map.withReadTransaction { look throws(SystemError) in
         try batch.map { found throws(SystemError) in try map.indexed(found.key, look) }
       }
     }
@@ -121,7 +121,7 @@ struct IndexComparison {
   private func finish(_ record: GroupRecord, in map: IndexMap, doubtCount: Int) {
     index.writing.withLock { _ in
       let isCurrent = index.state.withLock { state in
-        guard state.map === map, state.groups[group].doubtCount == doubtCount else { return false }
+        guard state.map === map, state.groups[group].invalidationCount == doubtCount else { return false }
         (state.groups[group].record, state.groups[group].isSuspect) = (record, false)
         state.groups[group].unreadable = unreadable
         return true
@@ -135,8 +135,8 @@ struct IndexComparison {
   /// Pauses in proportion to the preceding work, to leave the disk to other tasks. Only yields the thread while a task
   /// waits for this group or listings wait for the index.
   private mutating func rest() async {
-    if restFactor == 0 || index.comparisons.isAwaited(group) || index.needsBuilding {
-      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+    if restFactor == 0 || index.comparisons.hasWaiters(group) || index.needsBuilding {
+      if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     } else {
       let pause = min(Instant.now.since(workBegan) * restFactor, Self.restMax)
       _ = await IOExecutor.current.wait(until: .after(pause))

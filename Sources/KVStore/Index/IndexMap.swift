@@ -46,18 +46,18 @@ final class IndexMap: Sendable {
 
   // MARK: Reading
 
-  func record(of key: Key, _ look: borrowing OrderedMap.Look) throws(SystemError) -> KeyRecord? {
+  func record(of key: Key, _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> KeyRecord? {
     let name = KeyRecord.name(key, key.slot)
     return try Self.decode(look.value(of: name, in: keys), name)
   }
 
-  func indexed(_ key: Key, _ look: borrowing OrderedMap.Look) throws(SystemError) -> IndexedKey {
+  func indexed(_ key: Key, _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> IndexedKey {
     var indexed = IndexedKey(record: try record(of: key, look), listed: try listed(key.bytes, look))
     if indexed.record?.isMarker == true { indexed.marker = try listed(key.oldVersionsStem, look) }
     return indexed
   }
 
-  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.Look) throws(SystemError) -> ListedValue? {
+  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue? {
     let name = IndexEntry.name(key)
     return try Self.listed(look.value(of: name, in: listing), name)
   }
@@ -72,7 +72,7 @@ final class IndexMap: Sendable {
     in table: OrderedMap.Table, prefix: [UInt8], _ visit: (_ name: [UInt8], Record) -> Bool
   ) throws(SystemError) {
     var (lastName, isDamaged) = ([UInt8](), false)
-    try map.look { look throws(SystemError) in
+    try map.withReadTransaction { look throws(SystemError) in
       try look.forEach(in: table, from: prefix) { name, bytes in
         // After bit flips in the file, the names may be out of order and the iteration may never end.
         guard lastName.lexicographicallyPrecedes(name), let record: Record = try? Self.decode(bytes, name) else {
@@ -139,7 +139,7 @@ final class IndexMap: Sendable {
   }
 
   func set(_ record: GroupRecord?, ofGroups numbers: [Int]) throws(SystemError) {
-    try map.change { change throws(SystemError) in
+    try map.withWriteTransaction { change throws(SystemError) in
       for number in numbers { try put(record, [UInt8(number)], in: groups, change) }
     }
   }

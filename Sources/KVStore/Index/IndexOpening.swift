@@ -13,8 +13,8 @@ extension ValueIndex {
   /// Reuses the index if the previous process stopped cleanly, was killed, or was idle. Otherwise starts an empty
   /// index, because the map's content is unknown after a power cut during changes.
   func open(in place: IndexPlace) throws(SystemError) {
-    let remains = try ChangingKeys.takeRemains(in: place)
-    let clean = try cleanMark?.takeRemains()
+    let remains = try ChangingKeys.recoverState(in: place)
+    let clean = try cleanMark?.recoverState()
     if let changed = clean?.changedGroups ?? remains?.changedGroups, (try? resume(in: place, without: changed)) == true
     {
       if clean?.isOfStop != true { state.withLock { $0.probationEnd = .after(Self.probation) } }
@@ -57,7 +57,7 @@ extension ValueIndex {
 
   /// Replaces a failed map with an empty one. A reader that still holds the old map can continue, because its file is
   /// only unlinked.
-  func mend() throws(SystemError) {
+  func replaceFailedMap() throws(SystemError) {
     try writing.withLock { _ throws(SystemError) in
       guard let place, failure != nil else { return }
       do throws(SystemError) { try begin(in: place) } catch {

@@ -11,14 +11,14 @@ extension ValueIndex {
   func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
     let opened = try usable()
     let table = request.isOfPartLists ? opened.partLists : opened.listing
-    var gathering = ListGathering(limit: request.limit)
+    var gathering = ListPageBuilder(limit: request.limit)
     let start = request.from.lexicographicallyPrecedes(request.prefix) ? request.prefix : request.from
     var scan = Scan(request, stem: IndexEntry.stem(request.prefix))
     var damage: String?
     do throws(SystemError) {
-      try opened.map.look { look throws(SystemError) in
+      try opened.map.withReadTransaction { look throws(SystemError) in
         try look.forEach(in: table, from: IndexEntry.stem(start)) { name, bytes in
-          guard scan.isBehindLast(name), let entry = try? IndexSeal.opened(bytes, name: name),
+          guard scan.isAfterPrevious(name), let entry = try? IndexSeal.opened(bytes, name: name),
             let value = IndexEntry.decode(name, entry)
           else {
             damage = "an entry that is malformed, or in no order"
@@ -56,7 +56,7 @@ extension ValueIndex {
     private var openStem: [UInt8]?
 
     private static let stepBehindReserved =
-      ListGathering.firstName(behind: Key.reservedPrefix).map(OrderedMap.Step.seek) ?? .stop
+      ListPageBuilder.firstName(behind: Key.reservedPrefix).map(OrderedMap.Step.seek) ?? .stop
 
     init(_ request: ListRequest, stem: [UInt8]) {
       self.request = request
@@ -65,14 +65,14 @@ extension ValueIndex {
 
     /// Returns whether a name sorts after the previous one. After bit flips in the file it may not, and the scan might
     /// never end.
-    mutating func isBehindLast(_ name: [UInt8]) -> Bool {
+    mutating func isAfterPrevious(_ name: [UInt8]) -> Bool {
       defer { lastName = name }
       return lastName.lexicographicallyPrecedes(name)
     }
 
     mutating func step(
       _ name: [UInt8], _ value: ListedValue, _ isOwn: (Key) -> Bool, passedMax: Int,
-      into gathering: inout ListGathering
+      into gathering: inout ListPageBuilder
     ) -> OrderedMap.Step {
       let stem = IndexEntry.isLong(name) ? Array(name[..<IndexEntry.stemBytes]) : nil
       if !name.starts(with: prefixStem) { return .stop }
@@ -91,7 +91,7 @@ extension ValueIndex {
         return .next
       }
       gathering.insert(.group(group))
-      guard group.count < IndexEntry.stemBytes, let behind = ListGathering.firstName(behind: group) else {
+      guard group.count < IndexEntry.stemBytes, let behind = ListPageBuilder.firstName(behind: group) else {
         return .next
       }
       return .seek(behind)

@@ -12,7 +12,7 @@ extension Indexer {
   /// the others from being listed.
   package func build() async throws(SystemError) {
     let hadFailed = index.failure != nil
-    try index.mend()
+    try index.replaceFailedMap()
     // If a replacement map breaks while it is being filled, treat the failure as permanent.
     defer {
       index.state.withLock {
@@ -47,7 +47,7 @@ extension Indexer {
 
   /// Compares a group with its files, and pauses for `restFactor` times as long as it works.
   package func compareIndex(of group: Int, restFactor: Int = 0) async {
-    _ = await index.comparisons.withTurn(of: group) {
+    _ = await index.comparisons.withLock(of: group) {
       var comparison = IndexComparison(self, group: group, restFactor: restFactor)
       return await comparison.run()
     }
@@ -58,7 +58,7 @@ extension Indexer {
   package func prepare(of group: Int) async {
     await files.perform {
       update()
-      lookAtDirectories(of: [group])
+      detectExternalChanges(of: [group])
       // An unreadable directory is left for `build` to handle.
       guard (try? dataDirectory.values.status(of: ValuePath.shards[group])) != nil else { return }
       _ = await compareIfNeeded(group)
@@ -69,7 +69,7 @@ extension Indexer {
   private func compareIfNeeded(_ group: Int) async -> SystemError? {
     let isNeeded = { self.index.state.withLock { $0.map != nil && $0.groups[group].needsComparison } }
     guard isNeeded() else { return nil }
-    return await index.comparisons.withTurn(of: group) { () async -> SystemError? in
+    return await index.comparisons.withLock(of: group) { () async -> SystemError? in
       guard isNeeded() else { return nil }
       var comparison = IndexComparison(self, group: group, restFactor: 0)
       return await comparison.run()

@@ -18,11 +18,11 @@ extension Indexer {
           return (label.valueBytes, label.valueBytes - label.fileBytes)
         }
         // The file may be a compressed one whose label was damaged after it was counted.
-        if let attribute, attribute.valueBytes != status.byteCount { usage.noteGuess(shard: shard) }
+        if let attribute, attribute.valueBytes != status.byteCount { usage.markInexact(shard: shard) }
       }
     } catch {
       // An unreadable file is still counted, and can still be replaced.
-      if error.isDiskFault { usage.noteGuess(shard: shard) }
+      if error.isDiskFault { usage.markInexact(shard: shard) }
     }
     return (status.byteCount, 0)
   }

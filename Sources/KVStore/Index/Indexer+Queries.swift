@@ -62,7 +62,7 @@ extension Indexer {
   /// Returns those of another disk's key states that are missing from this index or differ from it.
   func unindexed(_ others: [KeyState], of group: Int) -> [KeyState]? {
     query(group) { map, _ throws(SystemError) in
-      try map.map.look { look throws(SystemError) in
+      try map.map.withReadTransaction { look throws(SystemError) in
         var differing: [KeyState] = []
         for other in others where try map.record(of: other.key, look)?.state != other { differing.append(other) }
         return differing
@@ -84,7 +84,7 @@ extension Indexer {
 
   func isIndexed(_ key: Key) -> Bool {
     index.use { map throws(SystemError) in
-      try map.map.look { look throws(SystemError) in try map.record(of: key, look)?.isDeletion == false }
+      try map.map.withReadTransaction { look throws(SystemError) in try map.record(of: key, look)?.isDeletion == false }
     } ?? false
   }
 }

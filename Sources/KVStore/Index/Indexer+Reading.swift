@@ -31,7 +31,7 @@ extension Indexer {
       guard let file = try directory.openFile(name) else { return FileReading() }
       let status = try file.status()
       guard case (var record, let held)? = try self.record(of: key, file, status) else { return FileReading() }
-      let version = held?.descriptor.versionRecord
+      let version = held?.registerValue.versionRecord
       if record.isDeletion {
         record.isMarker = version != nil
         let marker = version.map { ListedValue(marker: $0, named: key.oldVersionsStem) }
@@ -59,19 +59,19 @@ extension Indexer {
   /// Returns the index record of a file, and its accepted version if it has one. Returns nil if it is not a regular
   /// file.
   private func record(of key: Key, _ file: borrowing File, _ status: File.Status) throws(SystemError) -> (
-    KeyRecord, AcceptedVersion?
+    KeyRecord, AcceptedValue?
   )? {
     var label: PackedLabel?
     let state: KeyState
     var valueBytes = status.byteCount
-    var (isDeletion, accepted) = (false, AcceptedVersion?.none)
+    var (isDeletion, accepted) = (false, AcceptedValue?.none)
     switch try records.recorded(file, status, of: key, { label = $0.label }) {
     case .held(nil): return nil
     case .held(let held?):
       state = KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes)
-      isDeletion = held.descriptor.kind == .deletion && status.byteCount == 0
+      isDeletion = held.registerValue.kind == .deletion && status.byteCount == 0
       accepted = held
-      if held.hasBytes { valueBytes = held.descriptor.valueBytes }
+      if held.hasBytes { valueBytes = held.registerValue.valueBytes }
     case .nothing:
       // Use the ballot that the file will get when it is first voted on.
       let (_, ballot) = records.versions(ofUnrecorded: status)

@@ -35,16 +35,16 @@ extension ValueIndex {
 
   /// Updates `ChangingKeys` after a batch was written, so that a start after a kill can reuse the map unless the map is
   /// on probation. The caller must hold `writing`.
-  fileprivate func vouch(after changes: IndexChanges) {
+  fileprivate func updateChangingKeys(after changes: IndexChanges) {
     guard let changing else { return }
     let isDue = state.withLock { state in
       guard state.map != nil, state.probationEnd.map({ Instant.now >= $0 }) ?? (changes.count > 0) else { return false }
       state.probationEnd = nil
       return true
     }
-    if isDue { changing.vouch() }
+    if isDue { changing.markValid() }
     // The map may have failed just now, in which case it lacks this batch or the next.
-    if changes.count > 0 || isDue, failure != nil { changing.withdraw() }
+    if changes.count > 0 || isDue, failure != nil { changing.markInvalid() }
     changing.release(changes.entries)
   }
 
@@ -94,10 +94,10 @@ package final class Indexer: Sendable {
       }
       let unreadable = write(changes.keys.map { ($0.key, $0.value) }).filter { $0.reading.failure != nil }
       index.suspectWhileWriting(unreadable.map(\.key.slot.group))
-      index.vouch(after: changes)
+      index.updateChangingKeys(after: changes)
       return Set(changes.keys.keys.map(\.slot.group))
     }
-    lookAtDirectories(of: changed.sorted())
+    detectExternalChanges(of: changed.sorted())
   }
 
   /// Reads the files of the keys and updates their entries in one transaction. The caller must hold `index.writing`.
@@ -109,7 +109,7 @@ package final class Indexer: Sendable {
     let groups = keys.map(\.0.slot.group)
     index.state.withLock { state in for group in groups { state.groups[group].unsavedCount += 1 } }
     index.change { map throws(SystemError) in
-      try map.map.change { change throws(SystemError) in
+      try map.map.withWriteTransaction { change throws(SystemError) in
         for ((key, reading), (_, listing)) in zip(readings, keys) {
           guard reading.failure != nil, !reading.isNoFile else {
             try map.set(reading.indexed, of: key, change)
@@ -132,7 +132,7 @@ package final class Indexer: Sendable {
 
   /// Marks as suspect each group whose directory has changed since the last call although this node changed nothing in
   /// it.
-  package func lookAtDirectories(of groups: [Int] = Array(ValuePath.shards.indices)) {
+  package func detectExternalChanges(of groups: [Int] = Array(ValuePath.shards.indices)) {
     index.suspect(
       groups.filter { group in
         let stamp = usage.changeStamp(shard: group)
@@ -157,9 +157,9 @@ package final class Indexer: Sendable {
     }
     guard let map, let changeCount, !index.isOnProbation, files.syncs.failedReason == nil else { return }
     update()
-    lookAtDirectories()
-    if !files.syncs.isWanted {
-      do throws(StoreError) { try files.syncs.all(of: dataDirectory.values) } catch { return }
+    detectExternalChanges()
+    if !files.syncs.isEnabled {
+      do throws(StoreError) { try files.syncs.syncFileSystem(of: dataDirectory.values) } catch { return }
     }
     index.markClean(map, changeCount: changeCount, isStop: false)
   }
@@ -169,7 +169,7 @@ package final class Indexer: Sendable {
     keyLogWriter.logNewKeys()
     update()
     guard files.syncs.failedReason == nil else { return }
-    lookAtDirectories()
+    detectExternalChanges()
     index.close()
   }
 }

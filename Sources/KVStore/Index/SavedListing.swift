@@ -79,7 +79,7 @@ extension Indexer {
         bytes += savedEntries(of: slot, atMicroseconds: now)
         try bytes.withBytes { bytes throws(SystemError) in try file.write(bytes, at: offset) }
         (bytes, offset) = ([], offset + bytes.count)
-        if IOExecutor.turnIsOver { await IOExecutor.pause() }
+        if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
       }
     } catch {
       return
@@ -90,7 +90,7 @@ extension Indexer {
     var (writer, youngCount) = (ByteWriter(), 0)
     _ = index.use { map throws(SystemError) in
       let keys = try map.states(in: map.keys, prefix: slot.indexName).map(\.key)
-      try map.map.look { look throws(SystemError) in
+      try map.map.withReadTransaction { look throws(SystemError) in
         for key in keys {
           let indexed = try map.indexed(key, look)
           // A file without a checksum was added by hand, and its ballot does not distinguish its versions.

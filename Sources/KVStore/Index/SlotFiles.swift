@@ -13,8 +13,8 @@ package final class SlotFiles: Sendable {
 
   package init(_ store: Store) { self.store = store }
 
-  package func answer(to request: SlotsRequest) async throws(StoreError) -> SlotsAnswer {
-    var answer = SlotsAnswer()
+  package func answer(to request: SlotsRequest) async throws(StoreError) -> SlotsResponse {
+    var answer = SlotsResponse()
     guard let group = request.group else {
       for group in 0..<Slot.groupCount { answer.groupDigests.append(try await digest(of: group)) }
       return answer

@@ -42,7 +42,7 @@ package final class StoreUsage: Sendable {
   /// a part does not record which version it belongs to.
   package let oldPartBytes = Atomic(0)
   private let state = Mutex(State())
-  private let guessed = Mutex<Set<Int>>([])
+  private let inexactShards = Mutex<Set<Int>>([])
 
   /// The sum over the shards counted so far, and the number of these shards.
   package var total: (count: Count, shardCount: Int) {
@@ -107,11 +107,11 @@ package final class StoreUsage: Sendable {
   }
 
   /// Records that the shard's count may be wrong, for example because a value's size could not be read.
-  package func noteGuess(shard: Int) { guessed.withLock { _ = $0.insert(shard) } }
+  package func markInexact(shard: Int) { inexactShards.withLock { _ = $0.insert(shard) } }
 
   /// Removes and returns one of the shards passed to `noteGuess`, which the caller must count again.
-  package func takeGuessedShard() -> Int? {
-    guessed.withLock { shards in shards.randomElement().flatMap { shards.remove($0) } }
+  package func popInexactShard() -> Int? {
+    inexactShards.withLock { shards in shards.randomElement().flatMap { shards.remove($0) } }
   }
 
   /// Stores a shard's count. Returns false if the shard was changing when the stamp was taken or has changed since; the

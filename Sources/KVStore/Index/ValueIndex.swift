@@ -36,7 +36,7 @@ package final class ValueIndex: Sendable {
     /// vanished.
     var isRearranged = false
     /// How often the group has been forgotten or become suspect. An increase invalidates a comparison in progress.
-    var doubtCount = 0
+    var invalidationCount = 0
     /// The number of changes of the group's keys since its `SavedListing` was written.
     var unsavedCount = 0
     /// The files and directories that the last comparison could not read.
@@ -67,7 +67,7 @@ package final class ValueIndex: Sendable {
     /// Resets the state of groups, so that they count as missing from the index.
     mutating func forget(_ numbers: some Sequence<Int>) {
       if listedGroupCount == groups.count { incompleteSince = .now }
-      for number in numbers { groups[number] = Group(isRearranged: true, doubtCount: groups[number].doubtCount + 1) }
+      for number in numbers { groups[number] = Group(isRearranged: true, invalidationCount: groups[number].invalidationCount + 1) }
     }
   }
 
@@ -83,7 +83,7 @@ package final class ValueIndex: Sendable {
   /// Held from reading a file until its entries are in the map, so that an older reading never replaces a newer one.
   let writing = Mutex(())
   /// A lock for each group, so that only one task at a time compares the group with its files.
-  let comparisons = Turns<Int>()
+  let comparisons = KeyedLock<Int>()
 
   /// Opens the index of a data directory. If the data directory is read-only, `elsewhere` names the directory for the
   /// index.
@@ -111,7 +111,7 @@ package final class ValueIndex: Sendable {
       state.forget(state.groups.indices)
       return true
     }
-    if isPresent { changing?.withdraw() }
+    if isPresent { changing?.markInvalid() }
   }
 
   /// Whether listings have to wait for `Indexer.build`.
@@ -151,21 +151,21 @@ package final class ValueIndex: Sendable {
 
   /// Does the work of `suspect` for a caller that already holds `writing`.
   func suspectWhileWriting(_ groups: [Int]) {
-    doubt(groups) { state in
+    invalidate(groups) { state in
       for group in groups {
         state.groups[group].isSuspect = true
-        state.groups[group].doubtCount += 1
+        state.groups[group].invalidationCount += 1
       }
     }
   }
 
   /// Forgets groups in which many files were added or removed at once. Listings wait until the groups have been
   /// compared again.
-  func forget(_ groups: [Int]) { writing.withLock { _ in doubt(groups) { $0.forget(groups) } } }
+  func forget(_ groups: [Int]) { writing.withLock { _ in invalidate(groups) { $0.forget(groups) } } }
 
   /// Applies `note` to the state, and removes the groups' records from the map so that the next process compares them
   /// too.
-  private func doubt(_ groups: [Int], _ note: (inout State) -> Void) {
+  private func invalidate(_ groups: [Int], _ note: (inout State) -> Void) {
     guard !groups.isEmpty else { return }
     state.withLock { note(&$0) }
     change { map throws(SystemError) in try map.set(nil, ofGroups: groups) }

@@ -115,7 +115,7 @@ package struct Adoption: ~Copyable, Sendable {
 
   /// Copies a file into `joining/`, so that the node stores it under `key` with the file's modification time. Shares
   /// the file's blocks if the file system can. Throws if the copy would leave less free space than `reserve`.
-  package borrowing func take(
+  package borrowing func importFile(
     _ source: borrowing File, as key: Key, leaving reserve: DiskAmount
   ) throws(StoreError) {
     // If this process dies, the node removes the staged file at its next start.
@@ -124,7 +124,7 @@ package struct Adoption: ~Copyable, Sendable {
     let space = try StoreError.reading { () throws(SystemError) in try root.space() }
     do throws(SystemError) {
       let status = try source.status()
-      guard status.isRegular else { throw .isNoFile(call: "open") }
+      guard status.isRegular else { throw .notRegularFile(call: "open") }
       try checkFree(key)
       let file = try staging.createFile(name)
       let sharedTo = file.shareBlocks(of: source, 0..<status.byteCount, at: 0)
@@ -132,7 +132,7 @@ package struct Adoption: ~Copyable, Sendable {
         throw .full(call: "write")
       }
       try Self.copy(source, from: sharedTo, to: file)
-      try Self.describe(file, storedAtNanoseconds: status.modifiedAtNanoseconds)
+      try Self.writeAttribute(file, storedAtNanoseconds: status.modifiedAtNanoseconds)
       try file.setModified(atNanoseconds: status.modifiedAtNanoseconds)
       try file.give(toOwnerOf: root)
       try file.sync()
@@ -169,7 +169,7 @@ package struct Adoption: ~Copyable, Sendable {
 
   /// Records a file's length and checksum in its attribute. Without the attribute, a file whose content resembles a
   /// compressed value or a part list would be treated as one.
-  private static func describe(_ file: borrowing File, storedAtNanoseconds: Int64) throws(SystemError) {
+  private static func writeAttribute(_ file: borrowing File, storedAtNanoseconds: Int64) throws(SystemError) {
     let checksum = Checksum()
     var byteCount = 0
     while true {
@@ -181,9 +181,9 @@ package struct Adoption: ~Copyable, Sendable {
       if count == 0 { break }
       byteCount += count
     }
-    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: storedAtNanoseconds)
+    let (upload, ballot) = ValueAttribute.implicitBlobAndBallot(committedAtNanoseconds: storedAtNanoseconds)
     let attribute = ValueAttribute(
-      valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds, checksum: checksum.value, upload: upload,
+      valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds, checksum: checksum.value, blob: upload,
       ballot: ballot)
     try file.setAttribute(ValueAttribute.name, attribute.encoded)
   }

@@ -28,7 +28,7 @@ package struct Joining: Sendable {
       }
       hasMoved = true
     }
-    try settle()
+    try finishMoves()
     return hasMoved
   }
 
@@ -40,7 +40,7 @@ package struct Joining: Sendable {
         try moveValues(of: group, from: joining, to: dataDirectory.values) { _ in true }
       }
     }
-    try settle()
+    try finishMoves()
     try shelves.pruneJoining()
   }
 
@@ -66,7 +66,7 @@ package struct Joining: Sendable {
 
   /// Makes all moves durable, including those of an earlier call that failed, and resets the key logs, caches, index
   /// and counts of the affected groups.
-  private func settle() throws(SystemError) {
+  private func finishMoves() throws(SystemError) {
     let groups = try shelves.groups(in: StoreName.joining)
     guard !groups.isEmpty else { return }
     // Keys may have been logged while their files were moved.

@@ -33,14 +33,14 @@ package struct Packer: ~Copyable {
     var deferred: [PackingSelection.Candidate] = []
     for shard in ValuePath.shards.indices {
       for candidate in selection.candidates(in: shard, progress.report) {
-        if await !findsRoom(rewriting: candidate.key) { deferred.append(candidate) }
+        if await !hadSpace(rewriting: candidate.key) { deferred.append(candidate) }
         progress.finishValue(of: candidate.valueBytes)
       }
-      summary.withoutRoom += max(deferred.count - Self.deferredMax, 0)
+      summary.withoutSpace += max(deferred.count - Self.deferredMax, 0)
       deferred = Array(deferred.sorted { $0.valueBytes < $1.valueBytes }.prefix(Self.deferredMax))
     }
     for candidate in deferred {
-      if await !findsRoom(rewriting: candidate.key) { summary.withoutRoom += 1 }
+      if await !hadSpace(rewriting: candidate.key) { summary.withoutSpace += 1 }
     }
     if selection.goal == .unpack, selection.prefix.isEmpty { restoreFormat() }
     return summary
@@ -54,7 +54,7 @@ package struct Packer: ~Copyable {
     }
   }
 
-  private mutating func findsRoom(rewriting key: Key) async -> Bool {
+  private mutating func hadSpace(rewriting key: Key) async -> Bool {
     do throws(StoreError) { try await rewrite(key) } catch {
       if case .full = error { return false }
       progress.report(PackingSelection.Problem(key, error))
@@ -97,7 +97,7 @@ package struct Packer: ~Copyable {
     let (expectedBytes, readBytes) = try sampler.estimate(value)
     await progress.read(readBytes)
     guard let expectedBytes, let checksum = value.head.checksum else { return nil }
-    try directory.checkRoom(for: expectedBytes)
+    try directory.checkFreeSpace(for: expectedBytes)
     value.file.expectSequentialReading()
     let valueBytes = value.head.byteCount
     let table = SeekTable(valueBytes: valueBytes)
@@ -112,7 +112,7 @@ package struct Packer: ~Copyable {
       }
       try append(frame, to: file, at: &end)
       try append(table.entry(ofFrame: number, frameBytes: frame.count)[...], to: entries, at: &entriesEnd)
-      guard PackingSampler.pays(fileBytes: end + table.byteCount, valueBytes: valueBytes) else { return nil }
+      guard PackingSampler.savesEnough(fileBytes: end + table.byteCount, valueBytes: valueBytes) else { return nil }
       await progress.rewrote(count)
     }
     try append(table.footer[...], to: entries, at: &entriesEnd)
@@ -127,7 +127,7 @@ package struct Packer: ~Copyable {
 
   private func unpack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) {
     guard let label = value.label else { return }
-    try directory.checkRoom(for: label.valueBytes)
+    try directory.checkFreeSpace(for: label.valueBytes)
     let unpacker = Unpacker(label)
     var end = 0
     while end < label.valueBytes {

@@ -38,7 +38,7 @@ struct PackingDirectory: ~Copyable {
   }
 
   /// Throws if writing `byteCount` more bytes would leave less than `MinFree=`.
-  func checkRoom(for byteCount: Int) throws(StoreError) {
+  func checkFreeSpace(for byteCount: Int) throws(StoreError) {
     let space = try StoreError.reading { () throws(SystemError) in try packing.space() }
     guard space.freeBytes - byteCount - Self.overheadBytes >= reserve.bytes(filesystemBytes: space.totalBytes) else {
       throw .full(detail: "no space above MinFree=")
@@ -47,7 +47,7 @@ struct PackingDirectory: ~Copyable {
 
   /// Writes to a new file, after checking the free space again, because clients may be filling the disk meanwhile.
   func write(_ bytes: RawSpan, to file: borrowing File, at offset: Int) throws(StoreError) {
-    try checkRoom(for: bytes.byteCount)
+    try checkFreeSpace(for: bytes.byteCount)
     do throws(SystemError) { try file.write(bytes, at: offset) } catch { throw StoreError(writing: error) }
   }
 

@@ -11,7 +11,7 @@ struct PackingSampler {
   let encoder = ZstdEncoder()
 
   /// Returns whether a compressed file of this length saves at least an eighth of the value's space.
-  static func pays(fileBytes: Int, valueBytes: Int) -> Bool {
+  static func savesEnough(fileBytes: Int, valueBytes: Int) -> Bool {
     8 * ((fileBytes + blockBytes - 1) / blockBytes) <= 7 * ((valueBytes + blockBytes - 1) / blockBytes)
       && 8 * fileBytes <= 7 * valueBytes
   }
@@ -31,7 +31,7 @@ struct PackingSampler {
       }
     }
     let fileBytes = Int(Double(valueBytes) * Double(packedBytes) / Double(max(readBytes, 1)))
-    return (Self.pays(fileBytes: fileBytes, valueBytes: valueBytes) ? fileBytes : nil, readBytes)
+    return (Self.savesEnough(fileBytes: fileBytes, valueBytes: valueBytes) ? fileBytes : nil, readBytes)
   }
 }
 

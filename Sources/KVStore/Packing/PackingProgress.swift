@@ -12,19 +12,19 @@ package final class PackingProgress {
   /// The number of other files and directories that could not be read or replaced.
   package private(set) var failedCount = 0
 
-  private let tell: (Event) -> Void
+  private let onEvent: (Event) -> Void
   private var pace: ScrubPace
   /// How many bytes of the current value have been reported as progress.
-  private var toldBytes = 0
+  private var reportedBytes = 0
 
   /// Creates the progress of a run with the given read rate limit, or with none if it is nil.
   package init(bytesPerSecondMax: Int? = nil, _ tell: @escaping (Event) -> Void) {
-    (pace, self.tell) = (ScrubPace(bytesPerSecondMax: bytesPerSecondMax), tell)
+    (pace, self.onEvent) = (ScrubPace(bytesPerSecondMax: bytesPerSecondMax), tell)
   }
 
   func report(_ problem: PackingSelection.Problem) {
     if case .damaged = problem.error { damagedCount += 1 } else { failedCount += 1 }
-    tell(.problem(problem))
+    onEvent(.problem(problem))
   }
 
   /// Counts bytes that were read, and waits until the rate limit allows more.
@@ -36,14 +36,14 @@ package final class PackingProgress {
 
   /// Reports rewritten bytes of the current value as progress, and waits until the rate limit allows more.
   nonisolated(nonsending) func rewrote(_ byteCount: Int) async {
-    toldBytes += byteCount
-    tell(.advanced(byteCount: byteCount))
+    reportedBytes += byteCount
+    onEvent(.advanced(byteCount: byteCount))
     await read(byteCount)
   }
 
   func finishValue(of byteCount: Int) {
-    tell(.advanced(byteCount: max(byteCount - toldBytes, 0)))
-    toldBytes = 0
+    onEvent(.advanced(byteCount: max(byteCount - reportedBytes, 0)))
+    reportedBytes = 0
   }
 }
 
@@ -60,5 +60,5 @@ package struct PackingSummary: Equatable, Sendable {
   /// The number of values that were skipped because they were overwritten or deleted during the run.
   package var changed = 0
   /// The number of values that were skipped for lack of free space above `MinFree=`.
-  package var withoutRoom = 0
+  package var withoutSpace = 0
 }

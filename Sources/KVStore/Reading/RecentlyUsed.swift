@@ -6,7 +6,7 @@ package struct RecentlyUsed<Value> {
   private struct Slot {
     let key: Key
     let value: Value
-    var isWanted = false
+    var isReferenced = false
   }
 
   private let countMax: Int
@@ -21,7 +21,7 @@ package struct RecentlyUsed<Value> {
   /// Returns a key's value, and marks it as recently used.
   package mutating func find(_ key: Key) -> Value? {
     guard let place = places[key] else { return nil }
-    slots[place]?.isWanted = true
+    slots[place]?.isReferenced = true
     return slots[place]?.value
   }
 
@@ -52,8 +52,8 @@ package struct RecentlyUsed<Value> {
       slots.append(nil)
       return slots.count - 1
     }
-    while slots[hand]?.isWanted == true {
-      slots[hand]?.isWanted = false
+    while slots[hand]?.isReferenced == true {
+      slots[hand]?.isReferenced = false
       hand = (hand + 1) % countMax
     }
     defer { hand = (hand + 1) % countMax }

@@ -47,11 +47,11 @@ package struct StoredValue: ~Copyable, Sendable {
   /// not change.
   mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
     self.attribute = attribute
-    head = ValueHead(ValueVersion(attribute), fields)
+    head = ValueHead(RegisterValue(attribute), fields)
   }
 
   /// The state against which the preconditions of a write are evaluated.
-  var state: ValueState { ValueState(checksum: head.checksum, modifiedAt: head.modifiedAt, version: attribute?.upload) }
+  var state: ValueState { ValueState(checksum: head.checksum, modifiedAt: head.modifiedAt, version: attribute?.blob) }
 
   /// When the value was stored, in nanoseconds since 1970.
   package var storedAtNanoseconds: Int64 { attribute?.committedAtNanoseconds ?? status.modifiedAtNanoseconds }
@@ -61,7 +61,7 @@ package struct StoredValue: ~Copyable, Sendable {
   package static func read(_ file: consuming File, _ status: File.Status, of key: Key? = nil) throws(StoreError)
     -> StoredValue?
   {
-    let record = try described(file, status, key)
+    let record = try readMetadata(file, status, key)
     if record.attribute?.isDeletion == true { return nil }
     return StoredValue(file, record, of: key)
   }
@@ -75,7 +75,7 @@ package struct StoredValue: ~Copyable, Sendable {
   /// page cache.
   package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { label == nil ? file.cachedBytes(offsets) : nil }
 
-  private static func described(
+  private static func readMetadata(
     _ file: borrowing File, _ status: File.Status, _ key: Key?
   ) throws(StoreError) -> KnownValues.Record {
     let attribute: ValueAttribute?
@@ -108,11 +108,11 @@ package struct StoredValue: ~Copyable, Sendable {
 
 extension ValueHead {
   /// Creates the head of a version from its descriptor and fields.
-  init(_ descriptor: ValueVersion, _ fields: ValueFields) {
+  init(_ registerValue: RegisterValue, _ fields: ValueFields) {
     self.init(
-      byteCount: descriptor.valueBytes, checksum: descriptor.checksum,
-      modifiedAt: HTTPDate(nanosecondsSince1970: descriptor.committedAtNanoseconds), fields: fields)
-    versionRecord = descriptor.versionRecord
+      byteCount: registerValue.valueBytes, checksum: registerValue.checksum,
+      modifiedAt: HTTPDate(nanosecondsSince1970: registerValue.committedAtNanoseconds), fields: fields)
+    versionRecord = registerValue.versionRecord
   }
 }
 

@@ -37,14 +37,14 @@ extension IndexMap {
 
   func charge(ofUpload key: Key) throws(SystemError) -> Charge? {
     let name = IndexEntry.name(key.bytes)
-    return try map.look { look throws(SystemError) in try Self.decode(look.value(of: name, in: charges), name) }
+    return try map.withReadTransaction { look throws(SystemError) in try Self.decode(look.value(of: name, in: charges), name) }
   }
 
   /// Returns up to `limit` listing entries after the name `start` that may count towards a prefix's quota.
   func chargeable(to prefix: [UInt8], after start: [UInt8], limit: Int) throws(SystemError) -> [ListedValue] {
     let stems = Charge.storedPrefixes(of: prefix).map(IndexEntry.stem).sorted { $0.lexicographicallyPrecedes($1) }
     var (values, lastName, isDamaged) = ([ListedValue](), [UInt8](), false)
-    try map.look { look throws(SystemError) in
+    try map.withReadTransaction { look throws(SystemError) in
       try look.forEach(in: listing, from: start) { name, bytes in
         guard lastName.lexicographicallyPrecedes(name), !name.lexicographicallyPrecedes(start),
           let value = try? Self.listed(bytes, name)

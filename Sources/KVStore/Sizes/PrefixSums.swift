@@ -20,7 +20,7 @@ package struct PrefixSums: Sendable {
     index.writing.withLock { _ in
       index.change { map throws(SystemError) in
         // The charges of uploads were not maintained while there were no sums, so discard them.
-        if !map.hasSums { try map.map.change { change throws(SystemError) in try change.empty(map.charges) } }
+        if !map.hasSums { try map.map.withWriteTransaction { change throws(SystemError) in try change.empty(map.charges) } }
         map.sums.withLock { sums in
           sums = Dictionary(prefixes.map { ($0, sums[$0] ?? PrefixSum()) }) { first, _ in first }
         }
@@ -63,7 +63,7 @@ package struct PrefixSums: Sendable {
     if let known = try map.charge(ofUpload: key) { return known }
     let read = indexer.files.charge(ofUpload: key)
     index.change { map throws(SystemError) in
-      try map.map.change { change throws(SystemError) in try map.recharge(upload: key, to: read, change) }
+      try map.map.withWriteTransaction { change throws(SystemError) in try map.recharge(upload: key, to: read, change) }
     }
     return try map.charge(ofUpload: key)
   }

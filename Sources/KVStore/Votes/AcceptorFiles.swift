@@ -23,39 +23,39 @@ package final class AcceptorFiles: Sendable {
   /// Durably makes `held` the key's version. Returns false if the key's file no longer has the ballot `before`, or if
   /// the staged bytes are gone.
   func put(
-    _ held: AcceptedVersion, of key: Key, from source: Acceptor.Source, over before: Ballot?, for reason: ChangeReason
+    _ held: AcceptedValue, of key: Key, from source: Acceptor.Source, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     try syncs.checkWritable()
-    let attribute = try allowed(ValueAttribute(held))
-    switch (source, held.descriptor.kind) {
+    let attribute = try raisingFormatIfNeeded(ValueAttribute(held))
+    switch (source, held.registerValue.kind) {
     case (.staging, _):
-      let name = StoreName.upload(held.descriptor.upload, of: key)
+      let name = StoreName.blob(held.registerValue.blob, of: key)
       let hasBytes =
         try StoreError.reading { () throws(SystemError) in try dataDirectory.staging.status(of: name) } != nil
       let isPut =
         if hasBytes {
           try await rename(name, attribute, to: key, over: before, for: reason)
-        } else if try blobs.linkTwin(held.descriptor, of: key, as: name) {
+        } else if try blobs.linkTwin(held.registerValue, of: key, as: name) {
           try await renameLink(name, attribute, to: key, over: before, for: reason)
         } else {
           try await acceptFields(attribute, of: key, over: before, for: reason)
         }
-      if isPut { _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(attribute.upload, of: key)) }
+      if isPut { _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(attribute.blob, of: key)) }
       return isPut
     case (.place, .deletion):
-      let name = "\(StoreName.upload(held.descriptor.upload, of: key))-deletion"
+      let name = "\(StoreName.blob(held.registerValue.blob, of: key))-deletion"
       defer { _ = try? dataDirectory.staging.removeFile(name) }
       _ = try freeSpace.freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
-    case (.place, .value) where held.hasBytes: return try await note(attribute, of: key, over: before, for: reason)
+    case (.place, .value) where held.hasBytes: return try await recordBallot(attribute, of: key, over: before, for: reason)
     case (.place, .value):
-      let markedName = blobs.quarantinedName(of: held.descriptor, key) ?? Quarantine.noRoomName
+      let markedName = blobs.quarantinedName(of: held.registerValue, key) ?? Quarantine.noRoomName
       return try await putMark(attribute, of: key, naming: markedName, over: before, for: reason)
     }
   }
 
   /// Returns `attribute` unchanged, after raising the store's format if the attribute has a version record.
-  func allowed(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
+  func raisingFormatIfNeeded(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
     if attribute.versionRecord != nil {
       try freeSpace.freeingSpace { () throws(SystemError) in try features.allowVersions() }
     }
@@ -96,14 +96,14 @@ package final class AcceptorFiles: Sendable {
   func putMark(
     _ attribute: ValueAttribute, of key: Key, naming markedName: [UInt8], over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    let name = "\(StoreName.upload(attribute.upload, of: key))-mark"
+    let name = "\(StoreName.blob(attribute.blob, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
     let mark = try freeSpace.freeingSpace { () throws(SystemError) in
       try stageMark(attribute, of: key, naming: markedName, as: name)
     }
     let modifiedAt: HTTPDate
     do throws(SystemError) {
-      try await syncs.settle(mark.file)
+      try await syncs.syncBeforeRename(mark.file)
       modifiedAt = HTTPDate(nanosecondsSince1970: try mark.file.status().modifiedAtNanoseconds)
     } catch {
       throw StoreError(writing: error)
@@ -115,20 +115,20 @@ package final class AcceptorFiles: Sendable {
   /// Durably makes `held` the key's version, with bytes that came inside the request. The bytes are written once, and
   /// the rename records the vote. Returns false if the key's file no longer has the ballot `before`.
   func put(
-    _ held: AcceptedVersion, of key: Key, _ content: SmallContent, over before: Ballot?, for reason: ChangeReason
+    _ held: AcceptedValue, of key: Key, _ content: SmallContent, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    let attribute = try allowed(ValueAttribute(held))
+    let attribute = try raisingFormatIfNeeded(ValueAttribute(held))
     var value = try writer.stage(key, byteCount: content.bytes.count)
-    let listed = try await value.take(content, as: attribute)
+    let listed = try await value.writeSmallContent(content, as: attribute)
     let isPut = try await rename(value.name, attribute, listed, to: key, over: before, for: reason) { true }
-    if isPut { value.leave() }
+    if isPut { value.markCommitted() }
     return isPut
   }
 
   private func rename(
     _ name: String, _ attribute: ValueAttribute, to key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    let listed = try await describe(name, attribute, key)
+    let listed = try await writeStagedAttribute(name, attribute, key)
     return try await rename(name, attribute, listed, to: key, over: before, for: reason) { () throws(StoreError) in
       try stagedBallot(name, of: key) == attribute.ballot
     }
@@ -152,7 +152,7 @@ package final class AcceptorFiles: Sendable {
         }
         guard let made else { return false }
         try await changes.makeDurable(made, in: place)
-        if let markedName, let attribute { dropHealed(markedName, attribute) }
+        if let markedName, let attribute { removeRepairedFromQuarantine(markedName, attribute) }
         return true
       } catch {
         guard case .failed(let failure) = error, failure.isAbsent else { throw error }
@@ -191,11 +191,11 @@ package final class AcceptorFiles: Sendable {
 
   /// Removes a damaged value from quarantine after an intact copy of the same upload has replaced its mark. If the
   /// removal fails, the file stays, as it does when its key is overwritten.
-  private func dropHealed(_ markedName: [UInt8], _ attribute: ValueAttribute) {
+  private func removeRepairedFromQuarantine(_ markedName: [UInt8], _ attribute: ValueAttribute) {
     let name = String(decoding: markedName, as: UTF8.self)
     do throws(SystemError) {
       guard let file = try dataDirectory.quarantine.openFile(name), let damaged = try ValueAttribute.read(file),
-        damaged.upload == attribute.upload, damaged.checksum == attribute.checksum
+        damaged.blob == attribute.blob, damaged.checksum == attribute.checksum
       else { return }
       try MovedKey.remove(of: name, in: dataDirectory.quarantine)
       _ = try dataDirectory.quarantine.removeFile(name)
@@ -204,13 +204,13 @@ package final class AcceptorFiles: Sendable {
 
   /// Writes the accepted attribute, with its ballot, to a staged file. Returns the value's listing entry, or nil for a
   /// deletion.
-  private func describe(
+  private func writeStagedAttribute(
     _ name: String, _ attribute: ValueAttribute, _ key: Key
   ) async throws(StoreError) -> ListedValue? {
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(name) else { throw .absent(call: "openat") }
       try attribute.write(to: file, of: key)
-      try await syncs.settle(file)
+      try await syncs.syncBeforeRename(file)
       guard !attribute.isDeletion else { return nil }
       return ListedValue(key, attribute, try ValueFields.read(file) ?? ValueFields())
     } catch {
@@ -220,7 +220,7 @@ package final class AcceptorFiles: Sendable {
 
   /// Durably records a new ballot for the value that the key already has. Returns false if the key's file no longer has
   /// the ballot `before`.
-  private func note(
+  private func recordBallot(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     guard let place = try files.openPlace(of: key) else { return false }
@@ -236,7 +236,7 @@ package final class AcceptorFiles: Sendable {
 
   /// Durably removes a key's file, if it still has the given ballot.
   package func remove(_ key: Key, holding ballot: Ballot, if isCurrent: @escaping () -> Bool) async throws(StoreError) {
-    _ = try await takeAway(key, holding: ballot, by: .remove, for: .owners(isCurrent: isCurrent))
+    _ = try await removeOrSetAside(key, holding: ballot, by: .remove, for: .owners(isCurrent: isCurrent))
   }
 
   /// Durably moves a key's value to `aside/`, or removes its tombstone. Returns false if the key's file no longer has
@@ -244,10 +244,10 @@ package final class AcceptorFiles: Sendable {
   package func setAside(
     _ key: Key, holding ballot: Ballot, if isCurrent: @escaping () -> Bool
   ) async throws(StoreError) -> Bool {
-    try await takeAway(key, holding: ballot, by: .moveAside, for: .owners(isCurrent: isCurrent))
+    try await removeOrSetAside(key, holding: ballot, by: .moveAside, for: .owners(isCurrent: isCurrent))
   }
 
-  private func takeAway(
+  private func removeOrSetAside(
     _ key: Key, holding ballot: Ballot, by edit: KeyEdit, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
     try await files.perform { () async throws(StoreError) in

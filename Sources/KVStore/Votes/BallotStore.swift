@@ -25,7 +25,7 @@ package final class BallotStore: Sendable {
   }
 
   private let root: Directory
-  private let memory: StoreMemory?
+  private let memory: HostStoreRecord?
   /// Whether the disk is read-only, in which case it can neither count this start nor raise its horizon.
   private let isReadOnly: Bool
   private let provisional = Member(.random(in: 0x8000...(.max)))
@@ -36,7 +36,7 @@ package final class BallotStore: Sendable {
 
   /// Loads the previous process's record, counts this start and raises the horizon. Like every method that may write
   /// the record, this must be called on the disk threads.
-  init(in root: borrowing Directory, path: String, memory: StoreMemory? = nil, isReadOnly: Bool = false)
+  init(in root: borrowing Directory, path: String, memory: HostStoreRecord? = nil, isReadOnly: Bool = false)
     throws(StoreOpenError)
   {
     (self.memory, self.isReadOnly) = (memory, isReadOnly)
@@ -71,10 +71,10 @@ package final class BallotStore: Sendable {
 
   /// Returns the disk's progress, which its host reports to other hosts. Used counters are reported only up to the
   /// durable horizon. `accepted` is the ballot at which the disk last accepted a layout.
-  package func history(accepted: Ballot = .none) -> DiskHistory {
+  package func progress(accepted: Ballot = .none) -> DiskProgress {
     guard !isReadOnly else { return .unrecorded }
     return state.withLock { state in
-      DiskHistory(
+      DiskProgress(
         bootCount: state.record.bootCount, begunAbove: state.begunAbove,
         used: min(state.acceptor.highest, state.record.horizon), accepted: accepted.counter)
     }
@@ -86,7 +86,7 @@ package final class BallotStore: Sendable {
 
   /// Raises the horizon above any counter that may have been promised or used before the disk was restored, and refuses
   /// all rounds at or below it. Clock differences smaller than the horizon step are harmless.
-  package func skipBallotsAfterRestore(_ remembered: DiskHistory) throws(SystemError) {
+  package func skipBallotsAfterRestore(_ remembered: DiskProgress) throws(SystemError) {
     try write { state in
       let used = max(state.acceptor.highest, remembered.used, Instant.wallMicroseconds)
       state.record.horizon = max(state.record.horizon, used + Self.horizonStepMicroseconds)
@@ -101,7 +101,7 @@ package final class BallotStore: Sendable {
 
   /// Makes the disk's votes count again, and raises its boot count above `remembered` so that other hosts see that it
   /// has progressed.
-  package func renew(after remembered: DiskHistory) throws(SystemError) {
+  package func renew(after remembered: DiskProgress) throws(SystemError) {
     try write { state in
       state.record.bootCount = max(state.record.bootCount, remembered.bootCount) + 1
       state.record.isWithheld = false
@@ -124,7 +124,7 @@ package final class BallotStore: Sendable {
   }
 
   /// Gives the disk a new identity, so that its earlier promises and acceptances no longer count.
-  package func beginAnew(as disk: DiskID) throws(SystemError) {
+  package func resetIdentity(as disk: DiskID) throws(SystemError) {
     try write { state in
       state.record.disk = disk
       state.record.isWithheld = false
@@ -147,7 +147,7 @@ package final class BallotStore: Sendable {
   }
 
   /// Sets the disk's member number in the cluster's layout, which later ballots carry.
-  package func become(_ member: Member) { self.member.withLock { $0 = member } }
+  package func setMember(_ member: Member) { self.member.withLock { $0 = member } }
 
   /// Returns a ballot for a round that this node coordinates, without disk I/O. Returns nil if the horizon must be
   /// raised first.
@@ -159,7 +159,7 @@ package final class BallotStore: Sendable {
   /// Returns a ballot above `highest` for a round that this node coordinates, and raises the horizon if necessary.
   package func ballot(above highest: Ballot) throws(SystemError) -> Ballot {
     let (ballot, before) = draw(above: highest)
-    if !before.isEmpty { try reach(ballot.counter) }
+    if !before.isEmpty { try extendHorizon(ballot.counter) }
     return ballot
   }
 
@@ -174,7 +174,7 @@ package final class BallotStore: Sendable {
 
   /// Passes a request about a key to the acceptor, and returns the effects that the caller must perform.
   func step(
-    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?, isStaged: Bool,
+    _ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?, isStaged: Bool,
     mayLackBytes: Bool = false
   ) -> [Acceptor.Effect] {
     state.withLock { state in
@@ -185,7 +185,7 @@ package final class BallotStore: Sendable {
   }
 
   /// Returns the response to a read or a PREPARE, or nil if something must be written first.
-  func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedVersion?) -> RegisterAnswer? {
+  func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?) -> RegisterResponse? {
     state.withLock { state in
       if case .prepare(let ballot) = request {
         guard state.acceptor.canPromiseAtOnce(ballot) else { return nil }
@@ -222,7 +222,7 @@ package final class BallotStore: Sendable {
   func syncFailed() { state.withLock { $0.acceptor.syncFailed() } }
 
   /// Records that a counter is in use, and durably raises the horizon if the counter exceeds it.
-  package func reach(_ counter: UInt64) throws(SystemError) {
+  package func extendHorizon(_ counter: UInt64) throws(SystemError) {
     let horizon = state.withLock { state in
       state.acceptor.saw(counter)
       state.hasVoted = true
@@ -233,7 +233,7 @@ package final class BallotStore: Sendable {
   }
 
   /// Raises the horizon if the counters in use are within half a step of it.
-  package func keepAhead() throws(SystemError) {
+  package func raiseHorizonIfNear() throws(SystemError) {
     let isNear = state.withLock { state in
       let highest = max(state.acceptor.highest, Instant.wallMicroseconds)
       let isUsed = state.acceptor.highest != state.usedAtRaise
@@ -253,7 +253,7 @@ package final class BallotStore: Sendable {
   /// Writes the disk's progress to the state directory, if there is one.
   package func rememberProgress(isClosed: Bool = false) throws(SystemError) {
     guard let memory else { return }
-    let history = history()
+    let history = progress()
     try memory.remember(
       StoreProgress(
         bootCount: history.bootCount, used: isClosed ? record.horizon : history.used,

@@ -16,7 +16,7 @@ struct FieldsUpload {
   let attribute: ValueAttribute
   let fields: ValueFields
 
-  static func name(_ upload: VersionID, of key: Key) -> String { "\(StoreName.upload(upload, of: key))-fields" }
+  static func name(_ blob: BlobID, of key: Key) -> String { "\(StoreName.blob(blob, of: key))-fields" }
 
   /// Reads a staged fields upload. Returns nil if the file is missing or incomplete.
   static func read(_ name: String, in staging: borrowing Directory) throws(SystemError) -> FieldsUpload? {
@@ -42,7 +42,7 @@ struct FieldsUpload {
     guard let directory = try dataDirectory.directory(at: path.directories[...]) else { return }
     // The lock prevents `kvctl compress`, which is another process, from exchanging the file meanwhile.
     let done: Void? = try directory.withSharedLock(waiting: true) { () throws(SystemError) in
-      guard let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.upload == attribute.upload
+      guard let file = try directory.openFile(path.fileName), try ValueAttribute.read(file)?.blob == attribute.blob
       else { return }
       try file.set(fields)
       try file.sync()
@@ -55,27 +55,27 @@ extension StagedBlobs {
   /// Stages a change of fields for the key's owners to vote on. Returns nil if the caller must rewrite the whole value
   /// instead.
   package func seal(
-    _ change: FieldsChange, of key: Key, as upload: VersionID
-  ) throws(StoreError) -> (descriptor: ValueVersion, fields: ValueFields)? {
+    _ change: FieldsChange, of key: Key, as blob: BlobID
+  ) throws(StoreError) -> (descriptor: RegisterValue, fields: ValueFields)? {
     try files.syncs.checkWritable()
     guard !key.isOldVersion, let value = try valueWith(change.checksum, change.byteCount, of: key),
       value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
     attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
-    (attribute.upload, attribute.request, attribute.versionRecord) = (upload, nil, nil)
+    (attribute.blob, attribute.requestToken, attribute.versionRecord) = (blob, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
     try freeSpace.freeingSpace { () throws(SystemError) in
-      _ = try sealed.write(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
+      _ = try sealed.write(FieldsUpload.name(blob, of: key), in: dataDirectory.staging)
     }
-    return (ValueVersion(attribute), fields)
+    return (RegisterValue(attribute), fields)
   }
 
   /// Opens the key's value with the metadata of a staged fields upload. Returns nil if there is no such upload, or if
   /// the key's bytes have changed.
-  func openFieldsUpload(_ upload: VersionID, of key: Key) throws(StoreError) -> StoredValue? {
+  func openFieldsUpload(_ blob: BlobID, of key: Key) throws(StoreError) -> StoredValue? {
     let sealed = try StoreError.reading { () throws(SystemError) in
-      try FieldsUpload.read(FieldsUpload.name(upload, of: key), in: dataDirectory.staging)
+      try FieldsUpload.read(FieldsUpload.name(blob, of: key), in: dataDirectory.staging)
     }
     guard let sealed, var value = try valueWith(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key) else {
       return nil
@@ -105,13 +105,13 @@ extension AcceptorFiles {
   func acceptFields(
     _ attribute: ValueAttribute, of key: Key, over before: Ballot?, for reason: ChangeReason
   ) async throws(StoreError) -> Bool {
-    guard let value = try blobs.openFieldsUpload(attribute.upload, of: key),
+    guard let value = try blobs.openFieldsUpload(attribute.blob, of: key),
       let place = try files.openPlace(of: key)
     else {
       return false
     }
     let accepted = FieldsUpload(key: key, attribute: attribute, fields: value.head.fields)
-    let name = FieldsUpload.acceptedPrefix + StoreName.upload(attribute.upload, of: key)
+    let name = FieldsUpload.acceptedPrefix + StoreName.blob(attribute.blob, of: key)
     blobs.staging.discarded.withLock { _ = $0.remove(name) }
     // Keep the file after a failed sync, because the next start may need it to complete the change.
     defer { if syncs.failedReason == nil { blobs.staging.discard(name) } }

@@ -77,14 +77,14 @@ package final class GroupFiles: Sendable {
           try keys(of: group, behind: nil) { _ in true }
         }
       for key in keys {
-        guard let held = try await deletion(of: key), held.descriptor.isTombstone else { continue }
+        guard let held = try await deletion(of: key), held.registerValue.isTombstone else { continue }
         try await acceptor.remove(key, holding: held.ballot, if: isCurrent)
       }
     }
   }
 
   /// Returns a key's accepted version if its file records a deletion, and nil otherwise.
-  private func deletion(of key: Key) async throws(StoreError) -> AcceptedVersion? {
+  private func deletion(of key: Key) async throws(StoreError) -> AcceptedValue? {
     guard let place = try files.openPlace(of: key) else { return nil }
     do throws(SystemError) {
       guard let status = try place.directory.status(of: place.path.fileName),
@@ -159,8 +159,8 @@ extension StoreName {
   private static let asideCharactersMax = 200
 
   /// Returns the name in `aside/` for a value's file, which includes its upload.
-  static func nameAside(_ name: String, _ upload: VersionID) -> String {
-    "\(name.prefix(asideCharactersMax)).\(upload.member.number)-\(upload.counter)"
+  static func nameAside(_ name: String, _ blob: BlobID) -> String {
+    "\(name.prefix(asideCharactersMax)).\(blob.member.number)-\(blob.counter)"
   }
 
   /// Chooses the name for a file that is about to be moved to `aside/`. Uses the inode instead of the upload if the
@@ -173,7 +173,7 @@ extension StoreName {
     guard let opened = try? source.openFile(name), let attribute = (try? ValueAttribute.read(opened)) ?? nil else {
       return byInode
     }
-    let byUpload = nameAside(name, attribute.upload)
+    let byUpload = nameAside(name, attribute.blob)
     return try aside.status(of: byUpload) == nil ? byUpload : byInode
   }
 }

@@ -16,9 +16,9 @@ package struct GroupSummary: Sendable {
   /// Whether `deletions` has reached its limit, so that the group may have more tombstones.
   package var isFull: Bool { deletions.count >= Self.deletionsMax }
 
-  fileprivate mutating func add(_ key: Key, _ held: AcceptedVersion) {
+  fileprivate mutating func add(_ key: Key, _ held: AcceptedValue) {
     digest.add(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes), key.slot)
-    if held.descriptor.isTombstone, !isFull { deletions.append(key) }
+    if held.registerValue.isTombstone, !isFull { deletions.append(key) }
   }
 }
 
@@ -73,7 +73,7 @@ extension GroupFiles {
           } catch {
             isWhole = false
           }
-          if IOExecutor.turnIsOver { await IOExecutor.pause() }
+          if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
         case .stray: continue
         // Skipping the entry would make the group appear to have fewer keys.
         case .unreadable(let path, let error): throw error.naming(path)
@@ -87,7 +87,7 @@ extension GroupFiles {
   }
 
   private func held(_ name: String, in directory: borrowing Directory, of key: Key) async throws(StoreError)
-    -> AcceptedVersion?
+    -> AcceptedValue?
   {
     let file: File?
     do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }

@@ -3,30 +3,30 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-extension ValueVersion {
+extension RegisterValue {
   init(_ attribute: ValueAttribute) {
     self.init(
-      upload: attribute.upload, kind: attribute.isDeletion ? .deletion : .value, valueBytes: attribute.valueBytes,
+      blob: attribute.blob, kind: attribute.isDeletion ? .deletion : .value, valueBytes: attribute.valueBytes,
       committedAtNanoseconds: attribute.committedAtNanoseconds, checksum: attribute.checksum,
-      request: attribute.request, versionRecord: attribute.versionRecord)
+      request: attribute.requestToken, versionRecord: attribute.versionRecord)
   }
 }
 
-extension AcceptedVersion {
+extension AcceptedValue {
   fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: PackedLabel?) {
     self.init(
-      ballot: attribute.ballot, descriptor: ValueVersion(attribute),
+      ballot: attribute.ballot, registerValue: RegisterValue(attribute),
       hasBytes: status.byteCount == label?.fileBytes ?? attribute.valueBytes)
   }
 }
 
 extension ValueAttribute {
-  init(_ held: AcceptedVersion) {
+  init(_ held: AcceptedValue) {
     self.init(
-      valueBytes: held.descriptor.valueBytes, committedAtNanoseconds: held.descriptor.committedAtNanoseconds,
-      checksum: held.descriptor.checksum, upload: held.descriptor.upload, ballot: held.ballot,
-      isDeletion: held.descriptor.kind == .deletion, request: held.descriptor.request,
-      versionRecord: held.descriptor.versionRecord)
+      valueBytes: held.registerValue.valueBytes, committedAtNanoseconds: held.registerValue.committedAtNanoseconds,
+      checksum: held.registerValue.checksum, blob: held.registerValue.blob, ballot: held.ballot,
+      isDeletion: held.registerValue.kind == .deletion, requestToken: held.registerValue.request,
+      versionRecord: held.registerValue.versionRecord)
   }
 }
 
@@ -46,7 +46,7 @@ package final class KeyRecords: Sendable {
 
   /// Returns the version that the disk holds of a key, or nil if it holds none. A file that was not written by kvnode
   /// first gets its attribute.
-  package func held(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
+  package func held(_ key: Key) async throws(StoreError) -> AcceptedValue? {
     try await files.perform { () async throws(StoreError) in
       if case .held(let held) = try recorded(key) { return held }
       guard let file = try openFile(of: key) else { return nil }
@@ -56,7 +56,7 @@ package final class KeyRecords: Sendable {
 
   /// The voting state that is recorded in a key's file.
   enum Recorded {
-    case held(AcceptedVersion?)
+    case held(AcceptedValue?)
     /// The file was not written by kvnode, and has no attribute yet.
     case nothing(File.Status)
   }
@@ -106,7 +106,7 @@ package final class KeyRecords: Sendable {
     case .found(let file):
       // Reading the attribute may need disk I/O, so use only a cached record.
       guard let status = try? file.status(), let record = files.knownValues.record(of: key, status) else { return nil }
-      return record.attribute.map { .held(AcceptedVersion($0, status, record.label)) }
+      return record.attribute.map { .held(AcceptedValue($0, status, record.label)) }
     }
   }
 
@@ -137,17 +137,17 @@ package final class KeyRecords: Sendable {
       guard error.isDiskFault else { throw error }
       // As with any other bad sector, the attribute still holds the vote, and the value can be replaced.
       files.readFailures.note(.failed(error), of: key)
-      return .held(AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: true))
+      return .held(AcceptedValue(ballot: attribute.ballot, registerValue: RegisterValue(attribute), hasBytes: true))
     }
     keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
-    return .held(AcceptedVersion(attribute, status, label))
+    return .held(AcceptedValue(attribute, status, label))
   }
 
   /// Returns the version that an open file holds, and first writes its attribute if it has none.
-  func held(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedVersion? {
+  func held(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedValue? {
     switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status(), of: key) }) {
     case .held(let held): held
-    case .nothing(let status): try await describe(file, status)
+    case .nothing(let status): try await writeMissingAttribute(file, status)
     }
   }
 
@@ -156,43 +156,43 @@ package final class KeyRecords: Sendable {
   /// time.
   func heldInQuarantine(
     _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status, of key: Key
-  ) throws(SystemError) -> AcceptedVersion {
+  ) throws(SystemError) -> AcceptedValue {
     for name in [SharedMarks.attributeName(of: key), StoreName.markedRecordAttribute] {
       guard let record = try markFile.attribute(name, bytesMax: ValueAttribute.byteCountMax),
         let attribute = try? ValueAttribute(decoding: record)
       else { continue }
-      return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
+      return AcceptedValue(ballot: attribute.ballot, registerValue: RegisterValue(attribute), hasBytes: false)
     }
     let name = String(decoding: markedName, as: UTF8.self)
     if let file = try dataDirectory.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
-      return AcceptedVersion(ballot: attribute.ballot, descriptor: ValueVersion(attribute), hasBytes: false)
+      return AcceptedValue(ballot: attribute.ballot, registerValue: RegisterValue(attribute), hasBytes: false)
     }
     let (upload, ballot) = versions(ofUnrecorded: mark)
-    let descriptor = ValueVersion(
-      upload: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
+    let registerValue = RegisterValue(
+      blob: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
       checksum: ValueChecksum(high: 0, low: 0))
-    return AcceptedVersion(ballot: ballot, descriptor: descriptor, hasBytes: false)
+    return AcceptedValue(ballot: ballot, registerValue: registerValue, hasBytes: false)
   }
 
   /// Returns the upload id and the ballot for a file without attributes. With several copies, such a file must lose
   /// against every real write, however new it is. Its ballot then counts milliseconds instead of microseconds, which
   /// still orders such files among themselves.
-  func versions(ofUnrecorded status: File.Status) -> (VersionID, Ballot) {
-    let (upload, ballot) = ValueAttribute.versions(committedAtNanoseconds: status.modifiedAtNanoseconds)
+  func versions(ofUnrecorded status: File.Status) -> (BlobID, Ballot) {
+    let (upload, ballot) = ValueAttribute.implicitBlobAndBallot(committedAtNanoseconds: status.modifiedAtNanoseconds)
     guard features.hasCopies else { return (upload, ballot) }
     return (upload, Ballot(counter: max(ballot.counter / 1000, 1), member: ballot.member))
   }
 
   /// Computes the attribute that a PUT would have written for a file, and stores it durably unless the disk is
   /// read-only.
-  private func describe(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedVersion {
+  private func writeMissingAttribute(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedValue {
     let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
     let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
     let (upload, ballot) = versions(ofUnrecorded: status)
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
-      checksum: checksum, upload: upload, ballot: ballot)
-    if dataDirectory.isReadOnly { return AcceptedVersion(attribute, status, label) }
+      checksum: checksum, blob: upload, ballot: ballot)
+    if dataDirectory.isReadOnly { return AcceptedValue(attribute, status, label) }
     let recovered = try ValueFields.recovered(from: file, status, label)
     do throws(SystemError) {
       // Set the fields first, because a file that has its attribute is no longer tested for being a part list.
@@ -204,6 +204,6 @@ package final class KeyRecords: Sendable {
     } catch {
       throw .failed(error)
     }
-    return AcceptedVersion(attribute, status, label)
+    return AcceptedValue(attribute, status, label)
   }
 }

@@ -13,7 +13,7 @@ package final class Registers: Sendable {
   private let groupFiles: GroupFiles
   private let records: KeyRecords
   private let votes: BallotStore
-  let turns = KeyLocks()
+  let keyLocks = KeyLocks()
   let fetches: UploadFetches
 
   package init(_ acceptor: AcceptorFiles, _ groupFiles: GroupFiles, _ records: KeyRecords, _ votes: BallotStore) {
@@ -33,40 +33,40 @@ package final class Registers: Sendable {
   /// again at the moment when something is stored.
   package func answer(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent? = nil, mayLackBytes: Bool = false,
-    isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (ValueVersion) async -> Bool
-  ) async -> RegisterAnswer? {
+    isCurrent: @escaping @Sendable () -> Bool, from source: Member?, fetch: (RegisterValue) async -> Bool
+  ) async -> RegisterResponse? {
     await files.perform {
       // Ignore content that does not match the descriptor. The correct bytes may still be fetched.
-      let content = content.flatMap { $0.isContent(of: request.descriptor) ? $0 : nil }
-      let answer = await answerInTurn(request, key, content, isCurrent)
-      guard answer == .lacksBytes, let descriptor = request.descriptor else { return answer }
+      let content = content.flatMap { $0.isContent(of: request.registerValue) ? $0 : nil }
+      let answer = await answerUnderLock(request, key, content, isCurrent)
+      guard answer == .lacksBytes, let registerValue = request.registerValue else { return answer }
       // A damaged value must not block writes of its key, if the key has versions.
       if mayLackBytes,
-        descriptor.versionRecord != nil ? true : await acceptor.freeSpace.lackOfRoom(for: descriptor.valueBytes) != nil
+        registerValue.versionRecord != nil ? true : await acceptor.freeSpace.reasonForNoSpace(for: registerValue.valueBytes) != nil
       {
-        return await answerInTurn(request, key, nil, isCurrent, mayLackBytes: true)
+        return await answerUnderLock(request, key, nil, isCurrent, mayLackBytes: true)
       }
       guard let source else { return answer }
-      return await fetches.answer(descriptor, of: key, from: source, fetch: fetch) {
-        await answerInTurn(request, key, content, isCurrent)
+      return await fetches.answer(registerValue, of: key, from: source, fetch: fetch) {
+        await answerUnderLock(request, key, content, isCurrent)
       }
     }
   }
 
-  nonisolated(nonsending) private func answerInTurn(
+  nonisolated(nonsending) private func answerUnderLock(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool,
     mayLackBytes: Bool = false
-  ) async -> RegisterAnswer? {
-    await turns.withTurn(of: key) { await self.take(request, key, content, isCurrent, mayLackBytes) } ?? .unable
+  ) async -> RegisterResponse? {
+    await keyLocks.withLock(of: key) { await self.vote(request, key, content, isCurrent, mayLackBytes) } ?? .unable
   }
 
   /// Records the version that a `Salvage` has selected: with its staged bytes, or as a mark if they are lost. False if that fails.
   ///
   /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group moves.
-  package func salvage(_ version: AcceptedVersion, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool
+  package func salvage(_ version: AcceptedValue, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool
   {
     await files.perform {
-      await turns.withTurn(of: key) {
+      await keyLocks.withLock(of: key) {
         (try? await self.acceptor.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
       } ?? false
     }
@@ -74,38 +74,38 @@ package final class Registers: Sendable {
 
   /// Answers a read or a PREPARE without disk I/O. Returns nil if I/O is needed, another request holds the key's lock,
   /// or the layout has changed. May be called on any thread.
-  package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
+  package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
     switch request {
-    case .read, .prepare: look(request, key, isCurrent) { records.recordedAtOnce($0) }
+    case .read, .prepare: answerWithoutWrite(request, key, isCurrent) { records.recordedAtOnce($0) }
     case .accept, .learn, .purge: nil
     }
   }
 
   /// Answers a read without disk I/O, as `answerAtOnce` does.
-  package func readAtOnce(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
+  package func readAtOnce(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
     answerAtOnce(.read, key, isCurrent: isCurrent)
   }
 
   /// Answers a read from the key's file, without waiting for other requests. Returns nil if another request holds the
   /// key's lock, the file still needs its attribute, or the layout has changed.
-  func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterAnswer? {
-    look(.read, key, isCurrent) { key throws(StoreError) in try records.recorded(key) }
+  func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
+    answerWithoutWrite(.read, key, isCurrent) { key throws(StoreError) in try records.recorded(key) }
   }
 
   /// Answers reads of several keys, as the single-key overload does. Uses only a few threads, because other requests
   /// need the disk too. `isCurrent` receives a key's index in `keys`.
-  package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterAnswer?] {
-    await withTaskGroup(of: [(Int, RegisterAnswer?)].self) { group in
+  package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterResponse?] {
+    await withTaskGroup(of: [(Int, RegisterResponse?)].self) { group in
       for first in 0..<min(Self.readThreadsMax, keys.count) {
         group.addTask(executorPreference: files.threads?.disk) {
-          var answers: [(Int, RegisterAnswer?)] = []
+          var answers: [(Int, RegisterResponse?)] = []
           for index in stride(from: first, to: keys.count, by: Self.readThreadsMax) {
             answers.append((index, self.readNow(keys[index]) { isCurrent(index) }))
           }
           return answers
         }
       }
-      var all = [RegisterAnswer?](repeating: nil, count: keys.count)
+      var all = [RegisterResponse?](repeating: nil, count: keys.count)
       for await answers in group { for (index, answer) in answers { all[index] = answer } }
       return all
     }
@@ -120,24 +120,24 @@ package final class Registers: Sendable {
     try await files.perform { () async throws(StoreError) in
       var page: [HeldKey] = []
       for key in try groupFiles.keys(of: group, behind: last, where: isWanted) {
-        guard page.count < limit else { return (try certain(page), false) }
+        guard page.count < limit else { return (try unlessSyncFailed(page), false) }
         // The key may have been removed since it was listed. Later keys then fill the page, because an empty page would
         // not show which keys are absent.
         do throws(StoreError) {
-          guard let held = try await heldInTurn(key) else { continue }
-          page.append(HeldKey(key: key, ballot: held.ballot, descriptor: held.descriptor))
+          guard let held = try await heldUnderLock(key) else { continue }
+          page.append(HeldKey(key: key, ballot: held.ballot, registerValue: held.registerValue))
         } catch {
           guard namesUnreadable, error.isDiskFault, files.readFailures.isBad(key) else { throw error }
           page.append(HeldKey(unreadable: key))
         }
       }
-      return (try certain(page), true)
+      return (try unlessSyncFailed(page), true)
     }
   }
 
   /// Returns `held` unchanged, or throws after a failed sync, because files may then appear to be on the disk when they
   /// are not.
-  private func certain<Held>(_ held: Held) throws(StoreError) -> Held {
+  private func unlessSyncFailed<Held>(_ held: Held) throws(StoreError) -> Held {
     try files.syncs.checkWritable()
     return held
   }
@@ -147,13 +147,13 @@ package final class Registers: Sendable {
   package func heldBallot(of key: Key) async -> Ballot? {
     await files.perform {
       do throws(StoreError) {
-        return try certain(await heldInTurn(key))?.ballot ?? votes.floor(of: UInt8(key.slot.group))
+        return try unlessSyncFailed(await heldUnderLock(key))?.ballot ?? votes.floor(of: UInt8(key.slot.group))
       } catch { return nil }
     }
   }
 
-  private func heldInTurn(_ key: Key) async throws(StoreError) -> AcceptedVersion? {
-    let held = await turns.withTurn(of: key) { () async -> Result<AcceptedVersion?, StoreError> in
+  private func heldUnderLock(_ key: Key) async throws(StoreError) -> AcceptedValue? {
+    let held = await keyLocks.withLock(of: key) { () async -> Result<AcceptedValue?, StoreError> in
       do throws(StoreError) {
         let held = try await self.groupFiles.naming(key) { () async throws(StoreError) in
           try await self.records.held(key)
@@ -169,12 +169,12 @@ package final class Registers: Sendable {
 
   /// Answers a request that needs no write, from the key's recorded state and under the key's shared lock. Returns nil
   /// if that is not possible.
-  private func look(
+  private func answerWithoutWrite(
     _ request: RegisterRequest, _ key: Key, _ isCurrent: () -> Bool,
     _ recorded: (Key) throws(StoreError) -> KeyRecords.Recorded?
-  ) -> RegisterAnswer? {
+  ) -> RegisterResponse? {
     noticeFailedSync()
-    return turns.withLook(at: key) { () -> RegisterAnswer? in
+    return keyLocks.withReadLock(at: key) { () -> RegisterResponse? in
       guard isCurrent() else { return nil }
       do throws(StoreError) {
         guard case .held(let held)? = try recorded(key), !files.pendingSyncs.contains(key) else { return nil }
@@ -190,10 +190,10 @@ package final class Registers: Sendable {
     if files.syncs.failedReason != nil { votes.syncFailed() }
   }
 
-  nonisolated(nonsending) private func take(
+  nonisolated(nonsending) private func vote(
     _ request: RegisterRequest, _ key: Key, _ content: SmallContent?, _ isCurrent: @escaping @Sendable () -> Bool,
     _ mayLackBytes: Bool
-  ) async -> RegisterAnswer? {
+  ) async -> RegisterResponse? {
     let group = UInt8(key.slot.group)
     for _ in 1...Self.attemptsMax {
       do throws(StoreError) {
@@ -203,7 +203,7 @@ package final class Registers: Sendable {
         try await files.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // The bytes may already be staged, if a client has sent them to this node.
-        let isStaged = try acceptor.blobs.isStaged(request.descriptor, key, trustingTwin: !request.isRepair(of: held))
+        let isStaged = try acceptor.blobs.isStaged(request.registerValue, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
         let effects = votes.step(
           request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)
@@ -222,12 +222,12 @@ package final class Registers: Sendable {
   nonisolated(nonsending) private func perform(
     _ effects: [Acceptor.Effect], _ key: Key, _ content: SmallContent?, over before: Ballot?,
     _ isCurrent: @escaping @Sendable () -> Bool
-  ) async throws(StoreError) -> RegisterAnswer? {
+  ) async throws(StoreError) -> RegisterResponse? {
     let reason = ChangeReason.owners(isCurrent: isCurrent)
     for effect in effects {
       switch effect {
       case .raiseHorizon(let horizon):
-        do throws(SystemError) { try votes.reach(horizon) } catch { throw StoreError(writing: error) }
+        do throws(SystemError) { try votes.extendHorizon(horizon) } catch { throw StoreError(writing: error) }
       case .store(let held, from: .staging) where content != nil:
         guard let content, try await acceptor.put(held, of: key, content, over: before, for: reason) else {
           return nil
@@ -248,19 +248,19 @@ package final class Registers: Sendable {
 
 extension SmallContent {
   /// Returns whether these bytes have the descriptor's length and checksum.
-  fileprivate func isContent(of descriptor: ValueVersion?) -> Bool {
-    guard let descriptor, descriptor.kind == .value, bytes.count == descriptor.valueBytes else { return false }
+  fileprivate func isContent(of registerValue: RegisterValue?) -> Bool {
+    guard let registerValue, registerValue.kind == .value, bytes.count == registerValue.valueBytes else { return false }
     let checksum = Checksum()
     bytes.withBytes { checksum.update($0) }
-    return checksum.value == descriptor.checksum
+    return checksum.value == registerValue.checksum
   }
 }
 
 extension RegisterRequest {
   /// Returns whether this request replaces a missing or damaged copy. A repair may use only verified bytes, whereas a
   /// write keeps an old version without reading it.
-  fileprivate func isRepair(of held: AcceptedVersion?) -> Bool {
+  fileprivate func isRepair(of held: AcceptedValue?) -> Bool {
     if case .learn = self { return true }
-    return held?.hasBytes == false && held?.descriptor.upload == descriptor?.upload
+    return held?.hasBytes == false && held?.registerValue.blob == registerValue?.blob
   }
 }

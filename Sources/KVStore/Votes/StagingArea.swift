@@ -9,7 +9,7 @@ package final class StagingArea: Sendable {
   private static let discardedMax = 1000
 
   private let dataDirectory: DataDirectory
-  private let requestCounts = Mutex<[VersionID: Int]>([:])
+  private let requestCounts = Mutex<[BlobID: Int]>([:])
   /// The names of the staged files that were recalled from `aside/` and still exist.
   let recalled = Mutex<Set<String>>([])
   /// The names of unneeded files whose removal has failed and will be retried.
@@ -19,21 +19,21 @@ package final class StagingArea: Sendable {
 
   /// Records that a request on this node is working on an upload, until `end` is called. The other owners keep the
   /// upload's bytes for that long too.
-  package func begin(_ upload: VersionID) { requestCounts.withLock { $0[upload, default: 0] += 1 } }
+  package func begin(_ blob: BlobID) { requestCounts.withLock { $0[blob, default: 0] += 1 } }
 
-  package func end(_ upload: VersionID) {
-    requestCounts.withLock { counts in counts[upload] = counts[upload].flatMap { $0 > 1 ? $0 - 1 : nil } }
+  package func end(_ blob: BlobID) {
+    requestCounts.withLock { counts in counts[blob] = counts[blob].flatMap { $0 > 1 ? $0 - 1 : nil } }
   }
 
   /// Returns those of `uploads` on which a request is still working.
-  package func inProgress(of uploads: [VersionID]) -> [VersionID] {
+  package func inProgress(of uploads: [BlobID]) -> [BlobID] {
     requestCounts.withLock { counts in uploads.filter { counts[$0] != nil } }
   }
 
-  func unlink(_ upload: VersionID, of key: Key) {
+  func unlink(_ blob: BlobID, of key: Key) {
     // What cannot be removed now is removed when its lease ends (`WaitingUploads`).
-    _ = try? dataDirectory.staging.removeFile(StoreName.upload(upload, of: key))
-    _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(upload, of: key))
+    _ = try? dataDirectory.staging.removeFile(StoreName.blob(blob, of: key))
+    _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(blob, of: key))
   }
 
   /// Removes a file from the staging area. If that fails, `removeExpired` retries it.
@@ -51,13 +51,13 @@ package final class StagingArea: Sendable {
 
   /// Updates `waiting` with the uploads that are staged now. A file whose status cannot be read is left for the next
   /// call.
-  package func look(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
+  package func scan(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
     let recalledBefore = recalled.withLock { $0 }
     let names = try dataDirectory.staging.names().filter { $0.hasPrefix(StoreName.uploadPrefix) }
     recalled.withLock { $0.subtract(recalledBefore.subtracting(names)) }
     var files: [String: File.Status] = [:]
     for name in names { files[name] = try? dataDirectory.staging.status(of: name) }
-    waiting.look(at: files, now)
+    waiting.update(at: files, now)
   }
 
   /// Removes the expired uploads, and returns their number. Files that cannot be removed are found again by the next

@@ -7,29 +7,29 @@ import KVLinux
 /// affect the other.
 extension StagedBlobs {
   /// Returns whether this disk holds a version's bytes under the twin of `key`.
-  func hasTwin(_ descriptor: ValueVersion, of key: Key) -> Bool {
-    guard let twin = descriptor.twin(of: key), case .held(let held?)? = try? records.recorded(twin) else {
+  func hasTwin(_ registerValue: RegisterValue, of key: Key) -> Bool {
+    guard let twin = registerValue.twin(of: key), case .held(let held?)? = try? records.recorded(twin) else {
       return false
     }
-    return held.hasBytes && held.descriptor.hasBytes(of: descriptor)
+    return held.hasBytes && held.registerValue.hasBytes(of: registerValue)
   }
 
   /// Verifies the twin's bytes and stages them for a repair. Returns false if they are gone or damaged, which is likely
   /// if the twin shares the file that is being repaired.
-  func stageVerifiedTwin(_ descriptor: ValueVersion, of key: Key) async throws(StoreError) -> Bool {
-    guard hasTwin(descriptor, of: key), let twin = descriptor.twin(of: key) else { return false }
-    try await verifier.verify(descriptor.upload, of: twin)
-    return try linkTwin(descriptor, of: key, as: StoreName.upload(descriptor.upload, of: key))
+  func stageVerifiedTwin(_ registerValue: RegisterValue, of key: Key) async throws(StoreError) -> Bool {
+    guard hasTwin(registerValue, of: key), let twin = registerValue.twin(of: key) else { return false }
+    try await verifier.verify(registerValue.blob, of: twin)
+    return try linkTwin(registerValue, of: key, as: StoreName.blob(registerValue.blob, of: key))
   }
 
   /// Links the twin's file into `staging/` as `name`. Returns false if the twin no longer has the version's bytes.
-  func linkTwin(_ descriptor: ValueVersion, of key: Key, as name: String) throws(StoreError) -> Bool {
-    guard let twin = descriptor.twin(of: key), let place = try files.openPlace(of: twin) else { return false }
+  func linkTwin(_ registerValue: RegisterValue, of key: Key, as name: String) throws(StoreError) -> Bool {
+    guard let twin = registerValue.twin(of: key), let place = try files.openPlace(of: twin) else { return false }
     return try freeSpace.freeingSpace { () throws(SystemError) in
       // Fields are changed in place only under this lock, and only in a file with one name.
       try files.locks.withLock(for: twin) { () throws(SystemError) in
         guard let file = try place.directory.openFile(place.path.fileName),
-          let attribute = try ValueAttribute.read(file, of: twin), ValueVersion(attribute).hasBytes(of: descriptor)
+          let attribute = try ValueAttribute.read(file, of: twin), RegisterValue(attribute).hasBytes(of: registerValue)
         else { return false }
         // An old version with only the ordinary attribute needs its own copy, because the key is about to overwrite the
         // ordinary one.
@@ -41,12 +41,12 @@ extension StagedBlobs {
   }
 
   /// Returns the name of a version's file in quarantine, according to a mark under `key` or its twin.
-  func quarantinedName(of descriptor: ValueVersion, _ key: Key) -> [UInt8]? {
-    guard let twin = descriptor.twin(of: key) else { return nil }
+  func quarantinedName(of registerValue: RegisterValue, _ key: Key) -> [UInt8]? {
+    guard let twin = registerValue.twin(of: key) else { return nil }
     for key in [key, twin] {
       guard let place = try? files.openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
         let status = try? file.status(), let name = try? Quarantine.markedName(file, status),
-        (try? records.heldInQuarantine(name, file, status, of: key))?.descriptor.hasBytes(of: descriptor) == true
+        (try? records.heldInQuarantine(name, file, status, of: key))?.registerValue.hasBytes(of: registerValue) == true
       else { continue }
       return name
     }
@@ -54,7 +54,7 @@ extension StagedBlobs {
   }
 }
 
-extension ValueVersion {
+extension RegisterValue {
   /// Returns the other key under which this version's bytes may be stored: the old-version key for a current key, or
   /// the reverse.
   package func twin(of key: Key) -> Key? { kind == .value ? versionRecord.flatMap(key.twin) : nil }

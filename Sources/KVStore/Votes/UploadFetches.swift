@@ -15,7 +15,7 @@ final class UploadFetches: Sendable {
 
   /// Identifies a fetch. The key is included because files that were not written by kvnode can share an upload id.
   private struct Upload: Hashable {
-    let id: VersionID
+    let id: BlobID
     let key: Key
   }
 
@@ -28,7 +28,7 @@ final class UploadFetches: Sendable {
   }
 
   private let staging: StagingArea
-  private let turns = Turns<Upload>()
+  private let fetchLocks = KeyedLock<Upload>()
   private let interests = Mutex<[Upload: Interest]>([:])
 
   init(_ staging: StagingArea) { self.staging = staging }
@@ -37,17 +37,17 @@ final class UploadFetches: Sendable {
   /// request has already staged the bytes, or has failed to get them from the same source while this request was
   /// waiting.
   func answer(
-    _ descriptor: ValueVersion, of key: Key, from source: Member, fetch: (ValueVersion) async -> Bool,
-    accept: () async -> RegisterAnswer?
-  ) async -> RegisterAnswer? {
-    let upload = Upload(id: descriptor.upload, key: key)
+    _ registerValue: RegisterValue, of key: Key, from source: Member, fetch: (RegisterValue) async -> Bool,
+    accept: () async -> RegisterResponse?
+  ) async -> RegisterResponse? {
+    let upload = Upload(id: registerValue.blob, key: key)
     guard let failureCount = join(upload, source) else { return .lacksBytes }
     defer { leave(upload) }
-    return await turns.withTurn(of: upload) {
+    return await fetchLocks.withLock(of: upload) {
       var answer = await accept()
       for _ in 0..<Self.attemptsMax where answer == .lacksBytes {
         guard self.failureCount(of: upload, source) == failureCount else { break }
-        guard await fetch(descriptor) else {
+        guard await fetch(registerValue) else {
           self.change(upload) { $0.failureCounts[source, default: 0] += 1 }
           break
         }
@@ -59,8 +59,8 @@ final class UploadFetches: Sendable {
   }
 
   /// Returns the number of requests that need an upload that is being fetched.
-  func requestCount(for descriptor: ValueVersion, of key: Key) -> Int {
-    interests.withLock { $0[Upload(id: descriptor.upload, key: key)]?.requestCount ?? 0 }
+  func requestCount(for registerValue: RegisterValue, of key: Key) -> Int {
+    interests.withLock { $0[Upload(id: registerValue.blob, key: key)]?.requestCount ?? 0 }
   }
 
   /// Registers a request for an upload, and returns how many fetches of it from `source` have failed so far. Returns

@@ -17,7 +17,7 @@ package struct WaitingUploads: Sendable {
 
   /// One staged file. `since` is when it was first seen with this inode and change time.
   private struct Entry {
-    let upload: VersionID?
+    let blob: BlobID?
     let inode: UInt
     let changedAtNanoseconds: Int64
     let since: Instant
@@ -30,7 +30,7 @@ package struct WaitingUploads: Sendable {
   package init() {}
 
   /// Replaces the entries with the files that are staged now. An unchanged file keeps its times.
-  mutating func look(at files: [String: File.Status], _ now: Instant) {
+  mutating func update(at files: [String: File.Status], _ now: Instant) {
     let before = exchange(&entries, with: [:])
     for (name, file) in files {
       let same = before[name].flatMap {
@@ -39,20 +39,20 @@ package struct WaitingUploads: Sendable {
       entries[name] =
         same
         ?? Entry(
-          upload: StoreName.upload(in: name), inode: file.inode, changedAtNanoseconds: file.changedAtNanoseconds,
+          blob: StoreName.blob(in: name), inode: file.inode, changedAtNanoseconds: file.changedAtNanoseconds,
           since: now, neededAt: now)
     }
   }
 
   /// Returns the uploads whose files were already seen before `now`. Most uploads are accepted within moments and never
   /// appear here.
-  package func uploads(seenBefore now: Instant) -> Set<VersionID> {
-    Set(entries.values.filter { $0.since < now }.compactMap(\.upload))
+  package func uploads(seenBefore now: Instant) -> Set<BlobID> {
+    Set(entries.values.filter { $0.since < now }.compactMap(\.blob))
   }
 
   /// Renews the leases of the uploads that are still needed.
-  package mutating func renew(_ needed: Set<VersionID>, at now: Instant) {
-    for (name, entry) in entries where entry.upload.map(needed.contains) ?? false { entries[name]?.neededAt = now }
+  package mutating func renew(_ needed: Set<BlobID>, at now: Instant) {
+    for (name, entry) in entries where entry.blob.map(needed.contains) ?? false { entries[name]?.neededAt = now }
   }
 
   /// Returns the names of the files that should be removed. Files in `kept` need no lease, but `ageMax` still applies

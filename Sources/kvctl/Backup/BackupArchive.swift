@@ -27,7 +27,7 @@ struct BackupArchive {
   static func all(in target: BackupPlace, host: String = "*") throws(CommandError) -> [String: BackupArchive] {
     var archives: [String: BackupArchive] = [:]
     let patterns =
-      ["", StoreReplacement.lastName, "*Z/", "*Z/\(BackupManifest.name)", "*Z/\(BackupInventory.name)"]
+      ["", StoreReplacement.formatFileName, "*Z/", "*Z/\(BackupManifest.name)", "*Z/\(BackupInventory.name)"]
       + Mark.allCases.map { "*Z.\($0.rawValue)" }
     let wanted = patterns.map { "--include=/\(host)/\($0)" }
     try Rsync.list(target, ["--exclude=/lost+found"] + wanted + ["--exclude=*"]) { entry in
@@ -62,8 +62,8 @@ struct BackupArchive {
   /// enough to hold secrets.
   static func prepare(for host: String, in target: BackupPlace) throws(CommandError) -> BackupArchive {
     guard !host.allSatisfy({ $0 == "." }) else { throw CommandError(.failure, "Name=\(host) cannot name a directory") }
-    try Program.withTemporaryDirectory { path throws(CommandError) in
-      try Program.run(["mkdir", "\(path)/\(host)"])
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
+      try ExternalProgram.run(["mkdir", "\(path)/\(host)"])
       // An existing entry is left unchanged, even if it is a symbolic link.
       try Rsync.run(["--recursive", "--chmod=D700", "--ignore-existing", "\(path)/\(host)", "\(target)"])
     }
@@ -82,7 +82,7 @@ struct BackupArchive {
 
   /// Fetches the contents of a small file from a backup.
   func contents(of file: String, in name: BackupName) throws(CommandError) -> [UInt8] {
-    try Program.withTemporaryDirectory { path throws(CommandError) in
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       try Rsync.run(["--max-size=\(BackupManifest.bytesMax)", "\(place[name])\(file)", "\(path)/file"])
       return try CommandError.naming("\(place[name])\(file)") { () throws(SystemError) in
         try File(path: "\(path)/file").contents(bytesMax: BackupManifest.bytesMax)
@@ -110,9 +110,9 @@ struct BackupArchive {
   }
 
   func write(_ inventory: BackupInventory, in name: BackupName) throws(CommandError) {
-    try Program.withTemporaryDirectory { path throws(CommandError) in
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       try HostDirectory.write(inventory.bytes, as: BackupInventory.name, in: path, for: .root)
-      try Rsync.run(Rsync.privately + ["--fsync", "\(path)/", "\(place[name])"])
+      try Rsync.run(Rsync.privateCopyOptions + ["--fsync", "\(path)/", "\(place[name])"])
     }
   }
 
@@ -124,7 +124,7 @@ struct BackupArchive {
   mutating func set(_ mark: Mark, on name: BackupName?) throws(CommandError) {
     let names = Set([name].compactMap(\.self))
     guard marked[mark] ?? [] != names else { return }
-    try Program.withTemporaryDirectory { path throws(CommandError) in
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       if let name { try HostDirectory.write([], as: "\(name).\(mark.rawValue)", in: path, for: .root) }
       let others = ["--delete-after", "--include=/*Z.\(mark.rawValue)", "--exclude=*"]
       try Rsync.run(["--recursive", "--fsync"] + others + ["\(path)/", "\(place)"])
@@ -143,10 +143,10 @@ struct BackupArchive {
   /// Writes the manifest durably, after syncing everything that was written before it.
   func write(_ manifest: BackupManifest, as file: String, in name: BackupName) throws(CommandError) {
     try sync()
-    try Program.withTemporaryDirectory { path throws(CommandError) in
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       try HostDirectory.write(manifest.bytes, as: file, in: path, for: .root)
       let others = ["--delete", "--include=/\(BackupManifest.name)*", "--exclude=*"]
-      try Rsync.run(Rsync.privately + others + ["--fsync", "\(path)/", "\(place[name])"])
+      try Rsync.run(Rsync.privateCopyOptions + others + ["--fsync", "\(path)/", "\(place[name])"])
     }
     try sync()
   }
@@ -154,7 +154,7 @@ struct BackupArchive {
   /// Removes backups. Each manifest is removed first, so that a half-removed backup does not count as complete.
   func remove(_ names: [BackupName]) throws(CommandError) {
     guard !names.isEmpty else { return }
-    try Program.withTemporaryDirectory { empty throws(CommandError) in
+    try ExternalProgram.withTemporaryDirectory { empty throws(CommandError) in
       let deleting = { (pattern: String) in
         ["--recursive", "--delete", "--include=/\(pattern)", "--exclude=*", "\(empty)/"]
       }

@@ -87,7 +87,7 @@ final class BackupHosts: Sendable {
       _ = try shell.run(BackupStepCommand._commandName, at: peer, input: step.bytes) { _ in
         isDone
       } start: { command, input throws(SystemError) in
-        try ChildProcess(running: command, input: input, silenceMax: Program.silenceMax) { line in
+        try ChildProcess(running: command, input: input, silenceMax: ExternalProgram.silenceMax) { line in
           guard let report = BackupStep.Report(line: line) else { return }
           if case .done = report { isDone = true }
           show(report, of: host)

@@ -49,7 +49,7 @@ struct BackupPlace: Sendable, CustomStringConvertible {
 
   /// Returns the first of `paths` that is on the same file system as this location, and so would be lost together with
   /// the backup.
-  func neighbour(among paths: [String]) throws(CommandError) -> String? {
+  func firstOnSameFileSystem(among paths: [String]) throws(CommandError) -> String? {
     guard let existing = existingPath else { return nil }
     let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
     let device = mounts.mount(holding: existing)?.device

@@ -43,7 +43,7 @@ struct HostBackup {
       }
     }
     if let held = archive[.held] { report(.held(held)) }
-    if let neighbour = try archive.place.neighbour(among: stores.map(\.directory)) {
+    if let neighbour = try archive.place.firstOnSameFileSystem(among: stores.map(\.directory)) {
       report(.uncounted)
       report(.text("warning: \(step.place) is on the same file system as \(neighbour), and would be lost with it"))
     }
@@ -79,7 +79,7 @@ struct HostBackup {
     }
     try settings.send(to: archive.place[name])
     _ = try SavedSettings(directory, from: archive.place[name], manifest.settings)
-    for path in settings.lacking(for: configuration) {
+    for path in settings.missingFiles(for: configuration) {
       report(.text("warning: \(path) is not in the backup; keep a copy of it"))
     }
     var (inventory, depletion) = (BackupInventory(), try Depletion(of: archive, except: step.released))
@@ -116,7 +116,7 @@ struct HostBackup {
     // in the checksums in their attributes.
     guard !guessed.isEmpty else { return }
     try Rsync.run(
-      Rsync.ofStores + ["--ignore-times", "--files-from=-"] + ends, input: [UInt8](lines: guessed.sorted()))
+      Rsync.storeOptions + ["--ignore-times", "--files-from=-"] + ends, input: [UInt8](lines: guessed.sorted()))
   }
 
   /// Reads the copy back, compares it with the snapshot, and returns the copy's digests. The snapshot's digests cannot
@@ -127,7 +127,7 @@ struct HostBackup {
   {
     let found = try StoreCensus(of: copy, onValue: onValue)
     try snapshot.tally.verify(found.tally, in: "\(copy)")
-    guard found.bareCount <= snapshot.bareCount else {
+    guard found.withoutAttributesCount <= snapshot.withoutAttributesCount else {
       throw CommandError(.failure, "\(copy) has not kept the extended attributes; choose a target that does")
     }
     guard found.digests.ownFiles == snapshot.digests.ownFiles else {
@@ -161,9 +161,9 @@ struct HostBackup {
     // On a standalone host every run includes all hosts, so no mark is needed.
     if configuration.peers.count > 1 { try archive.set(.allHosts, on: whole.flatMap { kept.contains($0) ? $0 : nil }) }
     try archive.remove((archive.complete + archive.unfinished).filter { $0 < name && !kept.contains($0) })
-    guard try archive.place.neighbour(among: try stores().map(\.directory)) == nil else { return }
+    guard try archive.place.firstOnSameFileSystem(among: try stores().map(\.directory)) == nil else { return }
     try CommandError.naming(configuration.dataDirectory) { () throws(SystemError) in
-      try BackupTraces.record(
+      try BackupEvidence.record(
         backupAtSeconds: step.beganAtSeconds, to: "\(step.place)", in: try Directory(path: configuration.dataDirectory))
     }
   }

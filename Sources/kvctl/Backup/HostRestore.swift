@@ -40,7 +40,7 @@ struct HostRestore {
       peers: saved.peers.filter { !move.peers.contains($0) }, origins: manifest.origins,
       authorities: saved.tls.betweenNodes == .no ? nil : saved.tls.peerAuthoritiesFile.flatMap { settings[$0] },
       limits: saved.limits)
-    for path in settings.lacking(for: configuration) where path.hasPrefix("/") && Process.resolvedPath(path) == nil {
+    for path in settings.missingFiles(for: configuration) where path.hasPrefix("/") && Process.resolvedPath(path) == nil {
       throw CommandError(.failure, "the configuration needs \(path), which is not in the backup; put it there first")
     }
     (self.settings, targets) = (settings, try RestoreTargets(manifest, configuration))
@@ -65,10 +65,10 @@ struct HostRestore {
     try census.verify(against: store, recorded, in: place)
     let line =
       "would replace the store in \(path) with \(Quantity.values(census.liveCount)), \(Quantity.bytes(store.distinctBytes))"
-    let bare = "\(census.bareCount) of its \(Counted(census.tally.valueCount, "file")) in \(StoreName.values)/"
+    let bare = "\(census.withoutAttributesCount) of its \(Counted(census.tally.valueCount, "file")) in \(StoreName.values)/"
     guard census.hasLostAttributes(recorded: recorded) else {
       return [line]
-        + (census.bareCount > 0 && recorded == nil ? ["warning: \(place) has no attributes on \(bare)"] : [])
+        + (census.withoutAttributesCount > 0 && recorded == nil ? ["warning: \(place) has no attributes on \(bare)"] : [])
     }
     guard acceptsLostAttributes else {
       throw CommandError(
@@ -82,7 +82,7 @@ struct HostRestore {
         "--without-attributes needs empty disks, and \(used) has values; if you do not need them, run kvctl reset there"
       )
     }
-    return [line, "warning: \(place) has lost attributes" + (census.bareCount > 0 ? ", and has none on \(bare)" : "")]
+    return [line, "warning: \(place) has lost attributes" + (census.withoutAttributesCount > 0 ? ", and has none on \(bare)" : "")]
   }
 
   /// Replaces the stores and the configuration with those of the backup. From the first change to the last, the node
@@ -93,7 +93,7 @@ struct HostRestore {
     for (path, replacement) in zip(targets.directories, replacements) {
       try CommandError.naming(path) { () throws(SystemError) in
         try replacement.begin()
-        if targets.emptied.contains(path) { try replacement.empty() }
+        if targets.emptied.contains(path) { try replacement.erase() }
       }
     }
     let formats = try targets.filled.map { store, path throws(CommandError) in try fetch(store, into: path) }
@@ -113,15 +113,15 @@ struct HostRestore {
     let names = try CommandError.naming(path) { () throws(SystemError) in
       try StoreReplacement.ownNames(in: try Directory(path: path))
     }
-    try Program.run(["chown", owner, "--", path])
+    try ExternalProgram.run(["chown", owner, "--", path])
     guard !names.isEmpty else { return }
-    try Program.run(["chown", "--recursive", "--no-dereference", owner, "--"] + names.map { "\(path)/\($0)" })
+    try ExternalProgram.run(["chown", "--recursive", "--no-dereference", owner, "--"] + names.map { "\(path)/\($0)" })
   }
 
   /// Copies a store from the backup, except for the file that marks the directory as a store, and returns that file's
   /// contents.
   private func fetch(_ store: BackupManifest.Store, into path: String) throws(CommandError) -> [UInt8] {
-    let last = StoreReplacement.lastName
+    let last = StoreReplacement.formatFileName
     let format = try archive.contents(of: "\(store.name)/\(last)", in: name)
     // A file with the same size and time may be damaged, so every file is written again.
     let options =

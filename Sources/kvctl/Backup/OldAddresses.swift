@@ -17,7 +17,7 @@ struct OldAddresses {
   /// sent.
   func checkSilent() throws(CommandError) {
     guard !peers.isEmpty else { return }
-    let (manner, (peers, origins, limits)) = (try manner(), (peers, origins, limits))
+    let (manner, (peers, origins, limits)) = (try connectionOptions(), (peers, origins, limits))
     let answering = try Runtime.value {
       await peers.concurrentMap(on: IOExecutor.current) { peer in
         await Self.mayBeOfCluster(Endpoint(peer, manner), origins, limits) ? "\(peer)" : nil
@@ -30,25 +30,25 @@ struct OldAddresses {
     )
   }
 
-  private func manner() throws(CommandError) -> Endpoint.Manner {
-    guard let authorities else { return Endpoint.Manner() }
-    return try Program.withTemporaryDirectory { path throws(CommandError) in
+  private func connectionOptions() throws(CommandError) -> Endpoint.ConnectionOptions {
+    guard let authorities else { return Endpoint.ConnectionOptions() }
+    return try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       try HostDirectory.write(authorities, as: "authority", in: path, for: .root)
-      let tls = try HostCertificate.making { () throws(TLSError) in
+      let tls = try HostCertificate.translatingTLSError { () throws(TLSError) in
         try TLSContext(connectingTo: "\(path)/authority", asksForHosts: true)
       }
-      return Endpoint.Manner(tls: tls)
+      return Endpoint.ConnectionOptions(tls: tls)
     }
   }
 
   /// Returns whether a node of the backed-up cluster may be running at `endpoint`. With TLS, a node of another cluster
   /// fails the handshake. Without TLS, a node reports its cluster, unless it refuses the request.
   private static func mayBeOfCluster(_ endpoint: Endpoint, _ origins: Set<String>, _ limits: Limits) async -> Bool {
-    if case .down(_, let code, _) = await ClusterQuestion.answer(of: endpoint, limits) {
+    if case .down(_, let code, _) = await ClusterStatusClient.answer(of: endpoint, limits) {
       return ![.hostDown, .hostSilent].contains(code)
     }
-    guard let connection = try? await NodeConnection.open([endpoint], limits.forState, subject: "LAYOUT"),
-      let report = try? await LayoutQuestion.report(connection)
+    guard let connection = try? await NodeConnection.open([endpoint], limits.withShortTimeout, subject: "LAYOUT"),
+      let report = try? await LayoutClient.report(connection)
     else { return true }
     return report.layout.map { origins.contains("\($0.cluster)") } ?? false
   }

@@ -3,18 +3,18 @@ import KVHTTP
 import KVLinux
 
 /// Runs external programs, and turns their failures into `CommandError`s.
-enum Program {
+enum ExternalProgram {
   /// How long a program may produce no output. Linking, listing or removing millions of files on a rotating disk takes
   /// hours.
   static let silenceMax = Duration.seconds(12 * 3600)
 
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
   {
-    try check(try start(arguments, input: input, onLine: onLine), named: arguments[0])
+    try check(try runUnchecked(arguments, input: input, onLine: onLine), named: arguments[0])
   }
 
   /// Runs a program to completion, and returns it without checking its exit status.
-  static func start(_ arguments: [String], input: [UInt8], onLine: (String) -> Void) throws(CommandError)
+  static func runUnchecked(_ arguments: [String], input: [UInt8], onLine: (String) -> Void) throws(CommandError)
     -> ChildProcess
   {
     do throws(SystemError) {

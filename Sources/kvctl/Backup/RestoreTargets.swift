@@ -37,7 +37,7 @@ struct RestoreTargets {
     }
     filled.sort { $0.store.number < $1.store.number }
     emptied = free.filter { !$0.isEmpty }.map { DiskFiles.storePath(on: $0.path) }
-    for (store, directory) in filled { try Self.checkRoom(for: store, in: directory) }
+    for (store, directory) in filled { try Self.checkCapacity(for: store, in: directory) }
     for directory in directories { try Self.checkOrigin(of: directory, manifest) }
   }
 
@@ -71,7 +71,7 @@ struct RestoreTargets {
     return disks.sorted { $0.sizeBytes > $1.sizeBytes }
   }
 
-  private static func checkRoom(for store: BackupManifest.Store, in directory: String) throws(CommandError) {
+  private static func checkCapacity(for store: BackupManifest.Store, in directory: String) throws(CommandError) {
     let path = store.number == 0 ? directory : String(directory.dropLast(DiskFiles.storeName.count + 1))
     let space = try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).space() }
     guard store.distinctBytes > space.totalBytes else { return }
@@ -93,7 +93,7 @@ struct RestoreTargets {
       let root = try Directory(path: path)
       if try StoreReplacement.isUnfinished(root) { return true }
       guard let values = try root.directory(StoreName.values) else {
-        return try root.names().allSatisfy { $0 == "lost+found" || $0.hasPrefix(StoreReplacement.lastName) }
+        return try root.names().allSatisfy { $0 == "lost+found" || $0.hasPrefix(StoreReplacement.formatFileName) }
       }
       for name in try values.names() where try values.directory(name)?.isEmpty() == false { return false }
       return true

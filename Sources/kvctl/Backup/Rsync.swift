@@ -15,11 +15,11 @@ enum Rsync {
 
   /// The options for a copy that only its owner can read. Ownership is not preserved, because the node's user ID
   /// differs between machines.
-  static let privately = ["--recursive", "--perms", "--chmod=D700,F600"]
+  static let privateCopyOptions = ["--recursive", "--perms", "--chmod=D700,F600"]
   /// The options for copying a store, which needs its extended attributes and its hard links: a version may be a link
   /// to its value's file.
-  static let ofStores = privately + ["--times", "--hard-links"] + withAttributes
-  static let withAttributes = ["--xattrs", "--filter=-x! user.*"]
+  static let storeOptions = privateCopyOptions + ["--times", "--hard-links"] + attributeOptions
+  static let attributeOptions = ["--xattrs", "--filter=-x! user.*"]
 
   /// Error messages that rrsync(1) prints before it has changed anything.
   private static let refusalOfParent = "do not use .. in"
@@ -31,15 +31,15 @@ enum Rsync {
     let login = arguments.suffix(2).lazy.compactMap { (try? BackupPlace(parsing: $0))?.remote?.login }.first.map(
       TargetLogin.init)
     let command = ["rsync", "--no-human-readable", "--no-motd"] + (login?.rsyncOptions ?? []) + arguments
-    let deadline = Instant.after(Program.silenceMax)
-    var child = try Program.start(command, input: input, onLine: onLine)
+    let deadline = Instant.after(ExternalProgram.silenceMax)
+    var child = try ExternalProgram.runUnchecked(command, input: input, onLine: onLine)
     // Without -no-lock, rrsync serves one of the hosts at a time.
     while child.status != 0, child.errors.contains(refusalOfSecondRun.utf8), Instant.now < deadline {
       Process.sleep(milliseconds: Int.random(in: 100...2000))
-      child = try Program.start(command, input: input, onLine: onLine)
+      child = try ExternalProgram.runUnchecked(command, input: input, onLine: onLine)
     }
     if let refusal = login?.refusal(in: child) { throw refusal }
-    do throws(CommandError) { try Program.check(child, named: "rsync") } catch {
+    do throws(CommandError) { try ExternalProgram.check(child, named: "rsync") } catch {
       var error = error
       if child.errors.contains(refusalOfParent.utf8) { error.cause = .parentPathRefused }
       throw error
@@ -65,7 +65,7 @@ enum Rsync {
   static func copyStore(_ arguments: [String], onProgress: (Int) -> Void) throws(CommandError) -> Set<String> {
     var (sentBytes, keptBytes, guessed) = (0, 0, Set<String>())
     let reports = ["--itemize-changes", "--itemize-changes", "--out-format=%i|%l|%n|%L", "--info=progress2"]
-    try run(ofStores + reports + arguments) { line in
+    try run(storeOptions + reports + arguments) { line in
       let fields = line.split(separator: "|", omittingEmptySubsequences: false)
       if fields.count == 4, line.hasPrefix("hf") || line.hasPrefix("cf") {
         keptBytes += Int(fields[1]) ?? 0

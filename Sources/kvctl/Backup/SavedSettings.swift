@@ -65,8 +65,8 @@ struct SavedSettings {
 
   /// Fetches and verifies the listed files from a backup, and returns their contents in the same order.
   static func fetch(_ listed: [BackupManifest.Setting], from backup: BackupPlace) throws(CommandError) -> [[UInt8]] {
-    try Program.withTemporaryDirectory { path throws(CommandError) in
-      try Rsync.run(Rsync.privately + ["--max-size=\(bytesMax)", "\(backup[name])", "\(path)/"])
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
+      try Rsync.run(Rsync.privateCopyOptions + ["--max-size=\(bytesMax)", "\(backup[name])", "\(path)/"])
       return try listed.map { setting throws(CommandError) in
         guard let contents = try? contents(of: "\(path)/\(setting.path)"),
           BackupManifest.digest(contents) == setting.digest
@@ -114,7 +114,7 @@ struct SavedSettings {
   }
 
   /// Returns the paths that `configuration` refers to but that are not among the saved files.
-  func lacking(for configuration: Configuration) -> [String] {
+  func missingFiles(for configuration: Configuration) -> [String] {
     let tls = configuration.tls
     let named = [
       configuration.access.tokensFile, configuration.cluster.secretFile, tls.certificateFile, tls.privateKeyFile,
@@ -125,10 +125,10 @@ struct SavedSettings {
 
   /// Creates the backup's directory, and copies the files into it.
   func send(to backup: BackupPlace) throws(CommandError) {
-    try Program.withTemporaryDirectory { path throws(CommandError) in
-      try Program.run(["mkdir", "\(path)/\(Self.name)"])
+    try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
+      try ExternalProgram.run(["mkdir", "\(path)/\(Self.name)"])
       for (name, file) in files { try Self.write((.root, file.contents), at: "\(path)/\(Self.name)/\(name)") }
-      try Rsync.run(Rsync.privately + ["--fsync", "\(path)/", "\(backup)"])
+      try Rsync.run(Rsync.privateCopyOptions + ["--fsync", "\(path)/", "\(backup)"])
     }
   }
 
@@ -179,7 +179,7 @@ struct SavedSettings {
 
   private static func write(_ file: Saved, at path: String, owner: String? = nil) throws(CommandError) {
     let (place, name) = split(path)
-    if try status(of: "\(place)/") == nil { try Program.run(["install", "--directory", place]) }
+    if try status(of: "\(place)/") == nil { try ExternalProgram.run(["install", "--directory", place]) }
     try HostDirectory.write(file.contents, as: name, in: "\(place)/", for: file.readers, ownedLike: owner)
   }
 

@@ -13,7 +13,7 @@ struct StoreCensus {
   /// The number of client keys that have a value. Tombstones, old versions and parts do not count.
   private(set) var liveCount = 0
   /// The number of files in `values/` that have none of kvnode's extended attributes.
-  private(set) var bareCount = 0
+  private(set) var withoutAttributesCount = 0
   /// Whether the file `id` has its attribute, which shows that the copy was made with attributes.
   private(set) var hasMarkedIdentifier = false
   private(set) var digests = BackupInventory.Digests()
@@ -44,7 +44,7 @@ struct StoreCensus {
     if path.count == 1 { digests.ownFiles &+= Self.hash(name, try file.contents(bytesMax: Self.ownFileBytesMax)) }
     if path == [StoreName.identifier] { hasMarkedIdentifier = !attributes.isEmpty }
     guard isValue else { return nil }
-    if attributes.isEmpty { bareCount += 1 }
+    if attributes.isEmpty { withoutAttributesCount += 1 }
     let record = attributes[ValueAttribute.name].flatMap { try? ValueAttribute(decoding: $0) }
     guard let key = Self.key(at: path), !key.isReserved, record?.isDeletion != true else { return nil }
     liveCount += 1
@@ -89,6 +89,6 @@ struct StoreCensus {
   /// by 0.10.0, the loss is inferred: normally only values that an administrator placed in a store by hand have no
   /// attributes.
   func hasLostAttributes(recorded: BackupInventory.Digests?) -> Bool {
-    recorded.map { $0.attributes != digests.attributes } ?? (2 * bareCount > tally.valueCount && !hasMarkedIdentifier)
+    recorded.map { $0.attributes != digests.attributes } ?? (2 * withoutAttributesCount > tally.valueCount && !hasMarkedIdentifier)
   }
 }

@@ -15,10 +15,10 @@ enum StoreFiles {
   static func forEach(in place: BackupPlace, needsValues: Bool, _ visit: Visit) throws(CommandError) {
     if let path = place.localPath { return try forEach(at: path, visit) }
     // /tmp is often in memory, and then does not support extended attributes either.
-    try Program.withTemporaryDirectory(in: Process.environment("TMPDIR") ?? "/var/tmp") {
+    try ExternalProgram.withTemporaryDirectory(in: Process.environment("TMPDIR") ?? "/var/tmp") {
       scratch throws(CommandError) in
       for batch in 0..<(try listBatches(of: place, in: scratch, needsValues: needsValues)) {
-        try Program.withTemporaryDirectory(in: scratch) { path throws(CommandError) in
+        try ExternalProgram.withTemporaryDirectory(in: scratch) { path throws(CommandError) in
           try fetch(listedIn: "\(scratch)/\(batch)", from: place, to: path, needsValues: needsValues)
           try forEach(at: path, visit)
         }
@@ -89,6 +89,6 @@ enum StoreFiles {
       }
     }
     try Rsync.run(
-      Rsync.withAttributes + ["--size-only", "--files-from=-", "\(place)", "\(path)/"], input: [UInt8](lines: paths))
+      Rsync.attributeOptions + ["--size-only", "--files-from=-", "\(place)", "\(path)/"], input: [UInt8](lines: paths))
   }
 }

@@ -27,7 +27,7 @@ struct TargetLogin {
       parent.allSatisfy({ $0.isLetter || $0.isNumber || $0 == "/" })
     else { return nil }
     let path = "\(parent)/kvctl-ssh"
-    if (try? File.status(ofPath: path)) == nil { try? Program.run(["mkdir", "--mode=700", path]) }
+    if (try? File.status(ofPath: path)) == nil { try? ExternalProgram.run(["mkdir", "--mode=700", path]) }
     guard let status = try? File.status(ofPath: path), status.isDirectory, status.isOwn, !status.isOpenToOthers else {
       return nil
     }

@@ -26,7 +26,7 @@ struct BenchWorker: Sendable {
     var tally = BenchTally()
     await stoppingOnError { () async throws(CommandError) in
       var turn = 0
-      while let number = control.takeOperation() {
+      while let number = control.claimOperation() {
         let key = keys[turn % keys.count]
         turn += 1
         let start = Instant.now

@@ -69,7 +69,7 @@ enum SecretFile {
 }
 
 /// The options for authentication and TLS on connections to nodes.
-struct MannerOptions: ParsableArguments {
+struct TransportOptions: ParsableArguments {
   static let authoritiesVariable = "KVNODE_CA"
   static let certificateVariable = "KVNODE_CERT"
   static let keyVariable = "KVNODE_KEY"
@@ -107,41 +107,41 @@ struct MannerOptions: ParsableArguments {
   var key: String?
 
   /// Returns the connection options. TLS is also used if the configuration says that nodes require it.
-  func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.Manner {
+  func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.ConnectionOptions {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
     let rootToken = try rootToken(configuration, nodes)
-    var manner = Endpoint.Manner(token: rootToken == nil ? try tokenOption.load() : rootToken)
-    manner.isTokenFound = rootToken != nil
-    manner.needsRoot = !namesCaller && RootToken.isUnreadable(configuration)
+    var connectionOptions = Endpoint.ConnectionOptions(token: rootToken == nil ? try tokenOption.load() : rootToken)
+    connectionOptions.isTokenFound = rootToken != nil
+    connectionOptions.needsRoot = !hasCredentials && RootToken.isUnreadable(configuration)
     // A user who names one node with https:// does not want the access key sent to the others in clear text.
-    let isAsked = nodes.contains { $0.isEncrypted == true } || manner.isTokenFound && RootToken.needsTLS(configuration)
+    let isAsked = nodes.contains { $0.isEncrypted == true } || connectionOptions.isTokenFound && RootToken.needsTLS(configuration)
     let shown = try shownCertificate()
-    guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return manner }
+    guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return connectionOptions }
     // A self-signed certificate is its own authority.
     let configured = configuration.tls.peerAuthoritiesFile ?? configuration.tls.certificateFile
     if let file {
-      manner.authorityAdvice = "its authority is not in \(file): name another file with --ca"
+      connectionOptions.authorityAdvice = "its authority is not in \(file): name another file with --ca"
     } else if let configured {
       do throws(SystemError) { _ = try File(path: configured) } catch {
-        manner.authorityAdvice = "\(configured) cannot be read (\(error.reason)): \(manner.authorityAdvice)"
+        connectionOptions.authorityAdvice = "\(configured) cannot be read (\(error.reason)): \(connectionOptions.authorityAdvice)"
       }
     }
     do throws(TLSError) {
-      manner.tls = try TLSContext(
+      connectionOptions.tls = try TLSContext(
         connectingTo: file, furtherAuthoritiesFile: configured, showing: shown,
-        asksForHosts: manner.isTokenFound || nodes.isEmpty)
+        asksForHosts: connectionOptions.isTokenFound || nodes.isEmpty)
     } catch {
       throw CommandError(.configuration, "\(error)")
     }
-    return manner
+    return connectionOptions
   }
 
   /// Whether the user has specified an access key or a client certificate.
-  var namesCaller: Bool { tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil }
+  var hasCredentials: Bool { tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil }
 
   /// Returns root's access key if it may be sent to these nodes and the user has specified no other credential.
   func rootToken(_ configuration: Configuration, _ nodes: [NodeAddress]) throws(CommandError) -> String? {
-    guard !namesCaller, RootToken.listed(nodes, in: configuration) == nodes else { return nil }
+    guard !hasCredentials, RootToken.listed(nodes, in: configuration) == nodes else { return nil }
     return try RootToken.load(configuration)
   }
 

@@ -73,7 +73,7 @@ struct Adopt: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let configuration = try configurationOption.load()
       let path = try storePath(configuration)
       let work = try work(configuration)
@@ -82,7 +82,7 @@ struct Adopt: ParsableCommand {
         let adoption = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
           () throws(StoreOpenError) in try Adoption(dataDirectory: path)
         }
-        Slips.warn([
+        RuleWarnings.warn([
           work.expiryWarning(adoption, dataDirectory: dataDirectoryOption.dataDirectory ?? configuration.dataDirectory)
         ])
         try await work.run(adoption, isJSON: isJSON)
@@ -107,7 +107,7 @@ struct Adopt: ParsableCommand {
     if actionCount == 0 {
       guard let directory = arguments.first else { return .list }
       let prefix = TreePrefix.bytes(try KeyText.bytes(arguments[1], isEncoded: isEncoded, what: "the prefix"))
-      return .take(directory: directory, prefix: prefix, configuration.minimumFree)
+      return .adoptFiles(directory: directory, prefix: prefix, configuration.minimumFree)
     }
     var keys: [Key]?
     if !all {

@@ -60,7 +60,7 @@ struct BackupCommand: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (place, directory) = (try BackupPlace(parsing: target), try HostDirectory(configurationOption))
       let (configuration, now) = (try configurationOption.load(), Instant.wallNanoseconds)
       let name = BackupName(nanosecondsSince1970: now)
@@ -147,7 +147,7 @@ struct BackupStepCommand: ParsableCommand {
   @OptionGroup var configurationOption: ConfigurationOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let bytes = try CommandError.naming("standard input") { () throws(SystemError) in
         try File.input(named: "-", bytesMax: BackupStep.bytesMax)
       }

@@ -48,7 +48,7 @@ struct Bench: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let nodes = try nodeOptions.load()
       let (plan, showsProgress, isJSON) = (plan, !progress.isOff, json.isOn)
       // Signals are blocked before the first thread starts, so that all threads inherit the mask.
@@ -105,7 +105,7 @@ final class BenchControl: Sendable {
   }
 
   /// Claims the next operation and returns its zero-based number across all workers, or nil if the benchmark is over.
-  func takeOperation() -> Int? {
+  func claimOperation() -> Int? {
     let now = Instant.now
     return state.withLock { state in
       let isDue = state.deadline.map { now >= $0 } ?? false

@@ -16,10 +16,10 @@ struct BucketCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     fileprivate func run(
-      _ done: String, _ change: @escaping @Sendable (BucketQuestion, String) async throws(CommandError) -> Void
+      _ done: String, _ change: @escaping @Sendable (BucketClient, String) async throws(CommandError) -> Void
     ) throws(CommandError) {
-      let (name, question) = (try BucketQuestion.name(parsing: name), BucketQuestion(nodes: try nodeOptions.load()))
-      try Runtime.run { () async throws(CommandError) in try await change(question, name) }
+      let (name, client) = (try BucketClient.name(parsing: name), BucketClient(nodes: try nodeOptions.load()))
+      try Runtime.run { () async throws(CommandError) in try await change(client, name) }
       try StandardOutput().write("the bucket \(name) \(done)\n")
     }
   }
@@ -31,8 +31,8 @@ struct BucketCommand: ParsableCommand {
     @OptionGroup var arguments: Arguments
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        try arguments.run("exists") { question, name throws(CommandError) in try await question.create(name) }
+      try exitingOnError { () throws(CommandError) in
+        try arguments.run("exists") { client, name throws(CommandError) in try await client.create(name) }
       }
     }
   }
@@ -45,8 +45,8 @@ struct BucketCommand: ParsableCommand {
     @OptionGroup var arguments: Arguments
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        try arguments.run("is removed") { question, name throws(CommandError) in try await question.remove(name) }
+      try exitingOnError { () throws(CommandError) in
+        try arguments.run("is removed") { client, name throws(CommandError) in try await client.remove(name) }
       }
     }
   }
@@ -60,9 +60,9 @@ struct BucketCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        let question = BucketQuestion(nodes: try nodeOptions.load())
-        let buckets = try Runtime.value { () async throws(CommandError) in try await question.list() }
+      try exitingOnError { () throws(CommandError) in
+        let client = BucketClient(nodes: try nodeOptions.load())
+        let buckets = try Runtime.value { () async throws(CommandError) in try await client.list() }
         var object = JSONObject()
         object.add(
           "buckets",

@@ -27,7 +27,7 @@ struct Cat: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       var parsed: [Key] = []
       for text in keys { parsed.append(try KeyText.key(text, isEncoded: isEncoded)) }
       let (version, nodes, retries) = (try versionOption.parse(), try nodeOptions.load(), retryOptions.forOne)

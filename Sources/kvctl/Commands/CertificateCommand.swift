@@ -18,13 +18,13 @@ struct CertificateCommand: ParsableCommand {
         adding a host.
         """)
 
-    @OptionGroup var making: MakingOptions
+    @OptionGroup var making: IssuingOptions
     @OptionGroup var names: NamesOption
     @OptionGroup var configurationOption: ConfigurationOption
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let peers = try configurationOption.load().peers
         guard !peers.isEmpty else {
           throw CommandError(.configuration, "there are no [Peers] to make certificates for")
@@ -80,7 +80,7 @@ struct CertificateCommand: ParsableCommand {
     }
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let directory = try ownHost.directory()
         let lines =
           isOnlyIfDue
@@ -109,7 +109,7 @@ struct CertificateCommand: ParsableCommand {
       try rollout.send(deliveries)
       guard replacesAuthority else {
         let rest = "The other hosts keep their certificates: run this there too, or add --ssh."
-        return renewal.peers.count < all.count ? [rest] : rollout.catchingUp
+        return renewal.peers.count < all.count ? [rest] : rollout.absentHostMessages
       }
       return rollout.absent.map {
         "\($0) is down, and is shut out: once it is back, run kvctl host replace \($0) --ssh."
@@ -140,7 +140,7 @@ struct CertificateCommand: ParsableCommand {
         permissions of the access key with the same name.
         """)
 
-    @OptionGroup var making: MakingOptions
+    @OptionGroup var making: IssuingOptions
 
     @Argument(help: "The name of an access key. May be repeated.", transform: { try parse($0) })
     var names: [String]
@@ -149,7 +149,7 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in try making.make(by: PairFiles.clients, names.map { ($0, []) }) }
+      try exitingOnError { () throws(CommandError) in try making.make(by: PairFiles.clients, names.map { ($0, []) }) }
     }
 
     private static func parse(_ text: String) throws -> String {
@@ -160,7 +160,7 @@ struct CertificateCommand: ParsableCommand {
   }
 
   /// The arguments that set the output directory and the validity of new certificates.
-  struct MakingOptions: ParsableArguments {
+  struct IssuingOptions: ParsableArguments {
     @Argument(help: "The directory for the files; it is created if needed.", completion: .directory)
     var directory: String
 
@@ -180,7 +180,7 @@ struct CertificateCommand: ParsableCommand {
         Process.writeError("kvctl: \(directory) has keys already, which stay, for \(present.joined(separator: ", "))\n")
       }
       for owner in owners where !present.contains(owner.name) {
-        let pair = try HostCertificate.making { () throws(TLSError) in
+        let pair = try HostCertificate.translatingTLSError { () throws(TLSError) in
           try authority.issue(name: owner.name, hosts: owner.hosts, days: validity.days)
         }
         try files.write(pair, owner.name)
@@ -192,12 +192,12 @@ struct CertificateCommand: ParsableCommand {
     private func authority(_ name: String, in files: PairFiles) throws(CommandError) -> CertificateAuthority {
       if files.has(name) {
         let pair = try files.read(name)
-        return try HostCertificate.making { () throws(TLSError) in try CertificateAuthority(pair) }
+        return try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) }
       }
-      let made = try HostCertificate.making { () throws(TLSError) in
+      let made = try HostCertificate.translatingTLSError { () throws(TLSError) in
         try CertificateAuthority(name: "kvnode \(name) of \(Process.hostName)", days: HostCertificate.authorityDays)
       }
-      try files.write(try HostCertificate.making { () throws(TLSError) in try made.pair }, name)
+      try files.write(try HostCertificate.translatingTLSError { () throws(TLSError) in try made.pair }, name)
       try StandardOutput().write("\(directory)/\(name).pem\n")
       return made
     }

@@ -34,7 +34,7 @@ struct Check: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let named = dataDirectoryOption.dataDirectory
       let configuration = named == nil ? try configurationOption.load() : nil
       let paths = try HostStores(named: named, configuration).paths

@@ -31,7 +31,7 @@ struct CompleteKeys: ParsableCommand {
         group.addTask(executorPreference: executor) {
           var query = ListRequest(prefix: word)
           query.delimiter = [KeyCompletion.delimiter]
-          let listing = KeyListing(query, nodes, valuesMax: KeyCompletion.keysMax, mayLack: true)
+          let listing = KeyListing(query, nodes, valuesMax: KeyCompletion.keysMax, allowsIncomplete: true)
           // A page may end early, or be empty where much was deleted.
           while !Task.isCancelled, let page = try? await listing.next() {
             if offered.add(page.values.map(\.key) + page.prefixes) >= KeyCompletion.keysMax { return }

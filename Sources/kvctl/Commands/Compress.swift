@@ -54,7 +54,7 @@ struct Compress: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let configuration = try configurationOption.load()
       if ifConfigured, configuration.compression == .no { return }
       let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)

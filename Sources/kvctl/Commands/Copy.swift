@@ -10,7 +10,7 @@ struct Copy: ParsableCommand {
 
   @OptionGroup var arguments: CopyArguments
 
-  func run() throws { try ending { () throws(CommandError) in try arguments.run(deletesSource: false) } }
+  func run() throws { try exitingOnError { () throws(CommandError) in try arguments.run(deletesSource: false) } }
 }
 
 /// `kvctl mv`.
@@ -24,7 +24,7 @@ struct Move: ParsableCommand {
 
   @OptionGroup var arguments: CopyArguments
 
-  func run() throws { try ending { () throws(CommandError) in try arguments.run(deletesSource: true) } }
+  func run() throws { try exitingOnError { () throws(CommandError) in try arguments.run(deletesSource: true) } }
 }
 
 /// The arguments and the implementation shared by `kvctl cp` and `kvctl mv`.

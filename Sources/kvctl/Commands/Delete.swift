@@ -78,13 +78,13 @@ struct Delete: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let nodes = try nodeOptions.load()
       if !isRecursive, from == nil, keys.count == 1, !dryRun { return try deleteOne(nodes) }
       let deletion = DeleteMany(
         source: try source(), nodes: nodes, retries: manyOptions.forMany, report: ManyReport(isDryRun: dryRun),
         isDryRun: dryRun, permission: PermissionCheck(nodes))
-      let question = try question()
+      let question = try prompt()
       let interruption = dryRun ? nil : Interruption("DEL")
       let (taskCount, showsProgress) = (manyOptions.jobs, !progress.isOff)
       try Runtime.run { () async throws(CommandError) in
@@ -94,11 +94,11 @@ struct Delete: ParsableCommand {
           watch?.cancel()
         }
         _ = interruption?.watch(deletion.report, endsAtOnce: false)
-        await Crew(nodes: nodes, taskCount: taskCount, report: deletion.report, showsProgress: showsProgress).run(
+        await WorkerPool(nodes: nodes, taskCount: taskCount, report: deletion.report, showsProgress: showsProgress).run(
           "DEL", plan: { (queue) async throws(CommandError) in try await deletion.plan(queue) },
           work: { (job, connections) async throws(CommandError) in try await deletion.run(job, connections) })
         if deletion.report.isStopped { interruption?.end(deletion.report) }
-        try deletion.report.finish(isJSON: false, emptiness: deletion.emptiness)
+        try deletion.report.finish(isJSON: false, emptiness: deletion.errorIfEmpty)
       }
     }
   }
@@ -123,12 +123,12 @@ struct Delete: ParsableCommand {
   }
 
   /// Returns the confirmation prompt, or nil if no confirmation is needed.
-  private func question() throws(CommandError) -> DeletionQuestion? {
+  private func prompt() throws(CommandError) -> DeletionPrompt? {
     guard isRecursive, !yes, !dryRun else { return nil }
     guard Terminal.isStandardInput else {
       throw CommandError(.usage, "standard input is not a terminal: -r needs --yes")
     }
-    return DeletionQuestion(prefix: try prefix())
+    return DeletionPrompt(prefix: try prefix())
   }
 
   private func deleteOne(_ nodes: Nodes) throws(CommandError) {

@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 
 /// The confirmation prompt of `kvctl del -r`.
-struct DeletionQuestion: Sendable {
+struct DeletionPrompt: Sendable {
   /// The prefix of the keys to delete. An empty prefix means all keys.
   let prefix: [UInt8]
 

@@ -24,10 +24,10 @@ struct DiskCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        let (question, isJSON) = (ClusterQuestion(nodes: try nodeOptions.load()), json.isOn)
+      try exitingOnError { () throws(CommandError) in
+        let (client, isJSON) = (ClusterStatusClient(nodes: try nodeOptions.load()), json.isOn)
         try Runtime.run { () async throws(CommandError) in
-          let report = await question.report()
+          let report = await client.report()
           try StandardOutput().write(isJSON ? DiskText.json(report) : DiskText.table(report))
           guard report.isReached else {
             throw CommandError(.unreachable, report.downNodes.map { "DISK: \($0)" }.joined(separator: "\n"))
@@ -49,9 +49,9 @@ struct DiskCommand: ParsableCommand {
     )
 
     @Argument(help: "The mount point.", completion: .directory) var path: String
-    @OptionGroup var options: OrderOptions
+    @OptionGroup var options: CommandOptions
 
-    func run() throws { try ending { () throws(CommandError) in try options.order("add", path: path) } }
+    func run() throws { try exitingOnError { () throws(CommandError) in try options.sendCommand("add", path: path) } }
   }
 
   /// `kvctl disk remove`.
@@ -61,9 +61,9 @@ struct DiskCommand: ParsableCommand {
       discussion: "Run it on the disk's host. Unmount the disk once kvctl disk list shows it as removed.")
 
     @Argument(help: ArgumentHelp(diskHelp), completion: .directory) var disk: String
-    @OptionGroup var options: OrderOptions
+    @OptionGroup var options: CommandOptions
 
-    func run() throws { try ending { () throws(CommandError) in try options.order("remove", disk: disk) } }
+    func run() throws { try exitingOnError { () throws(CommandError) in try options.sendCommand("remove", disk: disk) } }
   }
 
   /// `kvctl disk replace`.
@@ -78,7 +78,7 @@ struct DiskCommand: ParsableCommand {
     @Argument(
       help: "The mount point of the new disk; required unless it is the first argument.", completion: .directory)
     var path: String?
-    @OptionGroup var options: OrderOptions
+    @OptionGroup var options: CommandOptions
 
     func validate() throws {
       guard path != nil || disk.hasPrefix("/") else {
@@ -87,14 +87,14 @@ struct DiskCommand: ParsableCommand {
     }
 
     func run() throws {
-      try ending { () throws(CommandError) in try options.order("replace", disk: disk, path: path ?? disk) }
+      try exitingOnError { () throws(CommandError) in try options.sendCommand("replace", disk: disk, path: path ?? disk) }
     }
   }
 
   /// The options of the subcommands that send a disk command to this host's node.
-  struct OrderOptions: ParsableArguments {
+  struct CommandOptions: ParsableArguments {
     @OptionGroup var configurationOption: ConfigurationOption
-    @OptionGroup var mannerOptions: MannerOptions
+    @OptionGroup var transportOptions: TransportOptions
     @OptionGroup(visibility: .private) var nodeOption: NodeOption
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
@@ -104,9 +104,9 @@ struct DiskCommand: ParsableCommand {
       }
     }
 
-    fileprivate func order(_ name: String, disk: String? = nil, path: String? = nil) throws(CommandError) {
+    fileprivate func sendCommand(_ name: String, disk: String? = nil, path: String? = nil) throws(CommandError) {
       let configuration = try configurationOption.load()
-      let manner = try mannerOptions.load(configuration)
+      let connectionOptions = try transportOptions.load(configuration)
       // Remove the slash that shell completion appends. The path is not resolved, so that a failed disk is never
       // accessed.
       let disk = disk.map { $0.count > 1 && $0.hasSuffix("/") ? String($0.dropLast()) : $0 }
@@ -116,7 +116,7 @@ struct DiskCommand: ParsableCommand {
       let query = [("disk", disk), ("path", path)].compactMap { name, value in value.map { (name, $0) } }
       try Runtime.run { () async throws(CommandError) in
         try StandardOutput().write(
-          "\(try await LayoutQuestion.order(name, about: "disk", query, manner, configuration))\n")
+          "\(try await LayoutClient.sendCommand(name, about: "disk", query, connectionOptions, configuration))\n")
       }
     }
 

@@ -28,7 +28,7 @@ struct DiskUsage: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let query = ListRequest(prefix: try prefix.parse())
       let nodes = try nodeOptions.load()
       let usage = PrefixUsage(prefix: query.prefix, isForPeople: humanReadable)

@@ -94,8 +94,8 @@ struct Follow: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
-      let order = try order(nodeOptions.load())
+    try exitingOnError { () throws(CommandError) in
+      let order = try importContext(nodeOptions.load())
       guard yes || dryRun || Terminal.isStandardInput else {
         throw CommandError(
           .usage, "FOLLOW: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
@@ -116,7 +116,7 @@ struct Follow: ParsableCommand {
   }
 
   /// Builds the import's settings from the arguments. With `--all`, the caller must still fill in the bucket.
-  func order(_ nodes: Nodes) throws(CommandError) -> ImportOrder {
+  func importContext(_ nodes: Nodes) throws(CommandError) -> ImportContext {
     let listing = try prefix.map(Self.listing) ?? SourceListRequest(bucket: "", prefix: [], isOfVersions: false)
     let source = try sourceOptions.load()
     guard !nodes.candidates.contains(where: { $0.address == source.address.address }) else {
@@ -125,7 +125,7 @@ struct Follow: ParsableCommand {
     let seconds = try keep.map { text throws(CommandError) in
       try CommandError.reading("--keep", text, Expiry.seconds(withUnit:))
     }
-    return ImportOrder(
+    return ImportContext(
       listing: listing, source: source, nodes: nodes,
       rate: RateLimit(bytesPerSecond: rateOption.rate?.bytes, taskCount: jobs),
       taskCount: jobs, verifiesTags: !trustsBytes, showsProgress: !progress.isOff,
@@ -134,7 +134,7 @@ struct Follow: ParsableCommand {
 
   private func site(_ nodes: Nodes) throws(CommandError) -> SiteSetup {
     let isOwnCluster =
-      !nodes.isNamed && !nodeOptions.mannerOptions.namesCaller && nodeOptions.configurationOption.name == nil
+      !nodes.isNamed && !nodeOptions.transportOptions.hasCredentials && nodeOptions.configurationOption.name == nil
     guard directory != nil || dryRun || isOwnCluster else {
       let remedy =
         """

@@ -16,7 +16,7 @@ struct FollowerCommand: ParsableCommand {
   @OptionGroup(visibility: .private) var progress: ProgressOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let directory = FollowerDirectory(path: directory)
       let lock = try directory.lock()
       guard let words = try directory.readWords(.order), let follow = try? Follow.parse(words), !follow.once,
@@ -30,7 +30,7 @@ struct FollowerCommand: ParsableCommand {
         let reporting = Task(executorPreference: IOExecutor.current) { await reporter.run() }
         defer { reporting.cancel() }
         try await Follower(in: directory, reporter, watchesDeletions: !follow.trustsDeletions) {
-          () throws(CommandError) in try follow.order(nodeOptions.load())
+          () throws(CommandError) in try follow.importContext(nodeOptions.load())
         }
         .run()
       }

@@ -44,7 +44,7 @@ struct Get: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       if isRecursive { return try getAll() }
       if let directory { throw CommandError(.usage, "unexpected argument '\(directory)': use -o to name a file") }
       let (key, version) = (try keyArgument.parse(), try versionOption.parse())
@@ -106,7 +106,7 @@ struct Get: ParsableCommand {
       verdict = try await download.run(into: &partial, from: nodes)
     } catch {
       if error.status == .checksumMismatch {
-        partial.distrust()
+        partial.markNotResumable()
       } else {
         partial.abandon()
       }

@@ -2,7 +2,7 @@ import ArgumentParser
 import KVCore
 
 /// `kvctl history`.
-struct History: ParsableCommand {
+struct HistoryCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "Show the latest changes of access keys and rules, and who made them.",
     discussion:
@@ -13,12 +13,12 @@ struct History: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
-      _ = try SettingsQuestion(try nodeOptions.load()).show(.listChanges, isJSON: json.isOn, table: Self.table)
+    try exitingOnError { () throws(CommandError) in
+      _ = try SettingsClient(try nodeOptions.load()).show(.listChanges, isJSON: json.isOn, table: Self.table)
     }
   }
 
-  private static func table(_ answer: SettingsAnswer) -> String {
+  private static func table(_ answer: SettingsResponse) -> String {
     guard !answer.rows.isEmpty else { return "no changes\n" }
     let rows = answer.rows.map { row in
       ["time", "token", "client", "what"].map { row[$0] ?? "-" } + ["\(row["before"] ?? "-") -> \(row["after"] ?? "-")"]

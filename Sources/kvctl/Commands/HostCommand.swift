@@ -31,7 +31,7 @@ struct HostCommand: ParsableCommand {
     @OptionGroup var options: ChangeOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let new = try ClusterList.peer(parsing: host)
         var change = try options.change()
         try change.member.checkFree(new)
@@ -58,7 +58,7 @@ struct HostCommand: ParsableCommand {
     @OptionGroup var options: ChangeOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         var change = try options.change()
         change.old = try names.withoutRepeats.map(change.member.other)
         try change.run(options)
@@ -85,7 +85,7 @@ struct HostCommand: ParsableCommand {
     @OptionGroup var options: ChangeOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let named = try successor.map(ClusterList.peer(parsing:))
         var change = try options.change()
         if let named, named.name == name, name == change.member.configuration.nodeName {
@@ -128,7 +128,7 @@ struct HostCommand: ParsableCommand {
     @OptionGroup var ownHost: OwnHostOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let (named, directory) = (try hosts.map(ClusterList.peer(parsing:)), try ownHost.directory())
         guard try directory.read()[.identifier] != nil else {
           throw CommandError(
@@ -151,7 +151,7 @@ struct HostCommand: ParsableCommand {
     @OptionGroup var ownHost: OwnHostOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         try StandardOutput().write(
           lines: try Offer.catchUp(try Membership(try ownHost.directory()), isDryRun: ownHost.isDryRun))
       }

@@ -65,23 +65,23 @@ struct InitCommand: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
-      let (wish, directory) = (try wish(), try ownHost.directory())
-      try takesOver ? takeOver(wish, directory) : found(wish, directory)
+    try exitingOnError { () throws(CommandError) in
+      let (options, directory) = (try foundingOptions(), try ownHost.directory())
+      try takesOver ? takeOver(options, directory) : found(options, directory)
     }
   }
 
-  private func found(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
-    try checkIsNotMadeByHand(wish, directory)
-    let founding = try Founding(wish, in: directory)
+  private func found(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
+    try checkIsNotMadeByHand(options, directory)
+    let founding = try Founding(options, in: directory)
     let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
     if !rollout.usesSSH, !founding.changesList { rollout.joined = try Membership(directory).report().joinedHosts }
     let steps = try rollout.check(founding.deliveries, showsContents: true)
     let output = try StandardOutput()
-    try output.write(lines: summary(wish, copies: founding.copies))
+    try output.write(lines: summary(options, copies: founding.copies))
     guard !ownHost.isDryRun else { return try output.write(lines: steps) }
     try rollout.send(founding.deliveries)
-    guard rollout.usesSSH || rollout.joined.union([founding.own.name]).count == wish.peers.count else {
+    guard rollout.usesSSH || rollout.joined.union([founding.own.name]).count == options.peers.count else {
       return try output.write(
         "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
     }
@@ -90,8 +90,8 @@ struct InitCommand: ParsableCommand {
 
   /// Throws if this host already has these peers in a hand-written configuration. The error shows the `--take-over`
   /// command to run instead.
-  private func checkIsNotMadeByHand(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
-    guard try directory.read()[.identifier] == nil, try directory.configuration().peers == wish.peers, !requiresTLS,
+  private func checkIsNotMadeByHand(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
+    guard try directory.read()[.identifier] == nil, try directory.configuration().peers == options.peers, !requiresTLS,
       !takesBack
     else { return }
     let ssh = sshOptions.isOn ? [] : ["--ssh"]
@@ -101,11 +101,11 @@ struct InitCommand: ParsableCommand {
       "these hosts are a cluster already, which was set up by hand; to keep its values, run \(command.commandLine)")
   }
 
-  private func takeOver(_ wish: Founding.Wish, _ directory: HostDirectory) throws(CommandError) {
+  private func takeOver(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
     let pair = try authority.map { path throws(CommandError) in try PairFiles(directory: path).read(PairFiles.authority)
     }
-    if let pair { _ = try HostCertificate.making { () throws(TLSError) in try CertificateAuthority(pair) } }
-    let takeOver = try TakeOver(wish, authority: pair, in: directory)
+    if let pair { _ = try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) } }
+    let takeOver = try TakeOver(options, authority: pair, in: directory)
     guard sshOptions.isOn || takeOver.steps[0].count == 1 else {
       throw CommandError(.usage, "--take-over changes all hosts in several steps, so it needs --ssh")
     }
@@ -117,7 +117,7 @@ struct InitCommand: ParsableCommand {
     try FirstUse(member: try Membership(directory), isNew: false, movesValues: takeOver.movesValues).run()
   }
 
-  private func wish() throws(CommandError) -> Founding.Wish {
+  private func foundingOptions() throws(CommandError) -> Founding.Options {
     let peers = try hosts.map(ClusterList.peer(parsing:))
     for (index, peer) in peers.enumerated() {
       guard let other = peers[..<index].first(where: { $0.name == peer.name || $0.address == peer.address }) else {
@@ -125,17 +125,17 @@ struct InitCommand: ParsableCommand {
       }
       throw CommandError(.usage, "\(other) and \(peer): each host needs a name and an address of its own")
     }
-    return Founding.Wish(
+    return Founding.Options(
       peers: peers, disks: disks.patterns ?? [], copies: copies.count, names: try names.names(among: peers),
       isOpen: isOpen, requiresTLS: requiresTLS, takesBack: takesBack)
   }
 
-  private func summary(_ wish: Founding.Wish, copies: Int) -> [String] {
+  private func summary(_ options: Founding.Options, copies: Int) -> [String] {
     let access =
       isOpen
       ? "open to all, without TLS"
       : "access keys required, TLS between hosts\(requiresTLS ? " and for clients" : "")"
-    return ["\(Counted(wish.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
-      + [SetupSettings.caution(copies: copies, wish.peers)].compactMap(\.self)
+    return ["\(Counted(options.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
+      + [SetupSettings.caution(copies: copies, options.peers)].compactMap(\.self)
   }
 }

@@ -4,7 +4,7 @@ import KVCore
 /// Analyses the raw command line in the cases that ArgumentParser misinterprets.
 enum Invocation {
   /// The options that make ArgumentParser print a text and exit successfully.
-  private static let questions: Set<String> = [
+  private static let informationalOptions: Set<String> = [
     "-h", "--help", "--help-hidden", "--version", "--generate-completion-script", "--experimental-dump-help",
     "---completion",
   ]
@@ -13,7 +13,7 @@ enum Invocation {
   /// ArgumentParser would also mistake the `h` in `-hash` for such a request.
   static func asksForText(_ arguments: [String]) -> Bool {
     arguments.isEmpty || arguments.first == "help"
-      || options(in: arguments).contains { questions.contains(String($0.prefix { $0 != "=" })) }
+      || options(in: arguments).contains { informationalOptions.contains(String($0.prefix { $0 != "=" })) }
   }
 
   /// The options with a value that may precede the subcommand.

@@ -20,7 +20,7 @@ struct JoinCommand: ParsableCommand {
   @OptionGroup var ownHost: OwnHostOptions
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let name = bundle == "-" ? "standard input" : bundle
       let bytes = try CommandError.naming(name) { () throws(SystemError) in
         try File.input(named: self.bundle, bytesMax: Bundle.bytesMax)
@@ -35,7 +35,7 @@ struct JoinCommand: ParsableCommand {
       if !ownHost.isDryRun {
         // A command on another host has superseded any command that was interrupted here.
         UnfinishedCommand.forget(in: directory)
-        if self.bundle != "-", let line = BundleFile.removeKeys(from: self.bundle, of: bundle.cluster) {
+        if self.bundle != "-", let line = BundleFile.removeSecrets(from: self.bundle, of: bundle.cluster) {
           lines.append(line)
         }
       }

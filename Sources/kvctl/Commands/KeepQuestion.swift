@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 
 /// The confirmation prompt that `kvctl rule` shows before it removes or shortens a keep rule.
-struct KeepQuestion: Sendable {
+struct KeepRulePrompt: Sendable {
   let prefix: [UInt8]
   /// The new time span; nil if the rule is removed.
   let seconds: Int?

@@ -21,11 +21,11 @@ struct LayoutCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let nodes = try nodeOptions.load()
         let isJSON = json.isOn
         try Runtime.run { () async throws(CommandError) in
-          let report = try await LayoutQuestion.report(nodes)
+          let report = try await LayoutClient.report(nodes)
           try StandardOutput().write(isJSON ? "\(report.json)\n" : LayoutText.text(report))
         }
       }
@@ -49,22 +49,22 @@ struct LayoutCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let nodes = try nodeOptions.load()
         let planned = try ConfigurationOption.read(file)
         guard !planned.peers.isEmpty else { throw CommandError(.configuration, "\(file): it has no [Peers]") }
         let isJSON = json.isOn
         try Runtime.run { () async throws(CommandError) in
-          let wish = DesiredMembers(planned)
-          var forecast = MoveForecast(from: try await LayoutQuestion.layout(nodes).layout, to: wish, digest: MD5.digest)
+          let desired = DesiredMembers(planned)
+          var forecast = MoveForecast(from: try await LayoutClient.layout(nodes).layout, to: desired, digest: MD5.digest)
           let listing = KeyListing(ListRequest(prefix: []), nodes)
           while let page = try await listing.next() {
             for value in page.values {
               forecast.add(try Key(listed: value.key).slot, byteCount: value.byteCount ?? 0)
             }
           }
-          let free = await Self.freeBytes(Nodes(planned, named: [], manner: nodes.manner))
-          let text = ForecastText(forecast, wish, free: free, bytesPerSecond: planned.moveRate.bytesPerSecondMax)
+          let free = await Self.freeBytes(Nodes(planned, named: [], connectionOptions: nodes.connectionOptions))
+          let text = ForecastText(forecast, desired, free: free, bytesPerSecond: planned.moveRate.bytesPerSecondMax)
           try StandardOutput().write(isJSON ? "\(text.json)\n" : text.table)
         }
       }
@@ -73,7 +73,7 @@ struct LayoutCommand: ParsableCommand {
     /// Returns the free space of each planned host that reports its status.
     private static func freeBytes(_ nodes: Nodes) async -> [String: Int] {
       let limits = nodes.configuration.limits
-      let answers = await nodes.each { ($0.name ?? "", await ClusterQuestion.answer(of: $0, limits)) }
+      let answers = await nodes.each { ($0.name ?? "", await ClusterStatusClient.answer(of: $0, limits)) }
       return Dictionary(
         answers.compactMap { name, answer in if case .up(let status) = answer { (name, status.freeBytes) } else { nil }
         },
@@ -91,18 +91,18 @@ struct LayoutCommand: ParsableCommand {
         """)
 
     @OptionGroup var configurationOption: ConfigurationOption
-    @OptionGroup var mannerOptions: MannerOptions
+    @OptionGroup var transportOptions: TransportOptions
     @OptionGroup(visibility: .private) var nodeOption: NodeOption
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func validate() throws { try nodeOption.refuse(by: "cancel") }
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let configuration = try configurationOption.load()
-        let manner = try mannerOptions.load(configuration)
+        let connectionOptions = try transportOptions.load(configuration)
         try Runtime.run { () async throws(CommandError) in
-          try StandardOutput().write("\(try await LayoutQuestion.order("cancel", [], manner, configuration))\n")
+          try StandardOutput().write("\(try await LayoutClient.sendCommand("cancel", [], connectionOptions, configuration))\n")
         }
       }
     }
@@ -127,7 +127,7 @@ struct LayoutCommand: ParsableCommand {
     var yes = false
 
     @OptionGroup var configurationOption: ConfigurationOption
-    @OptionGroup var mannerOptions: MannerOptions
+    @OptionGroup var transportOptions: TransportOptions
     @OptionGroup(visibility: .private) var nodeOption: NodeOption
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
@@ -137,15 +137,15 @@ struct LayoutCommand: ParsableCommand {
     }
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let configuration = try configurationOption.load()
-        let manner = try mannerOptions.load(configuration)
+        let connectionOptions = try transportOptions.load(configuration)
         let lost = lost
         try Runtime.run { () async throws(CommandError) in
-          let (report, layout) = try await LayoutQuestion.layout(Nodes(ownOnly: configuration, manner: manner))
+          let (report, layout) = try await LayoutClient.layout(Nodes(ownOnly: configuration, connectionOptions: connectionOptions))
           let gone = layout.lost.union(
             lost.flatMap(report.members(meantBy:)).map(\.member))
-          guard report.isRestored || !layout.outlives(gone) else {
+          guard report.isRestored || !layout.canContinueWithout(gone) else {
             let advice = layout.adviceAgainstLoss(of: gone, reported: report.living.map(\.disk))
             throw CommandError(.failure, "LAYOUT: \(advice)")
           }
@@ -157,7 +157,7 @@ struct LayoutCommand: ParsableCommand {
         }
         guard yes || Self.isConfirmed(lost) else { throw CommandError(.failure, "LAYOUT: nothing was done") }
         try Runtime.run { () async throws(CommandError) in
-          let text = try await LayoutQuestion.order("force", lost.map { ("lost", $0) }, manner, configuration)
+          let text = try await LayoutClient.sendCommand("force", lost.map { ("lost", $0) }, connectionOptions, configuration)
           try StandardOutput().write("\(text)\n")
         }
       }

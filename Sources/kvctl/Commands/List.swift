@@ -54,7 +54,7 @@ struct List: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       var query = ListRequest(prefix: try prefix.parse())
       query.isPartial = partial
       if let start { query.from = try prefix.bytes(of: start, what: "the key") }
@@ -83,7 +83,7 @@ struct List: ParsableCommand {
     _ query: ListRequest, _ nodes: Nodes, valuesMax: Int, _ text: ListingText
   ) async throws(CommandError) {
     let output = try StandardOutput()
-    let listing = KeyListing(query, nodes, valuesMax: valuesMax, mayLack: true)
+    let listing = KeyListing(query, nodes, valuesMax: valuesMax, allowsIncomplete: true)
     var (text, isEmpty) = (text, true)
     try output.write(text.opening)
     while let page = try await listing.next() {
@@ -102,7 +102,7 @@ struct List: ParsableCommand {
     }
     try output.write(text.closing)
     if let warning = text.warning { Process.writeError("kvctl: \(warning)\n") }
-    try listing.checkWhole()
+    try listing.checkComplete()
   }
 }
 

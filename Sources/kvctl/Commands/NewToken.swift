@@ -72,31 +72,31 @@ struct NewToken: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let path = try self.path()
       let text = try secretFile.map(Self.secret) ?? Token.newText
       let token = try token(text)
       let decoded = token.grants.prefixes
-      Slips.warn(decoded.map { Slips.of(prefix: $0) })
+      RuleWarnings.warn(decoded.map { RuleWarnings.of(prefix: $0) })
       if let path {
         try TokensFile(path: path).add(token)
       } else {
         let nodes = try nodeOptions.load()
-        let named = buckets.compactMap { try? BucketQuestion.name(parsing: $0) }
+        let named = buckets.compactMap { try? BucketClient.name(parsing: $0) }
         try Runtime.run { () async throws(CommandError) in
-          for name in named where await BucketQuestion(nodes: nodes.impatient).lacks(name) {
+          for name in named where await BucketClient(nodes: nodes.withShortTimeout).lacks(name) {
             Process.writeError(
               "kvctl: note: S3 clients need the bucket, which does not exist yet: kvctl bucket new \(name)\n")
           }
-          for prefix in decoded where !prefix.contains(HTTPByte.slash) { await PrefixReach(prefix, nodes).report() }
-          try await SettingsQuestion(nodes).add(token)
+          for prefix in decoded where !prefix.contains(HTTPByte.slash) { await PrefixCoverage(prefix, nodes).report() }
+          try await SettingsClient(nodes).add(token)
         }
       }
       if secretFile == nil { try StandardOutput().write("\(text)\n") }
-      let told =
+      let reported =
         path.map { "\($0) has \(name) now; let every host have this line, then run there: systemctl reload kvnode" }
         ?? "the access key \(name) allows \(token.grants)\(secretFile == nil ? "; its secret is not shown again" : "")"
-      Process.writeError("kvctl: \(told)\n")
+      Process.writeError("kvctl: \(reported)\n")
     }
   }
 
@@ -133,7 +133,7 @@ struct NewToken: ParsableCommand {
   private func token(_ text: String) throws(CommandError) -> Token {
     let token = Token(
       name: try CommandError.reading("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
-      grants: try CommandError.reading("--allow and --prefix", try words(), Grants.init(parsing:)),
+      grants: try CommandError.reading("--allow and --prefix", try grantsText(), Grants.init(parsing:)),
       until: try until.map { day throws(CommandError) in try CommandError.reading("--until", day, Day.init(parsing:)) },
       signingSecret: signsS3 || !buckets.isEmpty || secretFile != nil ? text : nil)
     guard token.grants != .none else {
@@ -145,7 +145,7 @@ struct NewToken: ParsableCommand {
 
   /// Returns the grants in the syntax that `Grants` parses. Permissions on keys are granted for each prefix, whereas
   /// `status` takes no prefix.
-  private func words() throws(CommandError) -> String {
+  private func grantsText() throws(CommandError) -> String {
     let allow = allow ?? Self.usualPermissions
     guard !prefixes.isEmpty || !buckets.isEmpty else { return allow }
     guard !allow.contains(where: { ": \t".contains($0) }) else {

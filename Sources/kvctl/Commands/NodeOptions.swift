@@ -57,7 +57,7 @@ struct NodeOptions: ParsableArguments {
 
   @OptionGroup var configurationOption: ConfigurationOption
   @OptionGroup var nodeOption: NodeOption
-  @OptionGroup var mannerOptions: MannerOptions
+  @OptionGroup var transportOptions: TransportOptions
 
   /// Returns the nodes to contact. The configuration is not read if nodes were named but no configuration file was.
   func load() throws(CommandError) -> Nodes {
@@ -65,11 +65,11 @@ struct NodeOptions: ParsableArguments {
     let isRead = config != nil || nodes.isEmpty
     let configuration = isRead ? try ConfigurationOption.read(config) : Configuration(nodeName: "")
     // Root's access key also applies if the hosts of this host's cluster are named explicitly.
-    let own = isRead ? configuration : mannerOptions.namesCaller ? nil : try? configurationOption.load()
-    if let own, let listed = RootToken.listed(nodes, in: own), try mannerOptions.rootToken(own, listed) != nil {
-      return Nodes(configuration, named: listed, manner: try mannerOptions.load(own, listed))
+    let own = isRead ? configuration : transportOptions.hasCredentials ? nil : try? configurationOption.load()
+    if let own, let listed = RootToken.listed(nodes, in: own), try transportOptions.rootToken(own, listed) != nil {
+      return Nodes(configuration, named: listed, connectionOptions: try transportOptions.load(own, listed))
     }
-    return Nodes(configuration, named: nodes, manner: try mannerOptions.load(configuration, nodes))
+    return Nodes(configuration, named: nodes, connectionOptions: try transportOptions.load(configuration, nodes))
   }
 
   /// Returns this host's configuration directory, or nil if nodes were named or this user may not change the directory.

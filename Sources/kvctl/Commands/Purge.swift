@@ -32,7 +32,7 @@ struct Purge: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (prefix, idleSeconds) = (try prefix.parse(), try idleSeconds())
       let (asks, dryRun, isJSON) = (!yes && !dryRun, dryRun, json.isOn)
       guard !asks || Terminal.isStandardInput else {

@@ -48,7 +48,7 @@ struct Put: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       if isRecursive { return try putAll() }
       let words = [keyArgument.key] + [file].compactMap(\.self) + more
       let values = try PutArguments(words: words, isEncoded: keyArgument.isEncoded).values()
@@ -122,7 +122,7 @@ struct Put: ParsableCommand {
     let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
     guard !status.isDirectory else { throw CommandError(.failure, "\(name): Is a directory") }
     // Only a regular file has a known length, and its read position may not be at the start.
-    let byteCount = status.isRegular ? max(status.byteCount - (file.place() ?? 0), 0) : nil
+    let byteCount = status.isRegular ? max(status.byteCount - (file.position() ?? 0), 0) : nil
     let progress = ProgressBar("PUT \(key)", isWanted: showsProgress)
     progress.begin("PUT \(key)", totalBytes: byteCount)
     defer { progress.end() }

@@ -16,7 +16,7 @@ struct ResetCommand: ParsableCommand {
   @OptionGroup var ownHost: OwnHostOptions
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let reset = try HostReset(try ownHost.directory(), patterns: disks.patterns ?? [])
       try StandardOutput().write(lines: reset.plan)
       guard !ownHost.isDryRun else { return }

@@ -16,7 +16,7 @@ struct RestoreCommand: ParsableCommand {
   private static let lossOfAttributes =
     "Where attributes are lost, deleted keys come back as empty values, and values lose their checksums, headers, "
     + "version ids and locks."
-  private static let patience = Duration.seconds(30 * 60)
+  private static let settlingTimeout = Duration.seconds(30 * 60)
 
   @OptionGroup var choice: BackupChoice
 
@@ -42,7 +42,7 @@ struct RestoreCommand: ParsableCommand {
   @OptionGroup var ownHost: OwnHostOptions
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (place, directory) = (try choice.place(), try ownHost.directory())
       // An unreadable configuration is tolerated, because it is one reason for a restore.
       let (current, moved) = (try? directory.configuration(), try addresses.map(ClusterList.peer(parsing:)))
@@ -142,7 +142,7 @@ struct RestoreCommand: ParsableCommand {
 
   private func awaitSettling(_ member: Membership) throws(CommandError) {
     try StandardOutput().write("The hosts run, and compare their copies. They go on if you stop waiting with Ctrl-C.\n")
-    do throws(CommandError) { try member.awaitSettling(patience: Self.patience) } catch {
+    do throws(CommandError) { try member.awaitSettling(patience: Self.settlingTimeout) } catch {
       // Drop the error's advice to run the command again, which would destroy whatever clients have stored meanwhile.
       throw CommandError(error.status, "\(error.line)\nall files are restored; see kvctl status")
     }

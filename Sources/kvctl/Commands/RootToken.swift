@@ -32,8 +32,8 @@ enum RootToken {
   }
 
   /// Returns the options with which root connects to the hosts of the configuration.
-  static func manner(_ configuration: Configuration) throws(CommandError) -> Endpoint.Manner {
-    var manner = Endpoint.Manner(token: try load(configuration), isTokenFound: true)
+  static func connectionOptions(_ configuration: Configuration) throws(CommandError) -> Endpoint.ConnectionOptions {
+    var manner = Endpoint.ConnectionOptions(token: try load(configuration), isTokenFound: true)
     guard needsTLS(configuration) else { return manner }
     do throws(TLSError) {
       manner.tls = try TLSContext(connectingTo: configuration.tls.peerAuthoritiesFile, asksForHosts: true)

@@ -37,12 +37,12 @@ struct RuleCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        _ = try SettingsQuestion(try nodeOptions.load()).show(.listRules, isJSON: json.isOn, table: Self.table)
+      try exitingOnError { () throws(CommandError) in
+        _ = try SettingsClient(try nodeOptions.load()).show(.listRules, isJSON: json.isOn, table: Self.table)
       }
     }
 
-    fileprivate static func table(_ answer: SettingsAnswer) -> String {
+    fileprivate static func table(_ answer: SettingsResponse) -> String {
       guard !answer.rows.isEmpty else { return "no rules\n" }
       let rows = answer.rows.map { row in
         let prefix = Array((row["prefix"] ?? "").utf8)
@@ -72,14 +72,14 @@ struct RuleCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        let (question, asks) = (SettingsQuestion(try nodeOptions.load()), !yes)
+      try exitingOnError { () throws(CommandError) in
+        let (prompt, asks) = (SettingsClient(try nodeOptions.load()), !yes)
         try Runtime.run { () async throws(CommandError) in
-          Process.writeError(List.table(try await question.ask(.listRules)))
+          Process.writeError(List.table(try await prompt.ask(.listRules)))
           try Confirmation.announce(
             "all that is overdue by these rules is deleted at once", asks: asks, "Resume expiry?",
             orElse: "nothing was changed")
-          try await question.change(.resumeExpiry)
+          try await prompt.change(.resumeExpiry)
           try StandardOutput().write("values and old versions expire by their rules\n")
         }
       }
@@ -106,17 +106,17 @@ struct RuleCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let (prefix, kinds) = (try prefix.parse(), try flags.kinds())
         let (nodes, asks) = (try nodeOptions.load(), !yes)
-        let question = SettingsQuestion(nodes)
+        let prompt = SettingsClient(nodes)
         try Runtime.run { () async throws(CommandError) in
-          await PrefixReach(prefix, nodes).report()
+          await PrefixCoverage(prefix, nodes).report()
           if kinds.isEmpty || kinds.contains(.keep) {
-            try await KeepQuestion(prefix: prefix, seconds: nil, asks: asks).ask(nodes)
+            try await KeepRulePrompt(prefix: prefix, seconds: nil, asks: asks).ask(nodes)
           }
-          try await question.change(.removeRules(prefix: prefix, kinds))
-          try await question.tellOfWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)
+          try await prompt.change(.removeRules(prefix: prefix, kinds))
+          try await prompt.reportWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)
           try StandardOutput().write("\(PrintableText.escape(prefix)): removed\n")
         }
       }

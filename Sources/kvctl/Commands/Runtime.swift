@@ -6,7 +6,7 @@ import Synchronization
 
 extension ParsableCommand {
   /// Runs a command's work. On failure, prints the error and exits with its status.
-  func ending(_ work: () throws(CommandError) -> Void) throws {
+  func exitingOnError(_ work: () throws(CommandError) -> Void) throws {
     do throws(CommandError) {
       try work()
     } catch {

@@ -27,27 +27,27 @@ struct SetRule: ParsableCommand {
   @OptionGroup var progress: ProgressOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (prefix, effects, nodes) = (try prefix.parse(), try options.effects(), try nodeOptions.load())
       let (asks, dryRun, showsProgress) = (!yes && !dryRun, dryRun, !progress.isOff)
       let (rules, shown) = (effects.map { PrefixRule(prefix: prefix, $0) }, PrintableText.escape(prefix))
-      Slips.warn([
-        Slips.of(prefix: prefix), Slips.of(span: options.expire, option: "--expire"),
-        Slips.of(span: options.keep, option: "--keep"),
+      RuleWarnings.warn([
+        RuleWarnings.of(prefix: prefix), RuleWarnings.of(span: options.expire, option: "--expire"),
+        RuleWarnings.of(span: options.keep, option: "--keep"),
       ])
       try Runtime.run { () async throws(CommandError) in
-        await PrefixReach(prefix, nodes).report()
+        await PrefixCoverage(prefix, nodes).report()
         if case .after(let seconds) = rules.first?.expiry?.moment {
           try await Self.announce(prefix, olderThanSeconds: seconds, asks: asks, nodes, showsProgress: showsProgress)
         }
         if let seconds = rules.compactMap(\.keepSeconds).first {
           Process.writeError(
             "kvctl: replaced and deleted values are to stay for \(Quantity.spanInWords(seconds: seconds))\n")
-          try await KeepQuestion(prefix: prefix, seconds: seconds, asks: asks).ask(nodes)
+          try await KeepRulePrompt(prefix: prefix, seconds: seconds, asks: asks).ask(nodes)
         }
-        let question = SettingsQuestion(nodes)
-        if !dryRun { try await question.change(.setRules(prefix: prefix, effects)) }
-        try await question.tellOfWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep, .size]))
+        let prompt = SettingsClient(nodes)
+        if !dryRun { try await prompt.change(.setRules(prefix: prefix, effects)) }
+        try await prompt.reportWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep, .size]))
         if !dryRun, rules.contains(where: { $0.kind == .size }) { await Self.warnIfNearlyFull(prefix, nodes) }
         try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
       }

@@ -23,7 +23,7 @@ extension CertificateCommand {
     @OptionGroup var options: SiteOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let (chain, now) = (try chain(), TLSContext.wallClock())
         // certbot runs its hooks for every certificate on the machine.
         if Process.environment("RENEWED_DOMAINS") != nil,
@@ -60,7 +60,7 @@ extension CertificateCommand {
         contents += "\n".utf8
       }
       let chain = try HostCertificate.chain(contents, named: paths.listed)
-      try HostCertificate.making { () throws(TLSError) in try chain.checkKey() }
+      try HostCertificate.translatingTLSError { () throws(TLSError) in try chain.checkKey() }
       return chain
     }
   }
@@ -77,7 +77,7 @@ extension CertificateCommand {
     @OptionGroup var options: SiteOptions
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         try options.change { sites throws(CommandError) in
           try sites.remove(names.map { $0.lowercased() }, atSeconds: TLSContext.wallClock())
           return "Its clients get the hosts' own certificates."
@@ -96,7 +96,7 @@ extension CertificateCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let files = try Membership(try HostDirectory(configurationOption)).files
         var all: [(kind: String, chain: CertificateChain)] = []
         for (kind, file) in [("authority", HostFile.authority), ("host", .certificate)] {
@@ -157,7 +157,7 @@ extension CertificateCommand {
       let rest =
         peers.count < member.configuration.peers.count ? ["The other hosts fetch the change within minutes."] : []
       try StandardOutput().write(
-        lines: [(ownHost.isDryRun ? "Without --dry-run: " : "") + meaning] + rest + rollout.catchingUp)
+        lines: [(ownHost.isDryRun ? "Without --dry-run: " : "") + meaning] + rest + rollout.absentHostMessages)
     }
   }
 }

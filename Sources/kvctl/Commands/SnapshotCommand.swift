@@ -38,7 +38,7 @@ struct SnapshotCommand: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let configuration = try configurationOption.load()
       let stores = try HostStores(named: dataDirectoryOption.dataDirectory, configuration)
       // Take the backup lock, because a running backup needs its snapshots. Only root can run a backup.

@@ -52,12 +52,12 @@ struct SourceOptions: ParsableArguments {
     guard address.isEncrypted || sourceAuthorities == nil else {
       throw CommandError(.usage, "--from-ca needs a --from that begins with https://")
     }
-    var manner = Endpoint.Manner(authorityAdvice: "name its authority with --from-ca FILE")
+    var connectionOptions = Endpoint.ConnectionOptions(authorityAdvice: "name its authority with --from-ca FILE")
     do throws(TLSError) {
-      if address.isEncrypted { manner.tls = try TLSContext(connectingTo: sourceAuthorities) }
+      if address.isEncrypted { connectionOptions.tls = try TLSContext(connectingTo: sourceAuthorities) }
     } catch { throw CommandError(.configuration, "\(error)") }
     return SourceStore(
-      address: address, endpoint: Endpoint(address.address, manner), credentials: try keyFile.map(credentials),
+      address: address, endpoint: Endpoint(address.address, connectionOptions), credentials: try keyFile.map(credentials),
       retries: Retries(retriesMax: retries), skipsDenied: skipDenied)
   }
 

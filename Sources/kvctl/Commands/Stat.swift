@@ -15,7 +15,7 @@ struct Stat: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (key, version) = (try keyArgument.parse(), try versionOption.parse())
       let nodes = try nodeOptions.load()
       let isJSON = json.isOn

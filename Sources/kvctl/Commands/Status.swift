@@ -30,13 +30,13 @@ struct Status: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
-      let question = ClusterQuestion(nodes: try nodeOptions.load(), directory: try nodeOptions.hostDirectory())
+    try exitingOnError { () throws(CommandError) in
+      let client = ClusterStatusClient(nodes: try nodeOptions.load(), directory: try nodeOptions.hostDirectory())
       let (watch, wait, isJSON) = (watch, wait, json.isOn)
       try Runtime.run { () async throws(CommandError) in
-        if watch { try await Status.watch(question, isJSON: isJSON) }
-        if wait { return try await SettlingWait(question: question).run(isJSON: isJSON) }
-        let report = await question.report()
+        if watch { try await Status.watch(client, isJSON: isJSON) }
+        if wait { return try await SettlingWait(client: client).run(isJSON: isJSON) }
+        let report = await client.report()
         try StandardOutput().write(Status.text(report, isJSON: isJSON))
         guard !report.problems.isEmpty else { return }
         // On a terminal, the problems have just been shown in detail, so no summary is needed.
@@ -54,10 +54,10 @@ struct Status: ParsableCommand {
       ? StatusScreen(report, columns: Terminal.columns).text : StatusText.table(report)
   }
 
-  private static func watch(_ question: ClusterQuestion, isJSON: Bool) async throws(CommandError) {
+  private static func watch(_ client: ClusterStatusClient, isJSON: Bool) async throws(CommandError) {
     let output = try StandardOutput()
     repeat {
-      let report = await question.report()
+      let report = await client.report()
       if Terminal.isStandardOutput, !isJSON {
         let screen = StatusScreen(report, columns: Terminal.columns)
         try output.write(screenStart + screen.text(lines: Terminal.lines - 1))
@@ -76,7 +76,7 @@ struct SettlingWait: Sendable {
   private static let quietCount = 3
   private static let problemsMax = 5
 
-  let question: ClusterQuestion
+  let client: ClusterStatusClient
 
   func run(isJSON: Bool) async throws(CommandError) {
     let report = try await settled()
@@ -88,10 +88,10 @@ struct SettlingWait: Sendable {
   func settled(
     patience: Duration? = nil, lack: (ClusterReport) -> String? = { _ in nil }
   ) async throws(CommandError) -> ClusterReport {
-    var (quiet, told) = (0, "")
+    var (quiet, reported) = (0, "")
     var last = (reason: String?.none, since: Instant.now)
     while true {
-      let report = await question.report()
+      let report = await client.report()
       if let lack = report.lackOfPermission { throw CommandError(.failure, "STATUS: \(lack)") }
       let reason = report.unsettled ?? lack(report)
       quiet = reason == nil ? quiet + 1 : 0
@@ -104,9 +104,9 @@ struct SettlingWait: Sendable {
         throw error
       }
       // Numbers change constantly, so print a line only if the rest of the text has changed.
-      let kind = (reason ?? told).filter { !$0.isNumber }
-      if let reason, kind != told { Process.writeError("kvctl: waiting: \(reason)\n") }
-      told = kind
+      let kind = (reason ?? reported).filter { !$0.isNumber }
+      if let reason, kind != reported { Process.writeError("kvctl: waiting: \(reason)\n") }
+      reported = kind
       _ = await IOExecutor.current.wait(until: .after(Self.period))
     }
   }

@@ -48,7 +48,7 @@ struct Sync: ParsableCommand {
   private static let scheme = "kv:"
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let isUp = target.hasPrefix(Self.scheme)
       guard isUp != source.hasPrefix(Self.scheme) else {
         throw CommandError(.usage, "one argument must be a directory, and the other kv: and a prefix")
@@ -116,7 +116,7 @@ struct TreeCommand: Sendable {
       sync.keepsValues = keepsValues
       sync.contentType = contentType
       let (plan, worker) = (sync, TreeWorker(sync: sync))
-      await Crew(nodes: nodes, taskCount: taskCount, report: report, showsProgress: showsProgress).run(
+      await WorkerPool(nodes: nodes, taskCount: taskCount, report: report, showsProgress: showsProgress).run(
         label, plan: { (queue) async throws(CommandError) in try await plan.plan(queue) },
         work: { (job, connections) async throws(CommandError) in try await worker.run(job, connections) })
       let isMisspelt = direction == .down && !deletes && !prefix.isEmpty

@@ -19,15 +19,15 @@ struct TokenCommand: ParsableCommand {
     @OptionGroup var json: JSONOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
-        let question = SettingsQuestion(try nodeOptions.load())
-        let absent = try question.show(.listTokens, isJSON: json.isOn, table: Self.table).unreached
+      try exitingOnError { () throws(CommandError) in
+        let client = SettingsClient(try nodeOptions.load())
+        let absent = try client.show(.listTokens, isJSON: json.isOn, table: Self.table).unreached
         guard !absent.isEmpty else { return }
         Process.writeError("kvctl: warning: no answer from \(absent.listed), so a last use may be missing\n")
       }
     }
 
-    private static func table(_ answer: SettingsAnswer) -> String {
+    private static func table(_ answer: SettingsResponse) -> String {
       guard !answer.rows.isEmpty else { return "no access keys\n" }
       let rows = answer.rows.map { row in
         [
@@ -55,11 +55,11 @@ struct TokenCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try ending { () throws(CommandError) in
+      try exitingOnError { () throws(CommandError) in
         let name = try CommandError.reading("the name", name, NodeName.parse)
-        let question = SettingsQuestion(try nodeOptions.load())
+        let client = SettingsClient(try nodeOptions.load())
         try Runtime.run { () async throws(CommandError) in
-          try await question.change(.revokeToken(name: name))
+          try await client.change(.revokeToken(name: name))
           try StandardOutput().write("revoked \(name)\n")
         }
       }

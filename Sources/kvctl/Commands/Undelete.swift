@@ -30,11 +30,11 @@ struct Undelete: ParsableCommand {
   @OptionGroup var progress: ProgressOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let key = try keyArgument.parse()
       let request = isRecursive ? VersionListRequest(prefix: TreePrefix.bytes(key.bytes)) : VersionListRequest(of: key)
       // No value is replaced and no time is compared, so the rules and the clock do not matter.
-      let order = UndoWork.Order(
+      let order = UndoWork.Context(
         label: "UNDELETE", goal: .undeleted, rules: PrefixRules(now: Moment(milliseconds: 0)), requests: [request],
         nodes: try nodeOptions.load(), retries: isRecursive ? manyOptions.forMany : manyOptions.forOne,
         taskCount: manyOptions.jobs, showsProgress: isRecursive && !progress.isOff)
@@ -55,7 +55,7 @@ struct Undelete: ParsableCommand {
       return try work.report.finish(isJSON: false, emptiness: work.isEmpty ? unknown : nil, isHarmless: false)
     }
     let counts = work.report.counts
-    if let status = ManyReport.status(counts) { throw counts.obstacle ?? CommandError(status, "") }
+    if let status = ManyReport.status(counts) { throw counts.fatalFailure ?? CommandError(status, "") }
     if work.isEmpty { throw unknown }
     if counts.outcomes[.unchanged] != nil {
       throw CommandError(.failure, "\(subject): only deletions are kept of it (kvctl versions KEY)")

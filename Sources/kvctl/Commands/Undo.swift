@@ -56,7 +56,7 @@ struct Undo: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
       let since = try CommandError.reading("--since", since, PastTime.init(parsing:))
       let token = try token.map { name throws(CommandError) in try CommandError.reading("--token", name, NodeName.parse)
@@ -74,7 +74,7 @@ struct Undo: ParsableCommand {
         let watch = interruption?.watch(ManyReport(), endsAtOnce: true)
         let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(nodes) }
         let (goal, requests) = try Self.scope(prefix, since.moment(now: rules.now), token, rules)
-        let order = UndoWork.Order(
+        let order = UndoWork.Context(
           label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
           showsProgress: showsProgress)
         if let shortage = try await order.shortage() {
@@ -134,7 +134,7 @@ struct Undo: ParsableCommand {
   /// Asks the user to confirm the plan. Returns false if there is nothing to change, and throws if the user declines.
   private static func confirm(_ counts: ManyReport.Counts) throws(CommandError) -> Bool {
     let (restored, deleted) = (counts.outcomes[.restored] ?? 0, counts.outcomes[.deleted] ?? 0)
-    guard restored + deleted > 0, counts.obstacle == nil else { return false }
+    guard restored + deleted > 0, counts.fatalFailure == nil else { return false }
     let more = restored + deleted - previewLines
     if more > 0 { Process.writeOutput("and \(more) more; --dry-run shows all\n") }
     let staying = counts.failed + counts.leftOut

@@ -32,7 +32,7 @@ struct Unfollow: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let (named, nodes) = (try prefix.map(Follow.listing)?.wholePrefix, try nodeOptions.load())
       try Runtime.run { () async throws(CommandError) in
         let followed = try await PrefixRules.read(nodes).followed.keys.filter { named ?? $0 == $0 }
@@ -47,7 +47,7 @@ struct Unfollow: ParsableCommand {
   }
 
   private static func end(_ prefix: [UInt8], _ nodes: Nodes) async throws(CommandError) {
-    let (question, name) = (SettingsQuestion(nodes), PrintableText.escape(prefix))
+    let (client, name) = (SettingsClient(nodes), PrintableText.escape(prefix))
     // An unreadable report must not prevent a failover.
     let fresh = try? await PrefixRules.read(nodes, by: .readReport(prefix: prefix))
     let rules = if let fresh { fresh } else { try await PrefixRules.read(nodes) }
@@ -57,11 +57,11 @@ struct Unfollow: ParsableCommand {
       // rule.
       let age = Int(max(rules.now.milliseconds - since.milliseconds, 0) / 1000)
       let seconds = min((age + (rules.keepSeconds(of: prefix) ?? 0)) / 86_400 * 86_400 + 86_400, Expiry.secondsMax)
-      try await question.change(.setRules(prefix: prefix, [.keep(seconds: seconds)]))
+      try await client.change(.setRules(prefix: prefix, [.keep(seconds: seconds)]))
       try StandardOutput().write(
         "\(name): old versions now stay for \(Quantity.spanInWords(seconds: seconds)), so that kvctl undo finds all\n")
     }
-    try await question.change(.removeRules(prefix: prefix, [.following]))
+    try await client.change(.removeRules(prefix: prefix, [.following]))
     try StandardOutput().write("\(name): clients can write here; it is \(rule?.progress ?? "an incomplete import")\n")
   }
 }

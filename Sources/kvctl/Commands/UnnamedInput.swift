@@ -18,7 +18,7 @@ struct UnnamedInput {
     let bytes = try CommandError.naming("standard input") { () throws(SystemError) -> [UInt8]? in
       let file = try File.standardInput()
       let status = try file.status()
-      if status.isRegular { return status.byteCount > file.place() ?? 0 ? [] : nil }
+      if status.isRegular { return status.byteCount > file.position() ?? 0 ? [] : nil }
       var bytes = [UInt8](repeating: 0, count: Self.firstBytesMax)
       let count = try bytes.withMutableBytes { bytes throws(SystemError) in try file.readNext(into: &bytes) }
       return count > 0 ? Array(bytes.prefix(count)) : nil

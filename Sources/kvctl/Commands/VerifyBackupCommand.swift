@@ -21,7 +21,7 @@ struct VerifyBackupCommand: ParsableCommand {
   @OptionGroup(visibility: .private) var configurationOption: ConfigurationOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let all = try choice.archives(of: host)
       // A backup may be missing for some hosts. If no host has it, each host's error lists the backups that it does
       // have.

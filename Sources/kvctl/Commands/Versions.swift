@@ -39,7 +39,7 @@ struct Versions: ParsableCommand {
   }
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let request =
         isRecursive
         ? VersionListRequest(prefix: try KeyText.bytes(key, isEncoded: isEncoded, what: "the prefix"))
@@ -72,7 +72,7 @@ struct Versions: ParsableCommand {
   /// Returns the names of the access keys by their `VersionWriter`. The result is empty unless this client may list the
   /// access keys.
   private static func writers(_ nodes: Nodes) async -> [String: String] {
-    let names = (try? await SettingsQuestion(nodes).ask(.listTokens))?.rows.compactMap { $0["name"] } ?? []
+    let names = (try? await SettingsClient(nodes).ask(.listTokens))?.rows.compactMap { $0["name"] } ?? []
     return Dictionary(names.map { (VersionWriter(tokenName: $0).description, $0) }) { first, _ in first }
   }
 }

@@ -28,7 +28,7 @@ struct Where: ParsableCommand {
   @OptionGroup var json: JSONOption
 
   func run() throws {
-    try ending { () throws(CommandError) in
+    try exitingOnError { () throws(CommandError) in
       let key = try keyArgument.parse()
       let nodes = try nodeOptions.load()
       let path = ValuePath(key: key, slot: key.slot)
@@ -60,7 +60,7 @@ struct Where: ParsableCommand {
     let disks: [(name: String, status: DiskStatus?)]
 
     init(_ file: String, of owner: KeyOwner, _ nodes: Nodes) async {
-      let hosts = owner.disks.isEmpty ? [] : await ClusterQuestion(nodes: nodes).report().entries.compactMap(\.status)
+      let hosts = owner.disks.isEmpty ? [] : await ClusterStatusClient(nodes: nodes).report().entries.compactMap(\.status)
       disks = owner.disks.map { name in
         (
           name,
@@ -73,15 +73,15 @@ struct Where: ParsableCommand {
   }
 
   /// The result of asking one node whether it has a stranded value of the key.
-  private struct Place: Sendable {
+  private struct StrandedSearchResult: Sendable {
     let endpoint: Endpoint
     var isThere = false
     /// The reason why the node could not be checked, if any.
     var unknownBecause: String?
   }
 
-  private static func place(of key: Key, at endpoint: Endpoint, _ limits: Limits) async -> Place {
-    var place = Place(endpoint: endpoint)
+  private static func place(of key: Key, at endpoint: Endpoint, _ limits: Limits) async -> StrandedSearchResult {
+    var place = StrandedSearchResult(endpoint: endpoint)
     var request = ListRequest(prefix: key.bytes)
     (request.isStranded, request.isOwnOnly, request.limit, request.format) = (true, true, 1, .lines)
     do throws(CommandError) {
@@ -93,12 +93,12 @@ struct Where: ParsableCommand {
     return place
   }
 
-  private static func text(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [Place]?) -> String
+  private static func text(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?) -> String
   {
     var lines = ["key    \(key)", "slot   \(key.slot.number)", "owner  \(owner.description)"]
     lines += owner.others.map { "copy   \($0.description)" } + ["path   \(files.first)"]
     lines += files.disks.map { disk in
-      "disk   \(disk.name)" + (disk.status.map { " (\($0.state.words)): \($0.whereabouts)" } ?? "")
+      "disk   \(disk.name)" + (disk.status.map { " (\($0.state.words)): \($0.locationText)" } ?? "")
     }
     if let map {
       lines.append("upload \(map.list.upload)")
@@ -123,7 +123,7 @@ struct Where: ParsableCommand {
     return object
   }
 
-  private static func json(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [Place]?) -> String
+  private static func json(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?) -> String
   {
     var object = JSONObject()
     object.add("key", key.encodedText)

@@ -14,14 +14,14 @@ struct BucketImport {
 
   init(_ plan: BucketPlan) { self.plan = plan }
 
-  private var order: ImportOrder { plan.order }
+  private var context: ImportContext { plan.context }
 
   /// Runs the import and returns the final comparison. Other clients cannot write to the prefix until the import has
   /// succeeded.
   mutating func run(verifies: Bool) async throws(CommandError) -> ImportTally {
-    let target = TargetBucket(order: order)
+    let target = TargetBucket(context: context)
     try await target.beginFollowing()
-    defer { if let text = total.changesText { Process.writeOutput("\(order.name): \(text)\n") } }
+    defer { if let text = total.changesText { Process.writeOutput("\(context.name): \(text)\n") } }
     do throws(CommandError) {
       if plan.createsBucket { try await target.create() }
       try await target.set(plan.changes.made, like: plan.settings)
@@ -30,9 +30,9 @@ struct BucketImport {
       return comparison
     } catch {
       let remedy =
-        "once that is mended, run the same command again; or give up by kvctl unfollow \(ShellWord(order.name))"
+        "once that is mended, run the same command again; or give up by kvctl unfollow \(ShellWord(context.name))"
       throw CommandError(
-        error.status, "\(error.message)\n\(order.name) is incomplete, and other clients cannot write there: \(remedy)")
+        error.status, "\(error.message)\n\(context.name) is incomplete, and other clients cannot write there: \(remedy)")
     }
   }
 
@@ -43,20 +43,20 @@ struct BucketImport {
       guard verifies, try await findsChanges(.verify) else { return comparison }
       break
     }
-    throw CommandError(.failure, "FOLLOW \(order.name): \(order.source.address) keeps changing; stop its writers")
+    throw CommandError(.failure, "FOLLOW \(context.name): \(context.source.address) keeps changing; stop its writers")
   }
 
   private mutating func findsChanges(_ mode: KeyWork.Mode, isSurveyed: Bool = false) async throws(CommandError)
     -> Bool
   {
-    let pass = KeyWork(order, mode, named: plan.named)
-    if isSurveyed { pass.report.isPlanned(plan.survey.changedKeyCount, bytes: plan.survey.copied.byteCount) }
+    let pass = KeyWork(context, mode, named: plan.named)
+    if isSurveyed { pass.report.setTotal(plan.survey.changedKeyCount, bytes: plan.survey.copied.byteCount) }
     let (found, earlier) = (await ListingPass(work: pass).run(), total)
     total = found
     total.add(changesOf: earlier)
     let counts = pass.report.counts
-    if let obstacle = counts.obstacle { throw obstacle }
+    if let obstacle = counts.fatalFailure { throw obstacle }
     guard let status = ManyReport.status(counts) else { return found.hasChanges }
-    throw CommandError(status, "FOLLOW \(order.name): \(Counted(counts.failed, "key")) failed")
+    throw CommandError(status, "FOLLOW \(context.name): \(Counted(counts.failed, "key")) failed")
   }
 }

@@ -5,7 +5,7 @@ import KVS3
 
 /// The changes that importing a bucket, or a prefix within a bucket, would make.
 struct BucketPlan: Sendable {
-  let order: ImportOrder
+  let context: ImportContext
   let survey: ImportTally
   /// The settings of the source bucket.
   let settings: BucketSettings
@@ -14,17 +14,17 @@ struct BucketPlan: Sendable {
   let hasWork: Bool
   /// Whether the source provides no slot digests, so that a follower would have to compare full listings.
   private var lacksDigests = false
-  let named = KeyWork.NamedKeys()
+  let named = KeyWork.ReportedKeys()
 
   /// Builds the plan by comparing both stores, without changing either.
-  init(_ wanted: ImportOrder) async throws(CommandError) {
+  init(_ wanted: ImportContext) async throws(CommandError) {
     var order = wanted
     let (bucket, connections) = (order.listing.bucket, ConnectionCache(order.nodes))
-    let (subject, target) = ("BUCKET \(PrintableText.escape(Array(bucket.utf8)))", TargetBucket(order: order))
+    let (subject, target) = ("BUCKET \(PrintableText.escape(Array(bucket.utf8)))", TargetBucket(context: order))
     do throws(S3Error) { try S3BucketName.check(bucket) } catch {
       throw CommandError(.failure, "\(subject): \(error.message)")
     }
-    try await order.source.greet(
+    try await order.source.probe(
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: subject)
     var settings = try await order.source.settings(of: bucket, connections)
     (order.listing.isOfVersions, order.rules) = (settings.versioning != nil, try await target.rules())
@@ -33,14 +33,14 @@ struct BucketPlan: Sendable {
     }
     let pass = KeyWork(order, .survey, named: named)
     survey = await ListingPass(work: pass).run()
-    if let obstacle = pass.report.counts.obstacle { throw obstacle }
+    if let obstacle = pass.report.counts.fatalFailure { throw obstacle }
     if let sample = survey.sample { try await order.source.checkMayReadDetails(of: sample, &settings, connections) }
     createsBucket = await target.isAbsent()
     changes = settings.plan(for: try await target.settings(), isEmpty: try await target.isEmpty())
     let isUnfinished =
       order.rules?.followed[order.prefix] != nil || order.policy != nil || pass.report.counts.failed > 0
     hasWork = createsBucket || !changes.made.isEmpty || survey.hasChanges || isUnfinished
-    (self.order, self.settings) = (order, settings)
+    (self.context, self.settings) = (order, settings)
     guard order.policy != nil else { return }
     lacksDigests =
       try await order.source.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections) == nil
@@ -48,7 +48,7 @@ struct BucketPlan: Sendable {
 
   /// Returns how long old versions are kept: `wanted` (from `--keep`, or 0 without that option), else the period of the
   /// existing rule, else the default. Throws if `wanted` would shorten the existing period.
-  private static func keepSeconds(wanted: Int, _ order: ImportOrder) throws(CommandError) -> Int {
+  private static func keepSeconds(wanted: Int, _ order: ImportContext) throws(CommandError) -> Int {
     let present = order.rules?.seconds[order.prefix]
     guard wanted > 0 else { return present ?? Follow.keepDaysDefault * 86_400 }
     guard let present, wanted < present else { return wanted }
@@ -59,15 +59,15 @@ struct BucketPlan: Sendable {
 
   var text: String {
     let effects = { (kind: BucketSettings.Kind) in
-      (settings.settings[kind]?.effects ?? []).map { "\(kind.words): \($0)" }
+      (settings.settings[kind]?.effects ?? []).map { "\(kind.displayName): \($0)" }
     }
-    var lines = createsBucket ? ["to create: the bucket \(order.listing.bucket)"] : []
+    var lines = createsBucket ? ["to create: the bucket \(context.listing.bucket)"] : []
     lines += changes.made.flatMap(effects).map { "to set: \($0)" }
-    if let seconds = order.policy?.keepSeconds {
+    if let seconds = context.policy?.keepSeconds {
       lines.append(
         "to set: what the source replaces or deletes stays here for \(Quantity.spanInWords(seconds: seconds))")
     }
-    if settings.letsAllWrite, changes.made.contains(.policy) {
+    if settings.allowsPublicWrites, changes.made.contains(.policy) {
       lines.append("warning: with that policy, anybody can change values")
     }
     if !hasWork { lines.append("nothing to do") }
@@ -77,10 +77,10 @@ struct BucketPlan: Sendable {
     }
     lines += changes.differing.flatMap(effects).map { "not set, as the bucket here is in use: \($0)" }
     if survey.leftCount > 0 { lines.append("not kept: \(Counted(survey.leftCount, "key")), as named above") }
-    if order.listing.isOfVersions, survey.hasChanges {
+    if context.listing.isOfVersions, survey.hasChanges {
       lines.append("not kept: the ids of versions: they get new ones")
     }
-    if order.rules?.followed[order.prefix]?.isHolding == true {
+    if context.rules?.followed[context.prefix]?.isHolding == true {
       lines.append("held: after many deletions, old versions are removed again only with --accept-deletions")
     }
     if lacksDigests {
@@ -89,6 +89,6 @@ struct BucketPlan: Sendable {
       )
     }
     lines += settings.losses.map { "not kept: \($0)" }
-    return "\(order.name) at \(order.source.address) has \(survey.sourceText)\n" + lines.map { "  \($0)\n" }.joined()
+    return "\(context.name) at \(context.source.address) has \(survey.sourceText)\n" + lines.map { "  \($0)\n" }.joined()
   }
 }

@@ -6,7 +6,7 @@ import KVLinux
 import KVS3
 
 /// The settings and resources shared by all work on importing or following one prefix.
-struct ImportOrder: Sendable {
+struct ImportContext: Sendable {
   /// The listing request that selects all keys to import. Its `isOfVersions` is set once the source's versioning is
   /// known.
   var listing: SourceListRequest
@@ -42,67 +42,67 @@ struct ImportOrder: Sendable {
 
 /// Access to the source store and to this cluster for the import logic of KVFollow, over the connections of one task.
 struct ClusterSites: SlotSites {
-  var order: ImportOrder
+  var context: ImportContext
   let connections: ConnectionCache
   let report: ManyReport
   let tally: SharedTally
 
-  var sourceName: String { order.source.address.address.description }
+  var sourceName: String { context.source.address.address.description }
 
-  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { order.expiredBeforeMilliseconds(key) }
+  func expiredBeforeMilliseconds(_ key: [UInt8]) -> Int64? { context.expiredBeforeMilliseconds(key) }
 
   func policy(for key: [UInt8]) -> SitePolicy? {
-    guard var policy = order.policy else { return nil }
-    policy.keepSeconds = max(policy.keepSeconds, order.rules?.keepSeconds(of: key) ?? 0)
+    guard var policy = context.policy else { return nil }
+    policy.keepSeconds = max(policy.keepSeconds, context.rules?.keepSeconds(of: key) ?? 0)
     return policy
   }
 
   var nowMilliseconds: Int64 { Moment.now.milliseconds }
 
   func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
-    order.listing.isOfVersions ? order.missing?.since(versions, of: key, atMilliseconds: nowMilliseconds) : nil
+    context.listing.isOfVersions ? context.missing?.since(versions, of: key, atMilliseconds: nowMilliseconds) : nil
   }
 
-  func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsAnswer {
-    guard let answer = try await order.source.slots(request, of: order.listing, connections) else {
-      throw CommandError(.unreachable, "SLOTS \(order.name): \(order.source.address) tells no digests any more")
+  func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
+    guard let answer = try await context.source.slots(request, of: context.listing, connections) else {
+      throw CommandError(.unreachable, "SLOTS \(context.name): \(context.source.address) tells no digests any more")
     }
     return counted(answer)
   }
 
-  func targetSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsAnswer {
-    counted(try await TargetBucket(order: order).slots(request, connections))
+  func targetSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
+    counted(try await TargetBucket(context: context).slots(request, connections))
   }
 
-  private func counted(_ answer: SlotsAnswer) -> SlotsAnswer {
+  private func counted(_ answer: SlotsResponse) -> SlotsResponse {
     tally.update { $0.listedCount += answer.listings.joined().reduce(0) { $0 + ($1.versions?.count ?? 1) } }
     return answer
   }
 
   func targetHistory(of key: [UInt8]) async throws(CommandError) -> [TargetVersion] {
     let request = VersionListRequest(prefix: key, isOfOneKey: true)
-    return try await VersionListing([request], order.nodes, connections: connections).reader.take(key)
+    return try await VersionListing([request], context.nodes, connections: connections).reader.readVersions(key)
   }
 
   func sourceHistory(of key: [UInt8]) async throws(CommandError) -> [SourceVersion] {
-    let (bucket, isOfVersions) = (order.listing.bucket, order.listing.isOfVersions)
+    let (bucket, isOfVersions) = (context.listing.bucket, context.listing.isOfVersions)
     var request = SourceListRequest(
       bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), isOfVersions: isOfVersions)
     // The listing continues with longer keys, which are not needed, so keep the page small.
     request.limit = isOfVersions ? 200 : 1
-    return try await HistoryReader(nextPage: SourceListing(request, order.source, connections).next).take(key)
+    return try await VersionListReader(nextPage: SourceListing(request, context.source, connections).next).readVersions(key)
   }
 
   /// Returns whether the source confirms that it has no such key. Uses GET, because a HEAD response cannot distinguish
   /// a missing key from a missing bucket or a proxy's own 404.
   func sourceLacks(_ key: [UInt8]) async throws(CommandError) -> Bool {
-    let (source, subject) = (order.source, "GET \(PrintableText.escape(key))")
+    let (source, subject) = (context.source, "GET \(PrintableText.escape(key))")
     return try await source.retrying { () async throws(CommandError) in
       let (connection, answer) = try await source.begin("GET", HTTPTarget(s3: key), [:], connections, subject: subject)
       if answer.status == 200 { return false }
       let reply = try await source.finish(answer, to: "GET", over: connection, connections)
       guard answer.status == 404, reply.code == "NoSuchKey" else { throw source.failure(reply, subject) }
-      return !order.listing.isOfVersions || answer.fields["x-amz-delete-marker"] != "true"
+      return !context.listing.isOfVersions || answer.fields["x-amz-delete-marker"] != "true"
     }
   }
 
@@ -112,7 +112,7 @@ struct ClusterSites: SlotSites {
 
   /// Returns the header fields of a version in this cluster, or nil if the version no longer exists.
   func head(of key: Key, _ version: VersionName?) async throws(CommandError) -> HTTPFields? {
-    try await connections.with(order.nodes.candidates(for: key), subject: "HEAD \(key)") {
+    try await connections.with(context.nodes.candidates(for: key), subject: "HEAD \(key)") {
       connection async throws(CommandError) in
       let answer = try await connection.ask(.reading(.head, key, version))
       guard answer.status == 200 || answer.status == 404 else {
@@ -123,19 +123,19 @@ struct ClusterSites: SlotSites {
   }
 
   func copy(_ version: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
-    if let refusal = tally.value.lackOfRoom { throw refusal }
-    let wanted: SourceDownload.Wanted = order.policy != nil && version.id == nil ? .latest : .listed
-    guard let download = try await SourceDownload(version, order.source, connections, wanted) else { return nil }
+    if let refusal = tally.value.outOfSpaceError { throw refusal }
+    let wanted: SourceDownload.Wanted = context.policy != nil && version.id == nil ? .latest : .listed
+    guard let download = try await SourceDownload(version, context.source, connections, wanted) else { return nil }
     return try await ObjectCopy(key: try Self.key(version.key), download: download, sites: self).run(over: present)
   }
 
   func delete(as marker: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
     let key = try Self.key(marker.key)
-    try order.deletionGuard?.noteDeletion()
+    try context.deletionGuard?.noteDeletion()
     let head = HTTPRequestHead(
       method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: marker, over: present))
-    let (connection, answer) = try await connections.ask(order.nodes.candidates(for: key), subject: "DEL \(key)", head)
-    guard try await isMade(answer, "DELETE", over: connection) else { return nil }
+    let (connection, answer) = try await connections.ask(context.nodes.candidates(for: key), subject: "DEL \(key)", head)
+    guard try await wasApplied(answer, "DELETE", over: connection) else { return nil }
     tally.update { if marker.id == nil { $0.deletedCount += 1 } else { $0.copied.add(marker.fingerprint) } }
     return Expectation(after: answer.fields, nil)
   }
@@ -148,7 +148,7 @@ struct ClusterSites: SlotSites {
     let key = try Self.key(version.key)
     var head = VersionRequest.remove(key, version.name).head
     head.fields = .ofFollower
-    try await connections.with(order.nodes.candidates(for: key), subject: "DEL \(key)") {
+    try await connections.with(context.nodes.candidates(for: key), subject: "DEL \(key)") {
       connection async throws(CommandError) in
       let answer = try await connection.ask(head)
       guard answer.status == 204 || answer.status == 404 else {
@@ -162,14 +162,14 @@ struct ClusterSites: SlotSites {
   }
 
   /// Reads the response to a write. Returns false if the write's precondition failed.
-  func isMade(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection) async throws(CommandError)
+  func wasApplied(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection) async throws(CommandError)
     -> Bool
   {
     guard (200...299).contains(answer.status) || answer.status == 412 else {
       let error = try await connection.failure(answer, method: method)
-      if answer.status == 507, order.policy != nil {
+      if answer.status == 507, context.policy != nil {
         // A follower continues the pass, because its removals free space.
-        tally.update { $0.lackOfRoom = error }
+        tally.update { $0.outOfSpaceError = error }
       } else if [401, 403, 409, 507].contains(answer.status) {
         // The access key is revoked, the rule removed, or the disks are full, so all other keys would fail too.
         report.end(with: error)
@@ -193,8 +193,8 @@ struct ClusterSites: SlotSites {
 
 extension VersionListing {
   /// A reader that returns this listing's versions key by key, in the form that a follower compares.
-  var reader: HistoryReader<TargetVersion, CommandError> {
-    HistoryReader { () async throws(CommandError) in try await self.next()?.map(TargetVersion.init) }
+  var reader: VersionListReader<TargetVersion, CommandError> {
+    VersionListReader { () async throws(CommandError) in try await self.next()?.map(TargetVersion.init) }
   }
 }
 

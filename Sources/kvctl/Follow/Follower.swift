@@ -18,9 +18,9 @@ final class Follower {
   private let reporter: ProgressReporter
   /// Nil if mass deletions are expected and therefore not watched.
   private let deletionGuard: DeletionGuard?
-  private let load: () throws(CommandError) -> ImportOrder
-  private let named = KeyWork.NamedKeys()
-  private var order: ImportOrder
+  private let load: () throws(CommandError) -> ImportContext
+  private let named = KeyWork.ReportedKeys()
+  private var context: ImportContext
   private var connections: ConnectionCache
   /// The time of the next refresh, or nil until the source's settings have been read.
   private var nextRefresh: Instant?
@@ -36,12 +36,12 @@ final class Follower {
 
   init(
     in directory: FollowerDirectory, _ reporter: ProgressReporter, watchesDeletions: Bool,
-    load: @escaping () throws(CommandError) -> ImportOrder
+    load: @escaping () throws(CommandError) -> ImportContext
   )
     throws(CommandError)
   {
-    (self.directory, self.reporter, self.load, order) = (directory, reporter, load, try load())
-    connections = ConnectionCache(order.nodes)
+    (self.directory, self.reporter, self.load, context) = (directory, reporter, load, try load())
+    connections = ConnectionCache(context.nodes)
     deletionGuard = watchesDeletions ? try DeletionGuard(in: directory) : nil
   }
 
@@ -62,7 +62,7 @@ final class Follower {
     // Remove all files, so that no access key is left behind.
     for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
     try CommandError.naming(directory.missing.path) { () throws(SystemError) in try directory.missing.forgetAll() }
-    Process.writeOutput("\(order.name) follows \(order.source.address) no more (kvctl history)\n")
+    Process.writeOutput("\(context.name) follows \(context.source.address) no more (kvctl history)\n")
   }
 
   /// Runs one pass. Returns the pause before the next pass, or nil if the rule has been removed.
@@ -70,15 +70,15 @@ final class Follower {
     let isRefreshed = nextRefresh.map { Instant.now >= $0 } ?? true
     if isRefreshed { try reload() }
     let (start, began) = (Moment.now, Instant.now)
-    let rules = try await PrefixRules.read(order.nodes, by: hasBegun ? .listRules : .readReport(prefix: order.prefix))
-    guard let rule = rules.followed[order.prefix], let since = rule.since,
-      rule.source == order.source.address.description
+    let rules = try await PrefixRules.read(context.nodes, by: hasBegun ? .listRules : .readReport(prefix: context.prefix))
+    guard let rule = rules.followed[context.prefix], let since = rule.since,
+      rule.source == context.source.address.description
     else { return nil }
     let isHolding = try isHolding(rule)
     hasBegun = true
-    reporter.use(since, of: order.prefix, order.nodes, isHolding: isHolding)
+    reporter.use(since, of: context.prefix, context.nodes, isHolding: isHolding)
     completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
-    (order.rules, order.policy) = (rules, try policy(by: rules, isHolding: isHolding))
+    (context.rules, context.policy) = (rules, try policy(by: rules, isHolding: isHolding))
     if isRefreshed { try await refreshSettings() }
     let hasDigests = try await pass()
     // Use the earlier of this host's clock and the cluster's.
@@ -89,9 +89,9 @@ final class Follower {
   }
 
   private func reload() throws(CommandError) {
-    order = try load()
-    (order.missing, order.deletionGuard) = (directory.missing, deletionGuard)
-    (connections, nextRefresh) = (ConnectionCache(order.nodes), nil)
+    context = try load()
+    (context.missing, context.deletionGuard) = (directory.missing, deletionGuard)
+    (connections, nextRefresh) = (ConnectionCache(context.nodes), nil)
   }
 
   /// Returns whether the removal of old versions is paused. The hold is recorded both in a file and in the cluster, so
@@ -103,9 +103,9 @@ final class Follower {
   }
 
   private func policy(by rules: PrefixRules, isHolding: Bool) throws(CommandError) -> SitePolicy {
-    guard let seconds = rules.keepSeconds(of: order.prefix) else {
-      let remedy = "run kvctl rule set \(ShellWord(order.name)) --keep \(Follow.keepDaysDefault)d"
-      throw CommandError(.failure, "FOLLOW \(order.name): no rule would keep what the source replaces; \(remedy)")
+    guard let seconds = rules.keepSeconds(of: context.prefix) else {
+      let remedy = "run kvctl rule set \(ShellWord(context.name)) --keep \(Follow.keepDaysDefault)d"
+      throw CommandError(.failure, "FOLLOW \(context.name): no rule would keep what the source replaces; \(remedy)")
     }
     var policy = SitePolicy(keepSeconds: seconds, nowMilliseconds: min(rules.now, .now).milliseconds)
     (policy.completeMilliseconds, policy.isHolding) = (completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused)
@@ -115,18 +115,18 @@ final class Follower {
   /// Copies only the bucket settings that versions need. An attacker at the source must not be able to make the copy
   /// public, let it expire, or lock later writes.
   private func refreshSettings() async throws(CommandError) {
-    let (bucket, target) = (order.listing.bucket, TargetBucket(order: order))
-    try await order.source.greet(
+    let (bucket, target) = (context.listing.bucket, TargetBucket(context: context))
+    try await context.source.probe(
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
     var settings = try await impatientSource.settings(of: bucket, kinds: [.versioning, .locks], connections)
     settings.dropDefaultRetention()
     try await target.set(settings.plan(for: try await target.settings(), isEmpty: false).made, like: settings)
-    (order.listing.isOfVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
+    (context.listing.isOfVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
   }
 
   /// The source with a single retry, which suffices because the next pass repeats the request anyway.
   private var impatientSource: SourceStore {
-    var source = order.source
+    var source = context.source
     source.retries = Retries(retriesMax: 1)
     return source
   }
@@ -134,9 +134,9 @@ final class Follower {
   /// Runs a pass, and throws unless this cluster then has everything that the source had at the start. Returns whether
   /// the source provides digests.
   private func pass() async throws(CommandError) -> Bool {
-    let digests = try await impatientSource.slots(SlotsRequest(prefix: order.prefix), of: order.listing, connections)
-    order.policy?.seesDetails = digests != nil
-    let work = KeyWork(order, .copy, named: named)
+    let digests = try await impatientSource.slots(SlotsRequest(prefix: context.prefix), of: context.listing, connections)
+    context.policy?.seesDetails = digests != nil
+    let work = KeyWork(context, .copy, named: named)
     if let digests {
       let notes = try currentNotes()
       deletionGuard?.note(valueCount: notes.valueCount, completeUpTo: completeUpTo)
@@ -153,9 +153,9 @@ final class Follower {
 
   private func currentNotes() throws(CommandError) -> SlotNotes {
     let keeps =
-      order.rules?.seconds.filter { $0.key.overlaps(prefix: order.prefix) } ?? [:]
+      context.rules?.seconds.filter { $0.key.overlaps(prefix: context.prefix) } ?? [:]
     let terms =
-      "\(order.source.address) \(order.prefix) \(order.listing.isOfVersions) \(keeps.map { "\($0)" }.sorted())"
+      "\(context.source.address) \(context.prefix) \(context.listing.isOfVersions) \(keeps.map { "\($0)" }.sorted())"
     if let notes, notes.terms == terms { return notes.notes }
     let read = SlotNotes(terms: terms, saved: try directory.read(.notes) ?? [])
     notes = (terms, read)
@@ -166,18 +166,18 @@ final class Follower {
     listedCount += tally.listedCount
     if let text = tally.changesText {
       Process.writeOutput(
-        "\(order.name): \(text)\(listedCount > 0 ? "; listed \(Counted(listedCount, "entry", "entries"))" : "")\n")
+        "\(context.name): \(text)\(listedCount > 0 ? "; listed \(Counted(listedCount, "entry", "entries"))" : "")\n")
       listedCount = 0
     }
-    if let error = counts.obstacle ?? counts.lastFailure { throw error }
+    if let error = counts.fatalFailure ?? counts.lastFailure { throw error }
     guard tally.leftCount > 0 else { return }
     throw CommandError(
-      .failure, "FOLLOW \(order.name): \(Counted(tally.leftCount, "key")) cannot be copied; the journal names them")
+      .failure, "FOLLOW \(context.name): \(Counted(tally.leftCount, "key")) cannot be copied; the journal names them")
   }
 
   private func note(failure text: String?) {
     reporter.update { $0.setFailure(text) }
     guard exchange(&failure, with: text) != text else { return }
-    Process.writeError("kvctl: \(text ?? "\(order.name) is complete again")\n")
+    Process.writeError("kvctl: \(text ?? "\(context.name) is complete again")\n")
   }
 }

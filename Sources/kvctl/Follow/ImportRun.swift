@@ -11,7 +11,7 @@ struct ImportRun: Sendable {
   /// The setup of the followers, or nil for a one-time import.
   let site: SiteSetup?
 
-  func run(_ orders: [ImportOrder]) async throws(CommandError) {
+  func run(_ orders: [ImportContext]) async throws(CommandError) {
     guard !orders.isEmpty else { throw CommandError(.failure, "FOLLOW: the source shows no bucket to this access key") }
     var (plans, statuses) = ([BucketPlan](), [ExitStatus]())
     func note(_ error: CommandError) throws(CommandError) {
@@ -26,8 +26,8 @@ struct ImportRun: Sendable {
         plans.append(plan)
       } catch { try note(error) }
     }
-    try Self.checkSizes(for: plans)
-    try await checkRoom(for: plans.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
+    try Self.checkQuotas(for: plans)
+    try await checkFreeSpace(for: plans.reduce(into: ImportTally.Amount()) { $0.add($1.survey.copied) }.byteCount)
     // If any bucket takes time, the surveys of the others are too old to count as their comparisons.
     let works = verifies || plans.contains(where: \.hasWork)
     if works, !isDryRun {
@@ -48,11 +48,11 @@ struct ImportRun: Sendable {
   private func carryOut(_ plan: BucketPlan, works: Bool) async throws(CommandError) {
     if let site { return try await site.install(plan) }
     var work = BucketImport(plan)
-    try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.order)
+    try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.context)
   }
 
   /// Prints the result of an import, or throws if some keys could not be imported.
-  private static func conclude(_ comparison: ImportTally, _ order: ImportOrder) throws(CommandError) {
+  private static func conclude(_ comparison: ImportTally, _ order: ImportContext) throws(CommandError) {
     guard comparison.leftCount > 0 else {
       return try StandardOutput().write("\(order.name): all is there: \(comparison.sourceText)\n")
     }
@@ -63,19 +63,19 @@ struct ImportRun: Sendable {
 
   /// Warns if the import may exceed a quota. This is not an error, because a copy may replace a value and so need no
   /// additional space.
-  private static func checkSizes(for plans: [BucketPlan]) throws(CommandError) {
-    var forecast = SizeForecast(plans.last?.order.rules?.sizes ?? [])
+  private static func checkQuotas(for plans: [BucketPlan]) throws(CommandError) {
+    var forecast = QuotaForecast(plans.last?.context.rules?.sizes ?? [])
     for plan in plans where plan.survey.copied.valueCount > 0 {
       let copied = plan.survey.copied
-      forecast.add(Charge(key: plan.order.prefix, bytes: max(copied.byteCount, copied.valueCount * Charge.bytesMin)))
+      forecast.add(Charge(key: plan.context.prefix, bytes: max(copied.byteCount, copied.valueCount * Charge.bytesMin)))
     }
     if let shortage = forecast.shortage { try StandardOutput().write("warning: \(shortage)\n") }
   }
 
-  private func checkRoom(for byteCount: Int) async throws(CommandError) {
+  private func checkFreeSpace(for byteCount: Int) async throws(CommandError) {
     guard byteCount > 0 else { return }
-    let report = await ClusterQuestion(nodes: nodes).report()
-    guard let roomBytes = report.roomBytes else {
+    let report = await ClusterStatusClient(nodes: nodes).report()
+    guard let roomBytes = report.freeBytesForValues else {
       return try StandardOutput().write("whether it fits is not known: no host shows its status to this access key\n")
     }
     let absent = report.entries.filter { $0.status == nil }.map(\.name)

@@ -42,7 +42,7 @@ struct ImportTally: Sendable {
   var amendedCount = 0
   var removedCount = 0
   /// The out-of-space error after which this pass of a follower copies nothing more.
-  var lackOfRoom: CommandError?
+  var outOfSpaceError: CommandError?
   /// The number of entries in the slot listings of both clusters.
   var listedCount = 0
   /// The number of keys that would be changed. Only a survey counts them.

@@ -15,7 +15,7 @@ final class KeyWork: Sendable {
   }
 
   /// The keys that have already been reported to the user, so that later passes do not report them again.
-  final class NamedKeys: Sendable {
+  final class ReportedKeys: Sendable {
     private static let countMax = 1 << 20
     private let hashes = Mutex<Set<Int>>([])
 
@@ -27,30 +27,30 @@ final class KeyWork: Sendable {
   /// A follower retries only briefly, because its next pass tries again anyway and other keys must not be delayed.
   private static let retriesOfSecondSite = Retries(retriesMax: 2)
 
-  let order: ImportOrder
+  let context: ImportContext
   let mode: Mode
   let report = ManyReport()
   let tally = SharedTally()
-  private let named: NamedKeys
+  private let named: ReportedKeys
 
-  init(_ order: ImportOrder, _ mode: Mode, named: NamedKeys) {
-    (self.order, self.mode, self.named) = (order, mode, named)
+  init(_ order: ImportContext, _ mode: Mode, named: ReportedKeys) {
+    (self.context, self.mode, self.named) = (order, mode, named)
   }
 
-  var crew: Crew {
-    Crew(nodes: order.nodes, taskCount: order.taskCount, report: report, showsProgress: order.showsProgress)
+  var workerPool: WorkerPool {
+    WorkerPool(nodes: context.nodes, taskCount: context.taskCount, report: report, showsProgress: context.showsProgress)
   }
 
   func sites(over connections: ConnectionCache) -> ClusterSites {
-    ClusterSites(order: order, connections: connections, report: report, tally: tally)
+    ClusterSites(context: context, connections: connections, report: report, tally: tally)
   }
 
   /// Processes one key and returns whether it now matches the source. A failure is recorded in `report`.
-  func take(_ key: [UInt8], listed: Histories?, _ sites: ClusterSites) async -> Bool {
+  func process(_ key: [UInt8], listed: KeyVersions?, _ sites: ClusterSites) async -> Bool {
     guard !report.hasEnded else { return false }
     var listed = listed
     do throws(CommandError) {
-      let retries = order.policy == nil ? order.source.retries : Self.retriesOfSecondSite
+      let retries = context.policy == nil ? context.source.retries : Self.retriesOfSecondSite
       let isDone = try await retries.run { () async throws(CommandError) in
         try await work(KeyImport(of: key, sites), listed: listed.take())
       }
@@ -58,13 +58,13 @@ final class KeyWork: Sendable {
       return isDone
     } catch {
       if error.status == .unreachable, !report.hasEnded, await !canBeListed(key, sites) { report.end(with: error) }
-      let isNew = order.policy == nil || error != tally.value.lackOfRoom && named.isNew(key)
+      let isNew = context.policy == nil || error != tally.value.outOfSpaceError && named.isNew(key)
       if !report.hasEnded { report.fail(error, isTold: isNew) }
       return false
     }
   }
 
-  private func work(_ key: KeyImport<ClusterSites>, listed: Histories?) async throws(CommandError) -> Bool {
+  private func work(_ key: KeyImport<ClusterSites>, listed: KeyVersions?) async throws(CommandError) -> Bool {
     if mode == .copy { return try count(try await key.run(listed: listed), of: key.key) }
     let histories = if let listed { listed } else { try await key.histories() }
     if mode == .survey { return try count(try await key.decide(histories), of: key.key) }
@@ -79,7 +79,7 @@ final class KeyWork: Sendable {
   /// the pass must end, or every key would use up its retries.
   private func canBeListed(_ key: [UInt8], _ sites: ClusterSites) async -> Bool {
     var impatient = sites
-    impatient.order.source.retries = .none
+    impatient.context.source.retries = .none
     return (try? await KeyImport(of: key, impatient).histories()) != nil
   }
 
@@ -96,11 +96,11 @@ final class KeyWork: Sendable {
       guard let obstacle = plan.obstacle else { return true }
       try count(obstacle, of: key)
     case .blocked(let obstacle): try count(obstacle, of: key)
-    case .onlyHere: leave(key, "it was written here, and the source lacks it", nil)
+    case .onlyHere: skip(key, "it was written here, and the source lacks it", nil)
     case .writtenHere:
-      leave(key, "it was written here, or imported from another address; the source's differs", \.writtenHereCount)
+      skip(key, "it was written here, or imported from another address; the source's differs", \.writtenHereCount)
     case .changing:
-      let reason = "\(order.source.address) keeps changing it, or does not send the version and ETag that it lists"
+      let reason = "\(context.source.address) keeps changing it, or does not send the version and ETag that it lists"
       throw CommandError(.failure, "FOLLOW \(PrintableText.escape(key)): \(reason)")
     }
     return false
@@ -109,20 +109,20 @@ final class KeyWork: Sendable {
   private func count(_ obstacle: KeyPlan.Obstacle, of key: [UInt8]) throws(CommandError) {
     let subject = "FOLLOW \(PrintableText.escape(key))"
     switch obstacle {
-    case .tooManyVersions: leave(key, "it has more than \(Histories.versionsMax) versions", \.impossibleCount)
+    case .tooManyVersions: skip(key, "it has more than \(KeyVersions.versionsMax) versions", \.impossibleCount)
     case .gap(let count):
       let lack = "it lacks \(Counted(count, "old version")) of the source, and nothing can be put before a newer one"
-      leave(key, lack, \.impossibleCount)
+      skip(key, lack, \.impossibleCount)
     // The remaining obstacles may be temporary, so they are retried.
     case .unlisted:
-      throw CommandError(.unreachable, "\(subject): the listing of \(order.source.address) lacks its current version")
+      throw CommandError(.unreachable, "\(subject): the listing of \(context.source.address) lacks its current version")
     case .unreadable:
       throw CommandError(.unreachable, "\(subject): it is damaged here, or too few of its hosts answer (kvctl status)")
     }
   }
 
-  func leave(_ key: [UInt8], _ reason: String, _ counter: WritableKeyPath<ImportTally, Int>?) {
+  func skip(_ key: [UInt8], _ reason: String, _ counter: WritableKeyPath<ImportTally, Int>?) {
     if let counter { tally.update { $0[keyPath: counter] += 1 } }
-    if named.isNew(key) { report.tell("\(PrintableText.escape(key)): left as it is: \(reason)") }
+    if named.isNew(key) { report.printMessage("\(PrintableText.escape(key)): left as it is: \(reason)") }
   }
 }

@@ -8,7 +8,7 @@ struct ListingPass: Sendable {
   private struct Job: Sendable {
     let key: [UInt8]
     /// The key's versions in both listings, or nil if the key must be listed again individually.
-    let listed: Histories?
+    let listed: KeyVersions?
   }
 
   /// The most versions that a queued job carries. A key with more is listed again when it is processed.
@@ -16,25 +16,25 @@ struct ListingPass: Sendable {
 
   let work: KeyWork
 
-  private var order: ImportOrder { work.order }
+  private var context: ImportContext { work.context }
 
   func run() async -> ImportTally {
-    await work.crew.run("\(work.mode.rawValue) \(order.name)") { queue async throws(CommandError) in
+    await work.workerPool.run("\(work.mode.rawValue) \(context.name)") { queue async throws(CommandError) in
       do throws(CommandError) { try await list(into: queue) } catch { work.report.end(with: error) }
     } work: { job, connections async throws(CommandError) in
-      _ = await work.take(job.key, listed: job.listed, work.sites(over: connections))
+      _ = await work.process(job.key, listed: job.listed, work.sites(over: connections))
     }
     return work.tally.value
   }
 
   private func list(into queue: JobQueue<Job>) async throws(CommandError) {
-    let sites = work.sites(over: ConnectionCache(order.nodes))
-    let source = HistoryReader(nextPage: SourceListing(order.listing, order.source, sites.connections).next)
-    let target = VersionListing([VersionListRequest(prefix: order.prefix)], order.nodes, retries: order.source.retries)
+    let sites = work.sites(over: ConnectionCache(context.nodes))
+    let source = VersionListReader(nextPage: SourceListing(context.listing, context.source, sites.connections).next)
+    let target = VersionListing([VersionListRequest(prefix: context.prefix)], context.nodes, retries: context.source.retries)
       .reader
-    let (hasVersions, verifies) = (order.listing.isOfVersions || order.policy != nil, work.mode == .verify)
+    let (hasVersions, verifies) = (context.listing.isOfVersions || context.policy != nil, work.mode == .verify)
     var furthestKey: [UInt8] = []
-    while !work.report.hasEnded, let histories = try await Histories.next(of: source, and: target) {
+    while !work.report.hasEnded, let histories = try await KeyVersions.next(of: source, and: target) {
       let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
       if isInOrder { furthestKey = key }
       let hasUpkeep = work.mode == .copy && sites.upkeep(histories)?.hasWork == true
@@ -42,7 +42,7 @@ struct ListingPass: Sendable {
       work.tally.update { $0.add(listed: histories.source) }
       guard let whole = try? Key(key), !hasVersions || whole.oldVersion(.lowest) != nil || isDone else {
         let bytesMax = hasVersions ? Key.versionedBytesMax : Key.bytesMax
-        work.leave(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
+        work.skip(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
         continue
       }
       guard verifies ? !histories.source.isEmpty : !isDone else { continue }

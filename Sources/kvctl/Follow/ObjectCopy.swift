@@ -29,7 +29,7 @@ struct ObjectCopy {
 
   /// Implements `Sites.copy`.
   func run(over present: Expectation) async throws(CommandError) -> Expectation? {
-    let isSmall = fingerprint.byteCount <= min(Self.atOnceBytesMax, sites.order.rate.sliceBytes)
+    let isSmall = fingerprint.byteCount <= min(Self.atOnceBytesMax, sites.context.rate.sliceBytes)
     var whole: [UInt8] = []
     // Read a small body first, so that the following requests can reuse the connection.
     while isSmall, !download.isComplete { whole += try await download.next() }
@@ -39,18 +39,18 @@ struct ObjectCopy {
     let checksum = Checksum()
     var head = try head(tags, partSizes: sizes, proof, over: present)
     if isSmall {
-      try take(whole, checksum, proof)
-      await sites.order.rate.wait(for: whole.count)
+      try verify(whole, checksum, proof)
+      await sites.context.rate.wait(for: whole.count)
     } else {
       head.fields.append("Expect", "100-continue")
     }
     var (connection, answer) = try await sites.connections.ask(
-      sites.order.nodes.candidates(for: key), subject: subject, head, whole)
+      sites.context.nodes.candidates(for: key), subject: subject, head, whole)
     if answer.status == 100 {
       try await send(over: connection, checksum, proof)
       answer = try await connection.receiveHead()
     }
-    do throws(CommandError) { guard try await sites.isMade(answer, "PUT", over: connection) else { return nil } } catch
+    do throws(CommandError) { guard try await sites.wasApplied(answer, "PUT", over: connection) else { return nil } } catch
     {
       throw error.cause == .node(.wrongDigest) ? mismatch : error
     }
@@ -64,7 +64,7 @@ struct ObjectCopy {
   }
 
   private func proof(partSizes: [Int]) -> Proof {
-    guard let tag = fingerprint.entityTag, sites.order.verifiesTags, !download.hasOpaqueTag else { return .none }
+    guard let tag = fingerprint.entityTag, sites.context.verifiesTags, !download.hasOpaqueTag else { return .none }
     if let md5 = Hexadecimal.bytes(ArraySlice(tag.utf8)), md5.count == 16 { return .md5(md5) }
     if let checksum = ValueChecksum(entityTag: tag[...]) { return .checksum(checksum) }
     return partSizes.isEmpty ? .none : .parts(PartsDigest(of: key, sizes: partSizes))
@@ -77,7 +77,7 @@ struct ObjectCopy {
       throw CommandError(
         .failure, "\(download.version.subject): the source cannot send all its metadata (x-amz-missing-meta)")
     }
-    var (fields, properties) = (S3Answer.kept(of: download.fields), S3Properties())
+    var (fields, properties) = (S3Answer.storedFields(of: download.fields), S3Properties())
     (properties.tag, properties.tags) = (fingerprint.entityTag, tags.tags)
     properties.importMark = sites.importMark(of: key.bytes, fingerprint)
     if !partSizes.isEmpty { (properties.partCount, properties.partSizes) = (partSizes.count, partSizes) }
@@ -107,11 +107,11 @@ struct ObjectCopy {
   {
     while !download.isComplete {
       let piece = try await download.next()
-      try take(piece, checksum, proof)
+      try verify(piece, checksum, proof)
       var rest = piece[...]
       while !rest.isEmpty {
-        let slice = rest.prefix(sites.order.rate.sliceBytes)
-        await sites.order.rate.wait(for: slice.count)
+        let slice = rest.prefix(sites.context.rate.sliceBytes)
+        await sites.context.rate.wait(for: slice.count)
         do throws(CommandError) { try await connection.send(slice) } catch {
           if connection.hasArrived { return }
           throw error
@@ -123,7 +123,7 @@ struct ObjectCopy {
   }
 
   /// Adds bytes to the checksum and the proof. Throws if these are the last bytes and they do not match the ETag.
-  private func take(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: Proof) throws(CommandError) {
+  private func verify(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: Proof) throws(CommandError) {
     bytes.withBytes { checksum.update($0) }
     switch proof {
     case .parts(let digest):

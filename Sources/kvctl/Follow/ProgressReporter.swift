@@ -37,7 +37,7 @@ final class ProgressReporter: Sendable {
       }
       guard let (report, prefix, nodes) = taken else { continue }
       do throws(CommandError) {
-        _ = try await SettingsQuestion(nodes).ask(.report(prefix: prefix, report))
+        _ = try await SettingsClient(nodes).ask(.report(prefix: prefix, report))
         lastFailure = nil
       } catch {
         if exchange(&lastFailure, with: error.message) != error.message {

@@ -24,7 +24,7 @@ struct SiteSetup: Sendable {
   }
 
   func install(_ plan: BucketPlan) async throws(CommandError) {
-    let (target, name) = (TargetBucket(order: plan.order), FollowerDirectory.name(of: plan.order.listing))
+    let (target, name) = (TargetBucket(context: plan.context), FollowerDirectory.name(of: plan.context.listing))
     try await target.beginFollowing()
     if plan.createsBucket { try await target.create() }
     try await target.set(plan.changes.made, like: plan.settings)
@@ -36,7 +36,7 @@ struct SiteSetup: Sendable {
       parent == nil
       ? "kvnode-follow@\(name).service follows it; kvctl status says up to when it is complete"
       : "to follow it, keep this running: kvctl follower \(ShellWord(directory.path))"
-    try StandardOutput().write("\(plan.order.name): \(next)\n")
+    try StandardOutput().write("\(plan.context.name): \(next)\n")
   }
 
   private func write(_ plan: BucketPlan, to directory: FollowerDirectory) async throws(CommandError) {
@@ -50,16 +50,16 @@ struct SiteSetup: Sendable {
       if files[name] != nil { words.append("\(option)=\(directory.path(of: name))") }
     }
     try directory.writeWords(.confirmed, DeletionGuard.confirmation(of: plan.survey))
-    if endsHold { try await endHold(plan.order, directory) }
-    try directory.writeWords(.order, words + ["--", String(decoding: plan.order.prefix, as: UTF8.self)])
+    if endsHold { try await endHold(plan.context, directory) }
+    try directory.writeWords(.order, words + ["--", String(decoding: plan.context.prefix, as: UTF8.self)])
     _ = consume lock
   }
 
-  private func endHold(_ order: ImportOrder, _ directory: FollowerDirectory) async throws(CommandError) {
+  private func endHold(_ order: ImportContext, _ directory: FollowerDirectory) async throws(CommandError) {
     let rule = try await PrefixRules.read(order.nodes, by: .readReport(prefix: order.prefix)).followed[order.prefix]
     guard let since = rule?.since, try directory.read(.holding) != nil || rule?.isHolding == true else { return }
     let report = FollowerReport(sinceMilliseconds: since.milliseconds)
-    _ = try await SettingsQuestion(order.nodes).ask(.report(prefix: order.prefix, report))
+    _ = try await SettingsClient(order.nodes).ask(.report(prefix: order.prefix, report))
     // The notes are removed too, because they would postpone the removals that were held back.
     for name in [FollowerDirectory.Name.notes, .holding] { try directory.write(name, nil) }
   }

@@ -10,11 +10,11 @@ struct SlotPass: Sendable {
   let save: @Sendable (Int) -> Void
 
   /// Visits the groups that need attention. `source` is the source's response with the digests of all groups.
-  func run(source: SlotsAnswer, _ connections: ConnectionCache) async throws(CommandError) {
-    let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.order.prefix))
+  func run(source: SlotsResponse, _ connections: ConnectionCache) async throws(CommandError) {
+    let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.context.prefix))
     let groups = notes.groups(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
     guard !groups.isEmpty else { return }
-    await work.crew.run("") { queue in
+    await work.workerPool.run("") { queue in
       for group in groups { await queue.add(group) }
     } work: { group, connections in
       if !work.report.hasEnded { await visit(group, work.sites(over: connections)) }
@@ -23,9 +23,9 @@ struct SlotPass: Sendable {
 
   private func visit(_ group: Int, _ sites: ClusterSites) async {
     do throws(CommandError) {
-      try await GroupVisit(of: group, below: work.order.listing, notes, sites).run {
+      try await GroupVisit(of: group, below: work.context.listing, notes, sites).run {
         key, listed async throws(CommandError) in
-        await work.take(key, listed: listed, sites)
+        await work.process(key, listed: listed, sites)
       }
     } catch {
       // If a store is unreachable, all other groups would fail too.

@@ -9,15 +9,15 @@ extension SourceStore {
 
   func buckets(_ connections: ConnectionCache) async throws(CommandError) -> [String] {
     var (source, names, query) = (self, [String](), [String: [UInt8]]())
-    try await source.greet(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
+    try await source.probe(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
     for _ in 0..<Self.bucketPagesMax {
       let reply = try await source.ask("GET", HTTPTarget(s3: [], query), connections, subject: "BUCKETS")
       guard reply.head.status == 200 else { throw failure(reply, "BUCKETS") }
       guard let document = reply.document, document.name == "ListAllMyBucketsResult" else {
         throw unreadable("it is not a list of buckets; name the port of the store's S3 interface", "BUCKETS")
       }
-      names += (document["Buckets"]?.all("Bucket") ?? []).map { $0["Name"]?.word ?? "" }
-      guard let token = document["ContinuationToken"]?.word, !token.isEmpty else { return names }
+      names += (document["Buckets"]?.all("Bucket") ?? []).map { $0["Name"]?.trimmedText ?? "" }
+      guard let token = document["ContinuationToken"]?.trimmedText, !token.isEmpty else { return names }
       query = ["continuation-token": Array(token.utf8)]
     }
     throw unreadable("the list does not end", "BUCKETS")
@@ -54,12 +54,12 @@ extension SourceStore {
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
     for kind in kinds {
       let target = HTTPTarget(s3: path, [kind.rawValue: []])
-      guard let reply = try await setting(target, "its \(kind.words)", of: subject, losses: &settings, connections)
+      guard let reply = try await setting(target, "its \(kind.displayName)", of: subject, losses: &settings, connections)
       else {
         continue
       }
       do throws(UnreadableAnswer) { try settings.add(kind, reply.text, reply.document) } catch {
-        throw unreadable("its \(kind.words): \(error)", subject)
+        throw unreadable("its \(kind.displayName): \(error)", subject)
       }
     }
     return settings
@@ -87,7 +87,7 @@ extension SourceStore {
   {
     let (target, lossCount) = (HTTPTarget(s3: path, ["publicAccessBlock": []]), settings.losses.count)
     let block = try await setting(target, "its PublicAccessBlock", of: subject, losses: &settings, connections)
-    guard block?.document?["RestrictPublicBuckets"]?.word == "true" || settings.losses.count > lossCount else { return }
+    guard block?.document?["RestrictPublicBuckets"]?.trimmedText == "true" || settings.losses.count > lossCount else { return }
     settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 

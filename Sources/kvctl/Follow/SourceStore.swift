@@ -17,11 +17,11 @@ struct SourceStore: Sendable {
     }
 
     /// The S3 error code, if any.
-    var code: String? { document?["Code"]?.word }
+    var code: String? { document?["Code"]?.trimmedText }
   }
 
   /// The statuses of temporary failures: the store is throttling, is restarting, or cannot be reached by its proxy.
-  private static let passingStatuses = [408, 429, 500, 502, 503, 504]
+  private static let transientStatuses = [408, 429, 500, 502, 503, 504]
   private static let hashes = S3Hashes(
     sha256: SHA256.digest, hmac: { HMACSHA256.code($0, key: $1) }, hmacSHA1: { HMACSHA1.code($0, key: $1) })
 
@@ -46,7 +46,7 @@ struct SourceStore: Sendable {
   /// Fetches slot digests or listings. Returns nil if the source provides none, because it is not kvnode, runs an
   /// earlier release, or the access key lacks the `status` permission.
   func slots(_ request: SlotsRequest, of listing: SourceListRequest, _ connections: ConnectionCache)
-    async throws(CommandError) -> SlotsAnswer?
+    async throws(CommandError) -> SlotsResponse?
   {
     let subject = "SLOTS \(PrintableText.escape(request.prefix))"
     return try await retrying { () async throws(CommandError) in
@@ -55,10 +55,10 @@ struct SourceStore: Sendable {
         _ = try await finish(answer, to: "GET", over: connection, connections)
         return nil
       }
-      let bytes = try await connection.receiveText(answer, bytesMax: SlotsAnswer.bytesMax)
+      let bytes = try await connection.receiveText(answer, bytesMax: SlotsResponse.bytesMax)
       connections.giveBack(connection)
-      guard SlotsAnswer.isOne(bytes) else { return nil }
-      do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
+      guard SlotsResponse.hasSignature(bytes) else { return nil }
+      do throws(ByteReader.Malformed) { return try SlotsResponse(bytes, to: request) } catch {
         throw unreadable("it has \(error)", subject)
       }
     }
@@ -96,13 +96,13 @@ struct SourceStore: Sendable {
     let reply = Reply(
       head: head, text: try await connection.receiveText(head, method: method, bytesMax: XMLDocument.bytesMax))
     connections.giveBack(connection)
-    guard Self.passingStatuses.contains(head.status) else { return reply }
+    guard Self.transientStatuses.contains(head.status) else { return reply }
     throw CommandError(.unreachable, failure(reply, connection.subject).message)
   }
 
   /// Returns the error that is reported for an unexpected response.
   func failure(_ reply: Reply, _ subject: String) -> CommandError {
-    let words = [reply.code, reply.document?["Message"]?.word, reply.document?["Endpoint"]?.word].compactMap(\.self)
+    let words = [reply.code, reply.document?["Message"]?.trimmedText, reply.document?["Endpoint"]?.trimmedText].compactMap(\.self)
       .joined(separator: ": ")
     let reason =
       words.isEmpty ? HTTPStatus.reasonPhrase(reply.head.status) : PrintableText.sanitize(words.utf8.prefix(300))
@@ -119,7 +119,7 @@ struct SourceStore: Sendable {
 
   /// Sends the first request to the source. A connection failure is not retried, because the address is most likely
   /// wrong. If the store rejects the region and names another, later requests are signed for that region.
-  mutating func greet(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
+  mutating func probe(at target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError)
   {
     do throws(CommandError) { _ = try await begin("GET", target, [:], connections, subject: subject) } catch {
@@ -127,7 +127,7 @@ struct SourceStore: Sendable {
       throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
     }
     let reply = try await ask("GET", target, connections, subject: subject)
-    guard reply.head.status == 400, let region = reply.document?["Region"]?.word, (try? NodeName.parse(region)) != nil
+    guard reply.head.status == 400, let region = reply.document?["Region"]?.trimmedText, (try? NodeName.parse(region)) != nil
     else { return }
     credentials?.region = region
   }

@@ -5,16 +5,16 @@ import KVLinux
 
 /// The bucket in this cluster that an import fills, with operations on its settings and rules.
 struct TargetBucket: Sendable {
-  let order: ImportOrder
+  let context: ImportContext
 
-  private var name: String { order.listing.bucket }
-  private var retries: Retries { order.source.retries }
+  private var name: String { context.listing.bucket }
+  private var retries: Retries { context.source.retries }
 
-  func isAbsent() async -> Bool { await BucketQuestion(nodes: order.nodes).lacks(name) }
+  func isAbsent() async -> Bool { await BucketClient(nodes: context.nodes).lacks(name) }
 
   func isEmpty() async throws(CommandError) -> Bool {
     let request = VersionListRequest(prefix: Array("\(name)/".utf8))
-    return try await VersionListing([request], order.nodes, retries: retries).reader.nextKey() == nil
+    return try await VersionListing([request], context.nodes, retries: retries).reader.nextKey() == nil
   }
 
   func settings() async throws(CommandError) -> BucketSettings {
@@ -33,29 +33,29 @@ struct TargetBucket: Sendable {
   /// Reads the cluster's rules, and throws if another import or follower overlaps the prefix. A follower may replace an
   /// import of the same prefix, and may change its source address.
   func rules() async throws(CommandError) -> PrefixRules {
-    let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(order.nodes) }
-    for (prefix, rule) in rules.followed where prefix.overlaps(prefix: order.prefix) {
+    let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(context.nodes) }
+    for (prefix, rule) in rules.followed where prefix.overlaps(prefix: context.prefix) {
       let isSame =
-        order.policy == nil
-        ? rule.since == nil && rule.source == order.source.address.description : prefix == order.prefix
+        context.policy == nil
+        ? rule.since == nil && rule.source == context.source.address.description : prefix == context.prefix
       if isSame { continue }
       let shown = PrintableText.escape(prefix)
       let reason =
         rule.since == nil
         ? "the import of \(shown) from \(rule.source) has not ended" : "\(shown) follows \(rule.source) for good"
       throw CommandError(
-        .failure, "FOLLOW \(order.name): \(reason); to end that, run kvctl unfollow \(ShellWord(shown))")
+        .failure, "FOLLOW \(context.name): \(reason); to end that, run kvctl unfollow \(ShellWord(shown))")
     }
     return rules
   }
 
-  func slots(_ request: SlotsRequest, _ connections: ConnectionCache) async throws(CommandError) -> SlotsAnswer {
-    let subject = "SLOTS \(order.name)"
-    let head = HTTPRequestHead(method: "GET", target: order.listing.target(of: request), fields: BucketQuestion.marks)
-    return try await connections.with(order.nodes.candidates, subject: subject) {
+  func slots(_ request: SlotsRequest, _ connections: ConnectionCache) async throws(CommandError) -> SlotsResponse {
+    let subject = "SLOTS \(context.name)"
+    let head = HTTPRequestHead(method: "GET", target: context.listing.target(of: request), fields: BucketClient.s3Fields)
+    return try await connections.with(context.nodes.candidates, subject: subject) {
       connection async throws(CommandError) in
-      let bytes = try await BucketQuestion.ask(head, over: connection, bytesMax: SlotsAnswer.bytesMax)
-      do throws(ByteReader.Malformed) { return try SlotsAnswer(bytes, to: request) } catch {
+      let bytes = try await BucketClient.ask(head, over: connection, bytesMax: SlotsResponse.bytesMax)
+      do throws(ByteReader.Malformed) { return try SlotsResponse(bytes, to: request) } catch {
         throw CommandError(.failure, "\(subject): the answer of \(connection.endpoint) has \(error); upgrade it")
       }
     }
@@ -69,28 +69,28 @@ struct TargetBucket: Sendable {
 
   /// Sets the rule that lets only the follower or the import write below the prefix.
   func beginFollowing() async throws(CommandError) {
-    let rule = Following(source: order.source.address.description)
-    let effects: [PrefixRule.Effect]? = order.policy.map { [.keep(seconds: $0.keepSeconds), .following(rule.forGood)] }
-    try await change(.setRules(prefix: order.prefix, effects ?? [.following(rule)]))
+    let rule = Following(source: context.source.address.description)
+    let effects: [PrefixRule.Effect]? = context.policy.map { [.keep(seconds: $0.keepSeconds), .following(rule.asSecondSite)] }
+    try await change(.setRules(prefix: context.prefix, effects ?? [.following(rule)]))
   }
 
   func endFollowing() async throws(CommandError) {
-    do throws(CommandError) { try await change(.removeRules(prefix: order.prefix, [.following])) } catch {
+    do throws(CommandError) { try await change(.removeRules(prefix: context.prefix, [.following])) } catch {
       guard error.status == .noSuchKey else { throw error }
     }
   }
 
   private func change(_ request: SettingsRequest) async throws(CommandError) {
-    let retries = Retries(retriesMax: retries.retriesMax, isTold: true)
-    try await retries.run { () async throws(CommandError) in try await SettingsQuestion(order.nodes).change(request) }
+    let retries = Retries(retriesMax: retries.retriesMax, reportsFailures: true)
+    try await retries.run { () async throws(CommandError) in try await SettingsClient(context.nodes).change(request) }
   }
 
   private func ask(_ method: String, _ query: [String: [UInt8]], _ document: [UInt8] = []) async throws(CommandError)
     -> [UInt8]
   {
-    let (question, target) = (BucketQuestion(nodes: order.nodes), HTTPTarget(s3: Array(name.utf8), query))
+    let (client, target) = (BucketClient(nodes: context.nodes), HTTPTarget(s3: Array(name.utf8), query))
     return try await retries.run { () async throws(CommandError) in
-      try await question.ask(method, target, [:], document, subject: "BUCKET \(name)")
+      try await client.ask(method, target, [:], document, subject: "BUCKET \(name)")
     }
   }
 }

@@ -14,7 +14,7 @@ struct VersionCheck {
   /// Reads the version from the source again and copies changed tags and locks. Throws if the bytes or the metadata
   /// differ.
   func verify() async throws(CommandError) {
-    guard let download = try await SourceDownload(source, sites.order.source, sites.connections),
+    guard let download = try await SourceDownload(source, sites.context.source, sites.connections),
       case let checksum = try await checksum(of: download), let hasMetadata = try await amend(like: download)
     else { return sites.tally.update { $0.changingCount += 1 } }
     guard checksum != target.checksum || !hasMetadata else { return }
@@ -27,7 +27,7 @@ struct VersionCheck {
   /// metadata within one second. If either store has lost the version meanwhile, a digest has changed and the key will
   /// be checked again.
   func amend() async throws(CommandError) {
-    guard let download = try await SourceDownload(source, sites.order.source, sites.connections, .headers),
+    guard let download = try await SourceDownload(source, sites.context.source, sites.connections, .headers),
       try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = Expectation(target)
     else { return }
     _ = try await sites.copy(source, over: present)
@@ -40,11 +40,11 @@ struct VersionCheck {
     guard let tags = try await download.tags(), let head = try await sites.head(of: key, target.name),
       let kept = try? ValueFields(head)
     else { return nil }
-    guard (try? ValueFields(S3Answer.kept(of: download.fields))).map(Self.metadata) == Self.metadata(kept) else {
+    guard (try? ValueFields(S3Answer.storedFields(of: download.fields))).map(Self.metadata) == Self.metadata(kept) else {
       return false
     }
     // Tags that the access key may not read are indistinguishable from no tags.
-    let hasOtherTags = S3Properties(kept).tags != tags.tags && !(tags.tags.isEmpty && sites.order.source.skipsDenied)
+    let hasOtherTags = S3Properties(kept).tags != tags.tags && !(tags.tags.isEmpty && sites.context.source.skipsDenied)
     let documents = lockChanges(from: VersionRecord(head)?.lock ?? VersionLock(), to: try download.lock(), of: key)
     for (name, document) in documents + (hasOtherTags ? [("tagging", tags.document)] : []) {
       try await put(document, as: name, of: key)
@@ -56,7 +56,7 @@ struct VersionCheck {
   /// Returns the S3 documents that make a lock as strict as the source's, each with the name of its query parameter.
   private func lockChanges(from present: VersionLock, to wanted: VersionLock, of key: Key) -> [(String, [UInt8])] {
     if present.hasLegalHold, !wanted.hasLegalHold {
-      sites.report.tell("\(key): its legal hold stays, although the source shows none")
+      sites.report.printMessage("\(key): its legal hold stays, although the source shows none")
     }
     return wanted.parts(stricterThan: present, at: sites.nowMilliseconds).compactMap { part in
       (try? wanted.document(of: part)).map { (part.rawValue, $0) }
@@ -68,7 +68,7 @@ struct VersionCheck {
     while !download.isComplete {
       let piece = try await download.next()
       piece.withBytes { checksum.update($0) }
-      await sites.order.rate.wait(for: piece.count)
+      await sites.context.rate.wait(for: piece.count)
       sites.report.moved(piece.count)
     }
     return checksum.value
@@ -87,7 +87,7 @@ struct VersionCheck {
     var fields = HTTPFields.ofFollower
     // Without this field, a governance retention cannot be changed to compliance.
     if name == S3LockPart.retention.rawValue { fields.append("x-amz-bypass-governance-retention", "true") }
-    _ = try await BucketQuestion(nodes: sites.order.nodes).ask(
+    _ = try await BucketClient(nodes: sites.context.nodes).ask(
       "PUT", HTTPTarget(s3: key.bytes, query), fields, document, subject: "PUT \(key)")
   }
 }

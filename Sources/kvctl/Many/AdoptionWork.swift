@@ -8,7 +8,7 @@ enum AdoptionWork: Sendable {
   case list
   case remove([Key]?)
   case retry([Key]?, below: [UInt8], replacing: Bool)
-  case take(directory: String, prefix: [UInt8], DiskAmount)
+  case adoptFiles(directory: String, prefix: [UInt8], DiskAmount)
 
   func run(_ adoption: borrowing Adoption, isJSON: Bool) async throws(CommandError) {
     if case .list = self { return try Self.list(adoption, isJSON: isJSON) }
@@ -34,8 +34,8 @@ enum AdoptionWork: Sendable {
         return true
       }
       for key in moved { try await awaited.add(key, adoption) }
-    case .take(let directory, let prefix, let reserve):
-      try await Self.take(directory, prefix, reserve, adoption, &awaited)
+    case .adoptFiles(let directory, let prefix, let reserve):
+      try await Self.adoptFiles(directory, prefix, reserve, adoption, &awaited)
     }
     try await awaited.wait(adoption, downTo: 0)
     try report.finish(isJSON: isJSON)
@@ -64,7 +64,7 @@ enum AdoptionWork: Sendable {
         }
       }
       return forecast.warning
-    case .take(let directory, let prefix, _):
+    case .adoptFiles(let directory, let prefix, _):
       guard var forecast = ExpiryForecast(dataDirectory: dataDirectory, prefix: prefix),
         let root = try? TreeRoot(directory, making: false), var walk = try? TreeWalk(root)
       else { return nil }
@@ -136,7 +136,7 @@ enum AdoptionWork: Sendable {
   }
 
   /// Hands each file below `directory` to the node.
-  private static func take(
+  private static func adoptFiles(
     _ directory: String, _ prefix: [UInt8], _ reserve: DiskAmount, _ adoption: borrowing Adoption,
     _ awaited: inout AwaitedValues
   ) async throws(CommandError) {
@@ -154,7 +154,7 @@ enum AdoptionWork: Sendable {
       case .file(let path):
         do throws(CommandError) {
           let key = try key(of: path, prefix, root)
-          try hand(path, root, as: key, reserve, adoption, awaited.report)
+          try adoptFile(path, root, as: key, reserve, adoption, awaited.report)
           try await awaited.add(key, adoption)
         } catch {
           if error.status == .unreachable { throw error }
@@ -170,7 +170,7 @@ enum AdoptionWork: Sendable {
     }
   }
 
-  private static func hand(
+  private static func adoptFile(
     _ path: TreePath, _ root: TreeRoot, as key: Key, _ reserve: DiskAmount, _ adoption: borrowing Adoption,
     _ report: ManyReport
   ) throws(CommandError) {
@@ -179,7 +179,7 @@ enum AdoptionWork: Sendable {
     let file = try CommandError.naming(name) { () throws(SystemError) in
       try root.directory.descend(path.names.dropLast()).file(fileName)
     }
-    do throws(StoreError) { try adoption.take(file, as: key, leaving: reserve) } catch {
+    do throws(StoreError) { try adoption.importFile(file, as: key, leaving: reserve) } catch {
       throw CommandError(.failure, "\(name): \(error.reason)")
     }
     report.moved((try? file.status().byteCount) ?? 0)
@@ -192,7 +192,7 @@ struct AwaitedValues {
   private static let countMax = 256
   private static let pause = Duration.milliseconds(50)
   /// How long the node may go without finishing any pending value.
-  private static let patience = Duration.seconds(300)
+  private static let stallTimeout = Duration.seconds(300)
 
   let report: ManyReport
   private var keys: [Key] = []
@@ -207,7 +207,7 @@ struct AwaitedValues {
 
   /// Waits until at most `count` values are pending, and reports the outcome of the others.
   mutating func wait(_ adoption: borrowing Adoption, downTo count: Int) async throws(CommandError) {
-    var deadline = Instant.after(Self.patience)
+    var deadline = Instant.after(Self.stallTimeout)
     while keys.count > count {
       let before = keys.count
       var left: [Key] = []
@@ -219,7 +219,7 @@ struct AwaitedValues {
         }
       }
       keys = left
-      if keys.count < before { deadline = .after(Self.patience) }
+      if keys.count < before { deadline = .after(Self.stallTimeout) }
       guard keys.count > count else { return }
       guard Instant.now < deadline, await IOExecutor.current.wait(until: .after(Self.pause)) == .timedOut else {
         throw CommandError(

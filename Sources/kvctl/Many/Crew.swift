@@ -39,11 +39,11 @@ struct RetryOptions: ParsableArguments {
   }
 
   /// The retry policy for a command on a single value.
-  var forOne: Retries { Retries(retriesMax: retries ?? 0, isTold: true) }
+  var forOne: Retries { Retries(retriesMax: retries ?? 0, reportsFailures: true) }
 }
 
 /// A pool of tasks that run jobs concurrently, each over its own connections, while another task plans the jobs.
-struct Crew: Sendable {
+struct WorkerPool: Sendable {
   private static let progressPeriod = Duration.milliseconds(250)
   private static let queueCapacity = 128
 
@@ -72,7 +72,7 @@ struct Crew: Sendable {
         for _ in 0..<taskCount {
           group.addTask(executorPreference: executor) {
             let connections = ConnectionCache(nodes)
-            while let job = await queue.take() {
+            while let job = await queue.next() {
               do throws(CommandError) { try await work(job, connections) } catch { report.fail(error) }
             }
           }

@@ -31,14 +31,14 @@ struct DeleteMany: Sendable {
   let permission: PermissionCheck
 
   /// The error to report if there is nothing to delete, or nil if that is no error.
-  var emptiness: CommandError? {
+  var errorIfEmpty: CommandError? {
     if case .prefix(let prefix) = source, !prefix.isEmpty { .noKeys("DEL", below: prefix) } else { nil }
   }
 
   func plan(_ queue: JobQueue<Job>) async throws(CommandError) {
     switch source {
     case .keys(let keys):
-      report.isPlanned(keys.count)
+      report.setTotal(keys.count)
       for key in keys { await queue.add(Job(key: key, entityTag: nil)) }
     case .prefix(let prefix):
       let listing = KeyListing(ListRequest(prefix: prefix), nodes, retries: retries)

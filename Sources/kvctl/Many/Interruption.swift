@@ -32,7 +32,7 @@ struct Interruption: Sendable {
   func end(_ report: ManyReport) -> Never {
     let counts = report.counts
     let summary = counts.done > 0 ? String(ManyReport.summary(counts).dropLast()) : "nothing was done"
-    report.tell("\(label): interrupted: \(summary)")
+    report.printMessage("\(label): interrupted: \(summary)")
     Process.endByInterrupt()
   }
 

@@ -8,8 +8,8 @@ final class JobQueue<Job: Sendable>: Sendable {
     var jobs: [Job] = []
     var hasBegun = false
     var isFinished = false
-    var takers: [CheckedContinuation<Job?, Never>] = []
-    var giver: CheckedContinuation<Void, Never>?
+    var waitingConsumers: [CheckedContinuation<Job?, Never>] = []
+    var waitingProducer: CheckedContinuation<Void, Never>?
   }
 
   private let capacity: Int
@@ -24,7 +24,7 @@ final class JobQueue<Job: Sendable>: Sendable {
   func add(_ job: Job) async {
     let isFull = state.withLock { state in
       state.hasBegun = true
-      if let taker = state.takers.popLast() {
+      if let taker = state.waitingConsumers.popLast() {
         taker.resume(returning: job)
         return false
       }
@@ -34,24 +34,24 @@ final class JobQueue<Job: Sendable>: Sendable {
     guard isFull else { return }
     await withCheckedContinuation { continuation in
       state.withLock { state in
-        if state.jobs.count < capacity { continuation.resume() } else { state.giver = continuation }
+        if state.jobs.count < capacity { continuation.resume() } else { state.waitingProducer = continuation }
       }
     }
   }
 
   /// Waits for the next job. Returns nil once the queue is finished and empty.
-  func take() async -> Job? {
+  func next() async -> Job? {
     await withCheckedContinuation { continuation in
       state.withLock { state in
         guard state.jobs.isEmpty else {
           continuation.resume(returning: state.jobs.removeFirst())
-          if let giver = state.giver {
-            state.giver = nil
+          if let giver = state.waitingProducer {
+            state.waitingProducer = nil
             giver.resume()
           }
           return
         }
-        if state.isFinished { continuation.resume(returning: nil) } else { state.takers.append(continuation) }
+        if state.isFinished { continuation.resume(returning: nil) } else { state.waitingConsumers.append(continuation) }
       }
     }
   }
@@ -60,8 +60,8 @@ final class JobQueue<Job: Sendable>: Sendable {
   func finish() {
     state.withLock { state in
       state.isFinished = true
-      for taker in state.takers { taker.resume(returning: nil) }
-      state.takers = []
+      for taker in state.waitingConsumers { taker.resume(returning: nil) }
+      state.waitingConsumers = []
     }
   }
 }

@@ -22,7 +22,7 @@ final class ManyReport: Sendable {
     var statuses: Set<ExitStatus> = []
     var lastFailure: CommandError?
     /// The error that prevents the whole command from continuing.
-    var obstacle: CommandError?
+    var fatalFailure: CommandError?
 
     var done: Int { outcomes.values.reduce(failed, +) }
   }
@@ -45,12 +45,12 @@ final class ManyReport: Sendable {
 
   func moved(_ byteCount: Int) { state.withLock { $0.bytes += byteCount } }
 
-  func isPlanned(_ total: Int, bytes: Int? = nil) { state.withLock { ($0.total, $0.totalBytes) = (total, bytes) } }
+  func setTotal(_ total: Int, bytes: Int? = nil) { state.withLock { ($0.total, $0.totalBytes) = (total, bytes) } }
 
   /// Counts and reports an item that is skipped, which is not a failure.
   func leaveOut(_ what: String, _ reason: String) {
     state.withLock { $0.leftOut += 1 }
-    tell("\(what): \(reason), left out")
+    printMessage("\(what): \(reason), left out")
   }
 
   func fail(_ error: CommandError, isTold: Bool = true) {
@@ -59,28 +59,28 @@ final class ManyReport: Sendable {
       state.statuses.insert(error.status)
       state.lastFailure = error
     }
-    if isTold { tell(error.message) }
+    if isTold { printMessage(error.message) }
   }
 
   /// Records an error that ends the whole command. It counts as one failure with one message, rather than one for each
   /// value.
   func end(with error: CommandError) {
     state.withLock { state in
-      guard state.obstacle == nil else { return }
-      state.obstacle = error
+      guard state.fatalFailure == nil else { return }
+      state.fatalFailure = error
       state.failed += 1
       state.statuses.insert(error.status)
     }
   }
 
   /// Whether the command as a whole cannot go on.
-  var hasEnded: Bool { state.withLock { $0.obstacle != nil } }
+  var hasEnded: Bool { state.withLock { $0.fatalFailure != nil } }
 
   /// Prints a warning, which does not count as a failure.
-  func warn(_ what: String) { tell("warning: \(what)") }
+  func warn(_ what: String) { printMessage("warning: \(what)") }
 
   /// Writes a line to standard error, replacing the progress bar if there is one.
-  func tell(_ line: String) {
+  func printMessage(_ line: String) {
     Process.writeError("\(Terminal.isStandardError ? "\r\u{1B}[K" : "")kvctl: \(line)\n")
   }
 
@@ -124,7 +124,7 @@ final class ManyReport: Sendable {
   /// rely on.
   func finish(isJSON: Bool, emptiness: CommandError? = nil, isHarmless: Bool = true) throws(CommandError) {
     let counts = counts
-    if let obstacle = counts.obstacle {
+    if let obstacle = counts.fatalFailure {
       if isJSON || counts.done > 1 {
         try StandardOutput().write(isJSON ? Self.json(counts) : Self.summary(counts, isDryRun: isDryRun))
       }
@@ -132,7 +132,7 @@ final class ManyReport: Sendable {
     }
     if let emptiness, counts.done + counts.leftOut == 0 {
       if Terminal.isStandardOutput || !isHarmless { throw emptiness }
-      tell(emptiness.message)
+      printMessage(emptiness.message)
     }
     try StandardOutput().write(isJSON ? Self.json(counts) : Self.summary(counts, isDryRun: isDryRun))
     guard let status = Self.status(counts) else { return }

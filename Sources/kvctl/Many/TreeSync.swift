@@ -38,11 +38,11 @@ struct TreeSync: Sendable {
 
   /// Walks both sides in key order, and queues a job for each possible difference.
   func plan(_ queue: JobQueue<Job>) async throws(CommandError) {
-    try await guardAgainstStrangers()
+    try await refuseAccidentalEmptyPrefix()
     var files = try FilesInOrder(self)
     var values = ValuesInOrder(self)
     var (file, value) = (files.next(), try await values.next())
-    try guardAgainstNothing(hasFiles: file != nil || !files.leftOut.isEmpty, hasValues: value != nil)
+    try refuseEmptySource(hasFiles: file != nil || !files.leftOut.isEmpty, hasValues: value != nil)
     var planned = 0
     while file != nil || value != nil, !report.hasEnded {
       let isFileFirst =
@@ -56,18 +56,18 @@ struct TreeSync: Sendable {
       if isFileFirst { file = files.next() }
       if !isFileFirst || isBoth { value = try await values.next() }
     }
-    report.isPlanned(planned)
+    report.setTotal(planned)
   }
 
   /// Refuses to delete if the source is empty, because it is then most likely the wrong one, or not mounted.
-  private func guardAgainstNothing(hasFiles: Bool, hasValues: Bool) throws(CommandError) {
+  private func refuseEmptySource(hasFiles: Bool, hasValues: Bool) throws(CommandError) {
     guard deletes, direction == .up ? !hasFiles && hasValues : hasFiles && !hasValues else { return }
     throw CommandError(.failure, "SYNC: the source is empty, so nothing is deleted")
   }
 
   /// Refuses to delete with an empty prefix if the directory and the cluster have no file in common, because the prefix
   /// is then most likely an unset shell variable.
-  private func guardAgainstStrangers() async throws(CommandError) {
+  private func refuseAccidentalEmptyPrefix() async throws(CommandError) {
     guard deletes, prefix.isEmpty, !coversAll, !isDryRun else { return }
     var hasValues = false
     let listing = KeyListing(ListRequest(prefix: []), nodes, retries: retries)

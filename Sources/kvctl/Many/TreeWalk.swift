@@ -14,10 +14,10 @@ struct TreeWalk {
 
   private let root: TreeRoot
   /// The entries still to visit, as a stack with the deepest directory last. In each directory, the next entry is last.
-  private var levels: [[Level]] = []
+  private var levels: [[PendingEntry]] = []
 
   /// A directory entry that is still to be visited.
-  private struct Level {
+  private struct PendingEntry {
     let path: TreePath
     let kind: Directory.Entry.Kind
   }
@@ -54,12 +54,12 @@ struct TreeWalk {
     return nil
   }
 
-  private static func level(_ root: TreeRoot, _ path: TreePath) throws(SystemError) -> [Level] {
+  private static func level(_ root: TreeRoot, _ path: TreePath) throws(SystemError) -> [PendingEntry] {
     let entries = try root.directory.descend(path.names).entries()
     // A directory sorts as if its name ended in a slash, as the keys of its files do.
     let sorted = entries.map { ($0, $0.name.bytes + ($0.kind == .directory ? [UInt8(ascii: "/")] : [])) }
       .sorted { $1.1.lexicographicallyPrecedes($0.1) }
-    return sorted.map { Level(path: TreePath(path.names + [$0.0.name]), kind: $0.0.kind) }
+    return sorted.map { PendingEntry(path: TreePath(path.names + [$0.0.name]), kind: $0.0.kind) }
   }
 }
 

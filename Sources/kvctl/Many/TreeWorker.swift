@@ -25,7 +25,7 @@ struct TreeWorker: Sendable {
     _ path: TreePath, _ key: Key, _ value: ListedValue?, _ connections: ConnectionCache
   ) async throws(CommandError) {
     if let value, try await isSame(path, value) { return report.add(.unchanged) }
-    if sync.isDryRun { return tell("put \(key)", .stored) }
+    if sync.isDryRun { return reportDryRun("put \(key)", .stored) }
     if let refusal = await sync.permission.refusal(of: .store, key) { return report.end(with: refusal) }
     var terms = Upload.Terms(contentType: sync.contentType ?? ContentTypeGuess.type(ofName: key.bytes))
     // With an idempotency key, a retry after a lost response does not mistake its own value for another client's.
@@ -76,7 +76,7 @@ struct TreeWorker: Sendable {
     let current = try status(path)
     if current?.isDirectory == true { throw CommandError(.failure, "GET \(key): \(name): Is a directory") }
     if current?.isRegular == true, try await isSame(path, value) { return report.add(.unchanged) }
-    if sync.isDryRun { return tell("get \(key)", .fetched) }
+    if sync.isDryRun { return reportDryRun("get \(key)", .fetched) }
     let verdict = try await sync.retries.run { () async throws(CommandError) -> Download.Verdict in
       let directory = try CommandError.naming(name) { () throws(SystemError) in
         try root.directory.descend(path.names.dropLast(), making: true)
@@ -91,7 +91,7 @@ struct TreeWorker: Sendable {
             .run(into: &partial)
         }
       } catch {
-        if error.status == .checksumMismatch { partial.distrust() } else { partial.abandon() }
+        if error.status == .checksumMismatch { partial.markNotResumable() } else { partial.abandon() }
         throw error
       }
       try partial.complete()
@@ -106,7 +106,7 @@ struct TreeWorker: Sendable {
   private func delete(
     _ key: Key, _ value: ListedValue, _ connections: ConnectionCache
   ) async throws(CommandError) {
-    if sync.isDryRun { return tell("del \(key)", .deleted) }
+    if sync.isDryRun { return reportDryRun("del \(key)", .deleted) }
     if let refusal = await sync.permission.refusal(of: .delete, key) { return report.end(with: refusal) }
     let isGone = try await sync.retries.run { () async throws(CommandError) -> Bool in
       try await Deletion(key: key, entityTag: value.entityTag).run(nodes, connections)
@@ -115,7 +115,7 @@ struct TreeWorker: Sendable {
   }
 
   private func remove(_ path: TreePath) throws(CommandError) {
-    if sync.isDryRun { return tell("rm \(root.name(of: path))", .removed) }
+    if sync.isDryRun { return reportDryRun("rm \(root.name(of: path))", .removed) }
     guard let name = path.names.last else { return }
     try CommandError.naming(root.name(of: path)) { () throws(SystemError) in
       try root.directory.descend(path.names.dropLast()).remove(name)
@@ -123,7 +123,7 @@ struct TreeWorker: Sendable {
     report.add(.removed)
   }
 
-  private func tell(_ line: String, _ outcome: ManyReport.Outcome) {
+  private func reportDryRun(_ line: String, _ outcome: ManyReport.Outcome) {
     Process.writeOutput("\(line)\n")
     report.add(outcome)
   }
@@ -162,7 +162,7 @@ struct TreeWorker: Sendable {
       }
       if count == 0 { break }
       offset += count
-      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
     return offset == byteCount && tag.matches(checksum.value)
   }

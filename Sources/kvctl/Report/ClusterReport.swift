@@ -109,11 +109,11 @@ struct ClusterReport: Equatable, Sendable {
   }
 
   /// The free space for values, as limited by the host whose disk will fill first. Nil if no host reports it.
-  var roomBytes: Int? { entries.compactMap { $0.status?.roomBytes }.min().map { max($0, 0) } }
+  var freeBytesForValues: Int? { entries.compactMap { $0.status?.remainingCapacityBytes }.min().map { max($0, 0) } }
 
   /// The free space for values, as a sentence for the user.
-  var room: String? {
-    let rooms = entries.compactMap { entry in entry.status?.roomBytes.map { (name: entry.name, bytes: $0) } }
+  var freeSpaceText: String? {
+    let rooms = entries.compactMap { entry in entry.status?.remainingCapacityBytes.map { (name: entry.name, bytes: $0) } }
     guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }
     let limit =
       rooms.count > 1

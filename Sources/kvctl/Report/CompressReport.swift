@@ -20,7 +20,7 @@ enum CompressReport {
       let rows = forecast.sorted.map { Self.row($0.key.isEmpty ? "(other)" : PrintableText.escape($0.key), [$0.value]) }
       let total = Self.row("(total)", Array(forecast.groups.values))
       return TableText.text([["PREFIX", "VALUES", "SIZE", "WOULD SAVE"]] + rows + [total])
-    case .packed(let done) where done.values + done.incompressible + done.changed + done.withoutRoom == 0:
+    case .packed(let done) where done.values + done.incompressible + done.changed + done.withoutSpace == 0:
       return Self.nothingToPack
     case .packed(let done):
       let saved = Self.saving(done.bytes - done.packedBytes, of: done.bytes)
@@ -61,7 +61,7 @@ enum CompressReport {
       if case .packed = self { object.add("saved", done.bytes - done.packedBytes) }
       object.add("incompressible", done.incompressible)
       object.add("changed", done.changed)
-      object.add("without_room", done.withoutRoom)
+      object.add("without_room", done.withoutSpace)
     }
     object.add("damaged", progress.damagedCount)
     object.add("failed", progress.failedCount)
@@ -85,7 +85,7 @@ enum CompressReport {
     switch self {
     case .forecast: break
     case .packed(let done), .unpacked(let done):
-      reasons.append((done.withoutRoom, "skipped for lack of free space: delete values, or lower MinFree= or Cache="))
+      reasons.append((done.withoutSpace, "skipped for lack of free space: delete values, or lower MinFree= or Cache="))
       if case .unpacked = self { reasons.append((done.changed, "changed meanwhile: run it again")) }
     }
     let message = reasons.filter { $0.0 > 0 }.map { "\(Quantity.values($0.0)) \($0.1)" }.joined(separator: "; ")

@@ -6,18 +6,18 @@ struct ForecastText {
   private static let header = ["HOST", "VALUES", "BYTES", "LEAVING", "ARRIVING", "FREE"]
 
   private let forecast: MoveForecast
-  private let wish: DesiredMembers
+  private let desired: DesiredMembers
   /// The free bytes by host name, for the hosts that reported them.
   private let free: [String: Int]
   /// The rate limit for moves, or nil if there is none.
   private let bytesPerSecond: Int?
 
-  init(_ forecast: MoveForecast, _ wish: DesiredMembers, free: [String: Int], bytesPerSecond: Int?) {
-    (self.forecast, self.wish, self.free, self.bytesPerSecond) = (forecast, wish, free, bytesPerSecond)
+  init(_ forecast: MoveForecast, _ desired: DesiredMembers, free: [String: Int], bytesPerSecond: Int?) {
+    (self.forecast, self.desired, self.free, self.bytesPerSecond) = (forecast, desired, free, bytesPerSecond)
   }
 
   /// The desired hosts in order, followed by the hosts that leave.
-  private var names: [String] { wish.names + forecast.hosts.keys.filter { !wish.names.contains($0) }.sorted() }
+  private var names: [String] { desired.names + forecast.hosts.keys.filter { !desired.names.contains($0) }.sorted() }
 
   var table: String {
     let rows = names.map { name in

@@ -9,10 +9,10 @@ enum LayoutText {
     var text = ""
     if let layout = report.layout {
       text += "version \(layout.version) of cluster \(layout.cluster), as \(report.node) knows it\n"
-      text += "\n\(layout.next == nil ? "in force" : "before"): \(terms(layout.current.wish))\n"
+      text += "\n\(layout.next == nil ? "in force" : "before"): \(terms(layout.current.desired))\n"
       text += table(layout.current, layout, report)
       if let next = layout.next {
-        text += "\nmoving to: \(terms(next.wish))\n" + table(next, layout, report)
+        text += "\nmoving to: \(terms(next.desired))\n" + table(next, layout, report)
         let moving = layout.groups.count { $0.phase == .moving }
         text += "\n\(layout.movedGroupCount) of \(layout.groups.count) groups have arrived, \(moving) are moving\n"
       }
@@ -20,7 +20,7 @@ enum LayoutText {
       text += "\(report.node) has no layout yet\n"
     }
     if let progress = report.progress { text += "\nprogress: \(progress)\n" }
-    return text + wishes(report)
+    return text + desiredMembersText(report)
   }
 
   /// Describes the values that would be lost by giving up the named hosts.
@@ -53,8 +53,8 @@ enum LayoutText {
   }
 
   /// Formats the placement rule and the number of copies, such as `rendezvous, 1 copy`.
-  private static func terms(_ wish: DesiredMembers) -> String {
-    "\(wish.rule.rawValue), \(Counted(wish.copies, "copy", "copies"))"
+  private static func terms(_ desired: DesiredMembers) -> String {
+    "\(desired.rule.rawValue), \(Counted(desired.copies, "copy", "copies"))"
   }
 
   private static func table(_ list: MemberList, _ layout: Layout, _ report: LayoutReport) -> String {
@@ -78,27 +78,27 @@ enum LayoutText {
   }
 
   /// Lists each host's desired members, if the hosts disagree with each other or with the layout.
-  private static func wishes(_ report: LayoutReport) -> String {
-    let wishes = Dictionary(
-      grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.wish)
-    if wishes.count == 1, let layout = report.layout, wishes.keys.first == (layout.next ?? layout.current).wish {
+  private static func desiredMembersText(_ report: LayoutReport) -> String {
+    let desiredLists = Dictionary(
+      grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.desired)
+    if desiredLists.count == 1, let layout = report.layout, desiredLists.keys.first == (layout.next ?? layout.current).desired {
       return ""
     }
-    let lines = wishes.map { wish, hosts in
-      "\(hosts.map(\.name).sorted().joined(separator: ", ")): \(words(wish))"
-        + (wish == report.layout?.refused ? "; called off" : "")
+    let lines = desiredLists.map { desired, hosts in
+      "\(hosts.map(\.name).sorted().joined(separator: ", ")): \(describe(desired))"
+        + (desired == report.layout?.refused ? "; called off" : "")
     }
     return lines.isEmpty ? "" : "\nwishes\n" + lines.sorted().map { "  \($0)\n" }.joined()
   }
 
   private static let freshSeconds = 10
 
-  private static func words(_ wish: DesiredMembers) -> String {
-    if wish.hosts.isEmpty { return "no other host" }
-    let hosts = wish.hosts.map { host in
+  private static func describe(_ desired: DesiredMembers) -> String {
+    if desired.hosts.isEmpty { return "no other host" }
+    let hosts = desired.hosts.map { host in
       host.name + (host.weight == 1 ? "" : " weight=\(host.weight)") + (host.zone.map { " zone=\($0)" } ?? "")
     }
-    return "\(terms(wish)): \(hosts.joined(separator: ", "))"
+    return "\(terms(desired)): \(hosts.joined(separator: ", "))"
   }
 }
 

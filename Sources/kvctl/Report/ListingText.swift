@@ -63,7 +63,7 @@ struct ListingText: Sendable {
   }
 
   /// Formats the values and common prefixes of one page, merged in key order.
-  mutating func entries(_ page: KeyListing.Part) -> [UInt8] {
+  mutating func entries(_ page: KeyListing.Page) -> [UInt8] {
     var groups = page.prefixes[...]
     var bytes: [UInt8] = []
     for value in page.values {

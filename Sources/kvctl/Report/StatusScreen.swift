@@ -40,10 +40,10 @@ struct StatusScreen {
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
     let survival = isWell && report.unsettled == nil ? report.layout?.layout?.current.survival : nil
     let figures = StatusText.savings(report) + StatusText.backup(report) + StatusText.secondSite(report)
-    let moves = ([survival ?? ""] + report.progress + figures + [report.room ?? ""]).flatMap {
+    let moves = ([survival ?? ""] + report.progress + figures + [report.freeSpaceText ?? ""]).flatMap {
       Self.wrapped($0, width)
     }
-    return (isWell ? Self.wrapped(praise, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
+    return (isWell ? Self.wrapped(healthyHeadline, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
       + table
   }
 
@@ -57,7 +57,7 @@ struct StatusScreen {
   }
 
   /// The headline for a cluster without problems. It claims that all copies exist only if `--wait` would return now.
-  private var praise: String {
+  private var healthyHeadline: String {
     let count = report.entries.count
     let answers = count == 1 ? "the host answers" : "all \(count) hosts answer"
     let sentence = answers.prefix(1).uppercased() + answers.dropFirst()

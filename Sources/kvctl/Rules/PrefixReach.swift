@@ -4,7 +4,7 @@ import KVLinux
 
 /// Describes to the user which values and buckets a prefix currently covers. An access key that may set rules need not
 /// be allowed to list, so a failure is never thrown.
-struct PrefixReach: Sendable {
+struct PrefixCoverage: Sendable {
   /// The most values that are counted. A change that restricts access must not wait for a long listing.
   private static let countedMax = 100_000
   private static let namedMax = 10
@@ -12,7 +12,7 @@ struct PrefixReach: Sendable {
   private let prefix: [UInt8]
   private let nodes: Nodes
 
-  init(_ prefix: [UInt8], _ nodes: Nodes) { (self.prefix, self.nodes) = (prefix, nodes.impatient) }
+  init(_ prefix: [UInt8], _ nodes: Nodes) { (self.prefix, self.nodes) = (prefix, nodes.withShortTimeout) }
 
   /// Writes a line such as `photos covers 12 values (3 MiB), and also reaches photos-private/`.
   func report() async {
@@ -45,6 +45,6 @@ struct PrefixReach: Sendable {
 
   /// Lists the buckets through S3, because a key listing does not show empty buckets.
   private func buckets() async -> [[UInt8]] {
-    ((try? await BucketQuestion(nodes: nodes).list(prefix: prefix)) ?? []).map { Array("\($0.name)/".utf8) }
+    ((try? await BucketClient(nodes: nodes).list(prefix: prefix)) ?? []).map { Array("\($0.name)/".utf8) }
   }
 }

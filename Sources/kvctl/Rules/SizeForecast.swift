@@ -1,20 +1,20 @@
 import KVCore
 
 /// Estimates how many bytes a command will add to each prefix that has a quota.
-struct SizeForecast {
-  private var needs: [(use: SizeUse, bytes: Int)]
+struct QuotaForecast {
+  private var needs: [(use: QuotaUsage, bytes: Int)]
 
-  init(_ uses: [SizeUse]) { needs = uses.map { ($0, 0) } }
+  init(_ uses: [QuotaUsage]) { needs = uses.map { ($0, 0) } }
 
   mutating func add(_ charge: Charge) {
     for index in needs.indices where charge.key.starts(with: needs[index].use.size.prefix) {
-      needs[index].bytes = min(needs[index].bytes + charge.bytes, PrefixSize.byteCounts.upperBound)
+      needs[index].bytes = min(needs[index].bytes + charge.bytes, PrefixQuota.byteCounts.upperBound)
     }
   }
 
   /// Describes the first quota that is too small, with the command that raises it far enough; nil if everything fits.
   var shortage: String? {
-    needs.first { $0.bytes > max($0.use.roomBytes, 0) }.map { use, bytes in
+    needs.first { $0.bytes > max($0.use.remainingBytes, 0) }.map { use, bytes in
       let (unit, letter) = use.usedBytes + bytes > 10 << 30 ? (1 << 30, "G") : (1 << 20, "M")
       let command = "kvctl rule set \(ShellWord(use.name)) --quota \((use.usedBytes + bytes - 1) / unit + 1)\(letter)"
       return "\(Quantity.bytes(bytes)) are to be stored, and \(use.text); first run \(command)"
@@ -22,14 +22,14 @@ struct SizeForecast {
   }
 }
 
-extension UndoWork.Order {
+extension UndoWork.Context {
   /// Describes the quota that the undo's restored copies would exceed, or returns nil if they fit. Deletions alone are
   /// never refused.
   func shortage() async throws(CommandError) -> String? {
     let uses = rules.sizes.filter { use in requests.contains { $0.prefix.overlaps(prefix: use.size.prefix) } }
     guard !uses.isEmpty else { return nil }
     let listing = VersionListing(requests, nodes, retries: retries)
-    var (plan, forecast, restores) = (UndoPlan(goal, rules), SizeForecast(uses), false)
+    var (plan, forecast, restores) = (UndoPlan(goal, rules), QuotaForecast(uses), false)
     while true {
       let versions = try await listing.next()
       for step in plan.add(versions, now: now) {

@@ -27,7 +27,7 @@ struct Bundle: Equatable, Sendable {
     case leave
 
     /// Whether the bundle is meant for a host that has none of the cluster's files yet.
-    var isFirst: Bool { self == .found || self == .enter }
+    var isForNewHost: Bool { self == .found || self == .enter }
   }
 
   static let bytesMax = 8 << 20

@@ -35,7 +35,7 @@ struct BundleChecks {
   }
 
   private func checkNewHost() throws(CommandError) {
-    guard bundle.purpose.isFirst, let list = bundle.files[.list] else {
+    guard bundle.purpose.isForNewHost, let list = bundle.files[.list] else {
       throw refusal(
         "this host has none of the cluster's files; if it was reinstalled, run kvctl host replace \(bundle.host)")
     }
@@ -72,7 +72,7 @@ struct BundleChecks {
       throw overridden("[Peers]")
     }
     guard configuration.nodeName == bundle.host else { throw overridden("Name=\(configuration.nodeName)") }
-    guard bundle.purpose.isFirst, present[.list] == nil else { return }
+    guard bundle.purpose.isForNewHost, present[.list] == nil else { return }
     if bundle.files[.authority] != nil {
       let paths: [(String, String?, HostFile)] = [
         ("Tokens=", configuration.access.tokensFile, .tokens),

@@ -9,7 +9,7 @@ enum BundleFile {
   /// Removes the cluster's secrets from a bundle file that has been used, and returns a message for the user. Returns
   /// nil if the file is not a bundle of `cluster` or has no secrets. The file is not deleted, because scripts may
   /// delete it or join with it again.
-  static func removeKeys(from path: String, of cluster: String) -> String? {
+  static func removeSecrets(from path: String, of cluster: String) -> String? {
     guard let path = Process.resolvedPath(path), let slash = path.lastIndex(of: "/"),
       (try? File.status(ofPath: path))?.isRegular == true,
       let bytes = try? File(path: path).contents(bytesMax: Bundle.bytesMax), let bundle = try? Bundle(parsing: bytes),

@@ -31,8 +31,8 @@ struct DiskChecks {
       guard MountTable.matches(mount.path, bundle.disks) else { continue }
       let found = try CommandError.naming(mount.path) { () throws(SystemError) -> String? in
         if let twin { return "is the same file system as \(twin); give each disk one of its own" }
-        if directory.isStandard, let reason = Self.concealment(of: mount.path) { return reason }
-        if let reason = try barrier(before: mount.path) { return reason }
+        if directory.isStandard, let reason = Self.sandboxProblem(of: mount.path) { return reason }
+        if let reason = try accessProblem(before: mount.path) { return reason }
         return try objection(toContentOf: mount.path, bundle, isInUse: MountTable.matches(mount.path, inUse))
       }
       if let found { objections.append("\(mount.path) \(found)") }
@@ -45,7 +45,7 @@ struct DiskChecks {
     }
   }
 
-  static func concealment(of path: String) -> String? {
+  static func sandboxProblem(of path: String) -> String? {
     hiddenDirectories.first { path == $0 || path.hasPrefix("\($0)/") }.map {
       "is hidden from the node, whose sandbox does not show \($0); mount it below /mnt or /srv"
     }
@@ -53,7 +53,7 @@ struct DiskChecks {
 
   /// Returns why the node could not access `path`, or nil if it can. The owner of the data directory is assumed to be
   /// the node's user.
-  private func barrier(before path: String) throws(SystemError) -> String? {
+  private func accessProblem(before path: String) throws(SystemError) -> String? {
     do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
       return "cannot be written (\(error.reason)); mount it for writing"
     }
@@ -83,7 +83,7 @@ struct DiskChecks {
     let isOfCluster =
       bundle.purpose == .enter && (bundle.layoutCluster == nil || bundle.layoutCluster == layout?.cluster.description)
     guard isOfCluster || bundle.takesBack else {
-      let hosts = layout.map { " of \($0.current.wish.names.listed)" } ?? ""
+      let hosts = layout.map { " of \($0.current.desired.names.listed)" } ?? ""
       let taking = bundle.purpose == .found ? "take its values and keys back with --take-back, or " : ""
       return "is \(name) of an earlier cluster\(hosts); \(taking)\(erasing)"
     }
@@ -104,7 +104,7 @@ struct DiskChecks {
       guard let status = try? File.status(ofPath: store), status.isDirectory, !status.hasOwner(of: node) else {
         continue
       }
-      try Program.run([
+      try ExternalProgram.run([
         "chown", "--recursive", "--no-dereference", "--reference=\(configuration.dataDirectory)", "--", store,
       ])
     }

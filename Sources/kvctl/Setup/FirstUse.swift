@@ -7,7 +7,7 @@ import KVLinux
 /// examples.
 struct FirstUse: Sendable {
   private static let keyName = "admin"
-  private static let patience = Duration.seconds(90)
+  private static let settlingTimeout = Duration.seconds(90)
   /// Not indented, because users paste the indented lines of the output into a client's shell unchanged.
   private static let undoAdvice = [
     "",
@@ -28,12 +28,12 @@ struct FirstUse: Sendable {
   private var isClosed: Bool { member.configuration.access.usesClusterTokens }
 
   func run() throws(CommandError) {
-    try member.awaitSettling(patience: movesValues ? HostChange.patience : Self.patience)
+    try member.awaitSettling(patience: movesValues ? HostChange.settlingTimeout : Self.settlingTimeout)
     let nodes = try member.nodes()
     try Runtime.run { () async throws(CommandError) in try await Self.storeAndFetch(nodes) }
     let output = try StandardOutput()
     try output.write("The cluster serves: a value was stored, fetched and deleted.\n")
-    let hasKey = isClosed ? try makeKey(nodes) : true
+    let hasKey = isClosed ? try createAdminAccessKey(nodes) : true
     guard isNew || hasKey && isClosed else { return }
     try output.write(lines: (hasKey ? usage : Self.keyAdvice) + Self.undoAdvice)
   }
@@ -60,15 +60,15 @@ struct FirstUse: Sendable {
   ///
   /// The secret is written to disk before the cluster learns it, so an interrupted run cannot lose it. The access key
   /// is created only once, so a later run cannot restore it after it has been revoked.
-  private func makeKey(_ nodes: Nodes) throws(CommandError) -> Bool {
+  private func createAdminAccessKey(_ nodes: Nodes) throws(CommandError) -> Bool {
     guard member.files[.adminToken] == nil else { return true }
     guard let text = member.files[.pendingAdminToken]?.settingLines.first else { return false }
     let token = Token(name: Self.keyName, digest: SHA256.digest(Array(text.utf8)), grants: .all, signingSecret: text)
     let isMade = try Runtime.value { () async throws(CommandError) in
-      do throws(CommandError) { try await SettingsQuestion(nodes).add(token) } catch {
+      do throws(CommandError) { try await SettingsClient(nodes).add(token) } catch {
         // A cluster restored with `--take-back` already has its access keys.
         guard error.isConflict,
-          try await SettingsQuestion(nodes).ask(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
+          try await SettingsClient(nodes).ask(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
         else { throw error }
         return false
       }

@@ -5,7 +5,7 @@ import KVLinux
 /// this host.
 struct Founding {
   /// The cluster that the arguments of `kvctl init` describe.
-  struct Wish {
+  struct Options {
     let peers: [Peer]
     let disks: [String]
     let copies: Int?
@@ -15,7 +15,7 @@ struct Founding {
     let takesBack: Bool
 
     /// Returns the default number of copies, which applies when `--copies` is not given.
-    func usualCopies(for peers: [Peer], _ current: Configuration) -> Int {
+    func defaultCopies(for peers: [Peer], _ current: Configuration) -> Int {
       let diskCount = (try? MountTable())?.disks(matching: disks + current.diskPatterns).count ?? 0
       return SetupSettings.copies(peers, ownDiskCount: diskCount)
     }
@@ -29,33 +29,33 @@ struct Founding {
   /// The bundles to deliver. This host's comes first, so that the generated secrets are saved for a second run.
   let deliveries: [Rollout.Delivery]
 
-  init(_ wish: Wish, in directory: HostDirectory) throws(CommandError) {
+  init(_ options: Options, in directory: HostDirectory) throws(CommandError) {
     let (found, current) = (try directory.read(), try directory.configuration())
     // Without the cluster identifier, the files were not written by kvctl, and `BundleChecks` refuses to replace them.
     let present = found[.identifier] == nil ? [:] : found
     let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
-    let own = try Self.own(among: wish.peers, current)
-    try Self.compare(wish, present, current, directory)
-    var files = wish.isOpen ? [:] : try SetupSettings.keys(completing: present, cluster: cluster)
-    if !wish.isOpen { files[.names] = try CertificateName.file(present[.names], adding: wish.names) }
+    let own = try Self.own(among: options.peers, current)
+    try Self.compare(options, present, current, directory)
+    var files = options.isOpen ? [:] : try SetupSettings.secrets(completing: present, cluster: cluster)
+    if !options.isOpen { files[.names] = try CertificateName.file(present[.names], adding: options.names) }
     files[.accessSettings] =
-      present[.accessSettings] ?? SetupSettings.access(isOpen: wish.isOpen, requiresTLS: wish.requiresTLS)
+      present[.accessSettings] ?? SetupSettings.access(isOpen: options.isOpen, requiresTLS: options.requiresTLS)
     let earlier = present[.list].map(ClusterList.init)
-    let isSame = current.peers == wish.peers && earlier != nil
+    let isSame = current.peers == options.peers && earlier != nil
     copies =
-      wish.copies ?? (isSame ? current.cluster.copies : wish.usualCopies(for: wish.peers, current))
-    let list = ClusterList(peers: wish.peers, copies: copies, revision: (earlier?.revision ?? 0) + 1)
+      options.copies ?? (isSame ? current.cluster.copies : options.defaultCopies(for: options.peers, current))
+    let list = ClusterList(peers: options.peers, copies: copies, revision: (earlier?.revision ?? 0) + 1)
     (changesList, raisesCopies) = (
       !isSame || copies != current.cluster.copies, isSame && copies > current.cluster.copies
     )
     files[.list] = !changesList ? present[.list] : (isSame ? earlier?.changing(copies: copies) ?? list : list).bytes
     var bundle = Bundle(purpose: .found, cluster: cluster, host: own.name, files: files)
-    bundle.takesBack = wish.takesBack
+    bundle.takesBack = options.takesBack
     bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
-    let isKeyDue = !wish.isOpen && earlier == nil
+    let isKeyDue = !options.isOpen && earlier == nil
     let secret = [UInt8](lines: [Token.newText])
-    deliveries = wish.peers.putting(first: own.name).map { peer in
-      (bundle.host, bundle.disks) = (peer.name, peer.weight > 0 ? wish.disks : [])
+    deliveries = options.peers.putting(first: own.name).map { peer in
+      (bundle.host, bundle.disks) = (peer.name, peer.weight > 0 ? options.disks : [])
       bundle.files[.pendingAdminToken] = isKeyDue && peer == own ? secret : nil
       return (peer, bundle)
     }
@@ -76,23 +76,23 @@ struct Founding {
   /// Fails if the arguments contradict an earlier run of `kvctl init`. A second run completes the first: it may add
   /// disks and copies, and may correct the list of hosts until the hosts have agreed on one.
   private static func compare(
-    _ wish: Wish, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
+    _ options: Options, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) {
     guard present[.accessSettings] != nil else { return }
     let settings = directory.path(of: .accessSettings)
     let isAgreed = present[.list] != nil && current.layoutHosts != nil
     let difference: String? =
-      if wish.isOpen != (present[.authority] == nil) {
-        wish.isOpen ? "it is closed; docs/access.md shows how to change that" : "it is open; --take-over closes it"
-      } else if wish.requiresTLS, current.tls.required == .no {
+      if options.isOpen != (present[.authority] == nil) {
+        options.isOpen ? "it is closed; docs/access.md shows how to change that" : "it is open; --take-over closes it"
+      } else if options.requiresTLS, current.tls.required == .no {
         "it does not require TLS; add Required=clients in [TLS] to \(settings) on every host"
-      } else if !current.diskPatterns.isEmpty, !wish.disks.allSatisfy(current.diskPatterns.contains) {
+      } else if !current.diskPatterns.isEmpty, !options.disks.allSatisfy(current.diskPatterns.contains) {
         "it has other disks; edit Disks= in \(directory.path(of: .hostSettings)) on every host"
-      } else if isAgreed, current.peers != wish.peers, HostMove.isMove(from: current.peers, to: wish.peers) {
-        "it has other addresses; if they have changed, run \(HostMove.command(wish.peers, among: current.peers))"
-      } else if isAgreed, current.peers != wish.peers {
+      } else if isAgreed, current.peers != options.peers, HostMove.isMove(from: current.peers, to: options.peers) {
+        "it has other addresses; if they have changed, run \(HostMove.command(options.peers, among: current.peers))"
+      } else if isAgreed, current.peers != options.peers {
         "its hosts are \(current.peers.map(ClusterList.line).joined(separator: " ")); change them with kvctl host"
-      } else if isAgreed, let copies = wish.copies, copies < current.cluster.copies {
+      } else if isAgreed, let copies = options.copies, copies < current.cluster.copies {
         "it has Replicas=\(current.cluster.copies); edit \(directory.path(of: .list)) on every host"
       } else {
         nil

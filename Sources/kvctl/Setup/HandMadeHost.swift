@@ -25,7 +25,7 @@ struct HandMadeHost {
   static func run(_ bundle: Bundle, in directory: HostDirectory, isDryRun: Bool) throws(CommandError) -> [String] {
     var host = try HandMadeHost(bundle, directory, isDryRun: isDryRun)
     let all = [.trust] + (bundle.files[.authority] == nil ? [] : TakeOver.Step.closing) + [.addDisks]
-    for step in isDryRun ? all : [bundle.step].compactMap(\.self) { try host.take(step) }
+    for step in isDryRun ? all : [bundle.step].compactMap(\.self) { try host.perform(step) }
     let changed = host.changedFiles.map(directory.path) + host.changedTexts
     if !isDryRun { try host.install() }
     let what =
@@ -68,7 +68,7 @@ struct HandMadeHost {
       "\(directory.path(of: .nameSettings)) would be replaced; rename it first")
   }
 
-  private mutating func take(_ step: TakeOver.Step) throws(CommandError) {
+  private mutating func perform(_ step: TakeOver.Step) throws(CommandError) {
     let current = try directory.configuration(of: texts)
     switch step {
     case .trust: try trust(current)
@@ -120,7 +120,7 @@ struct HandMadeHost {
     let isOfHosts = old?.isIssued(by: files[.authority]) == true
     var sites = SiteList(files[.sites])
     if let file = current.tls.sitesFile {
-      for chain in try HostCertificate.making({ () throws(TLSError) in try CertificateChain.all(inFile: file) }) {
+      for chain in try HostCertificate.translatingTLSError({ () throws(TLSError) in try CertificateChain.all(inFile: file) }) {
         try sites.add(chain, atSeconds: now)
       }
     }

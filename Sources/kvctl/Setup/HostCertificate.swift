@@ -101,11 +101,11 @@ enum HostCertificate {
   }
 
   static func chain(_ contents: [UInt8], named name: String) throws(CommandError) -> CertificateChain {
-    try making { () throws(TLSError) in try CertificateChain(contents, named: name) }
+    try translatingTLSError { () throws(TLSError) in try CertificateChain(contents, named: name) }
   }
 
   static func newAuthority(named name: String) throws(CommandError) -> CertificateAuthority.Pair {
-    try making { () throws(TLSError) in try CertificateAuthority(name: name, days: authorityDays).pair }
+    try translatingTLSError { () throws(TLSError) in try CertificateAuthority(name: name, days: authorityDays).pair }
   }
 
   /// Issues a certificate for this machine that covers `hosts` and the machine's own names and addresses.
@@ -121,13 +121,13 @@ enum HostCertificate {
     throws(CommandError) -> [UInt8]
   {
     let authority = CertificateAuthority.Pair(certificate: files[.authority] ?? [], key: files[.authorityKey] ?? [])
-    let pair = try making { () throws(TLSError) in
+    let pair = try translatingTLSError { () throws(TLSError) in
       try CertificateAuthority(authority).issue(name: name, hosts: hosts, days: days)
     }
     return pair.certificate + pair.key
   }
 
-  static func making<Result: ~Copyable>(_ make: () throws(TLSError) -> Result) throws(CommandError) -> Result {
+  static func translatingTLSError<Result: ~Copyable>(_ make: () throws(TLSError) -> Result) throws(CommandError) -> Result {
     try translatingError({ CommandError(.failure, "\($0)") }, make)
   }
 }

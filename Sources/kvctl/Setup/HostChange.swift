@@ -8,7 +8,7 @@ import KVLinux
 struct HostChange {
   /// How long to wait without visible progress. A large value on a slow link takes a long time to move before any
   /// counter changes.
-  static let patience = Duration.seconds(30 * 60)
+  static let settlingTimeout = Duration.seconds(30 * 60)
 
   let member: Membership
   let rollout: Rollout
@@ -34,7 +34,7 @@ struct HostChange {
     if let new, list == member.list { rollout.joined = report.joinedHosts.intersection([new.name]) }
     let steps = try rollout.check(deliveries)
     try rollout.checkMajority(of: planned.peers.filter { $0.name != new?.name })
-    try output.write(lines: plan(planned, report, lost: lost) + steps + rollout.catchingUp)
+    try output.write(lines: plan(planned, report, lost: lost) + steps + rollout.absentHostMessages)
     guard !options.isDryRun else { return }
     try options.confirm()
     try rollout.send(deliveries)
@@ -48,7 +48,7 @@ struct HostChange {
       return try output.write("\(wait)kvctl status --wait ends when all copies are in place\(rest).\n")
     }
     try output.write("The cluster goes on by itself if you stop waiting with Ctrl-C.\n")
-    try Membership(member.directory).awaitSettling(patience: Self.patience)
+    try Membership(member.directory).awaitSettling(patience: Self.settlingTimeout)
     try output.write("All copies are where they belong.\n")
     for peer in leaving { try dismiss(peer, by: list, isUp: !lost.contains(peer)) }
   }
@@ -104,8 +104,8 @@ struct HostChange {
     let isDue = { (peer: Peer) in
       list != member.list || behind.contains(peer.name) || leaving.contains(peer) && !behind.isEmpty
     }
-    let told = others.filter(isDue) + staying.filter { $0.name == rollout.ownName }
-    return deliveries + told.map { member.delivery(.update, to: $0, [.list: list.bytes]) }
+    let reported = others.filter(isDue) + staying.filter { $0.name == rollout.ownName }
+    return deliveries + reported.map { member.delivery(.update, to: $0, [.list: list.bytes]) }
   }
 
   private func plan(_ planned: Configuration, _ report: ClusterReport, lost: [Peer]) -> [String] {

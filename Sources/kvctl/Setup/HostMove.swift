@@ -5,7 +5,7 @@ import KVLinux
 /// Changes the addresses of hosts that keep their names and disks. The layout identifies hosts by name, so no values
 /// move: each host only receives the new list, and a certificate for its new address.
 struct HostMove {
-  private static let patience = Duration.seconds(120)
+  private static let settlingTimeout = Duration.seconds(120)
 
   /// All hosts in their order, with the new addresses.
   let peers: [Peer]
@@ -63,7 +63,7 @@ struct HostMove {
       return try output.write("Run this command again once \(rollout.absent.listed) can be reached.\n")
     }
     guard rollout.usesSSH || peers.count == 1 else { return }
-    try Membership(member.directory).awaitSettling(patience: Self.patience)
+    try Membership(member.directory).awaitSettling(patience: Self.settlingTimeout)
     try output.write("All hosts answer at their addresses. Clients that use an old address need the new one.\n")
   }
 

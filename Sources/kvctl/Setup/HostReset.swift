@@ -49,7 +49,7 @@ struct HostReset {
     try Service.stop.run()
     let replacements = try stores.map(HostStores.replacement)
     // Mark all stores before emptying any, so that a node never finds some intact and others empty.
-    for step in [StoreReplacement.begin, StoreReplacement.empty] {
+    for step in [StoreReplacement.begin, StoreReplacement.erase] {
       for (path, replacement) in zip(stores, replacements) { try CommandError.naming(path, step(replacement)) }
     }
     for path in stores where path != configuration.dataDirectory {

@@ -11,7 +11,7 @@ struct Installation {
   private let present: [HostFile: [UInt8]]
   private var written: [HostFile: [UInt8]] = [:]
   /// The names and addresses for a new certificate, or nil if the host needs none.
-  private var certified: [PeerAddress.Host]?
+  private var newCertificateHosts: [PeerAddress.Host]?
   private var service = Service.reload
   /// Nil if the host's disks stay as they are.
   private var disks: DiskChecks?
@@ -32,7 +32,7 @@ struct Installation {
     if bundle.purpose == .catchUp { service = .reloadIfRunning }
     // Settings made for the cluster, such as DataDirectory=, may need a restart, so every run restarts the node until
     // the host has a layout.
-    if bundle.purpose.isFirst, present[.list] == nil || configuration.layoutHosts == nil { service = .start }
+    if bundle.purpose.isForNewHost, present[.list] == nil || configuration.layoutHosts == nil { service = .start }
     if written[.hostSettings] != nil { disks = try DiskChecks(bundle, configuration, directory) }
   }
 
@@ -56,7 +56,7 @@ struct Installation {
   /// are merged. Unless it is being rekeyed, a host keeps all its other files, so that no bundle restores a revoked
   /// access key.
   private mutating func chooseFiles() throws(CommandError) {
-    let isRekeyed = bundle.purpose == .rekey || takesKeys
+    let isRekeyed = bundle.purpose == .rekey || adoptsSecrets
     for (file, contents) in bundle.files where present[file] != contents {
       // An authority without its private key is left over from an interrupted run.
       let isUnfinished = file == .authority && present[.authorityKey] == nil && present[.list] == nil
@@ -68,7 +68,7 @@ struct Installation {
     if isRekeyed, let token = bundle.files[.rootToken], let tokens = present[.tokens] {
       written[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
     }
-    if bundle.purpose.isFirst { try chooseFirstFiles() }
+    if bundle.purpose.isForNewHost { try chooseFirstFiles() }
     written[.nameSettings] = try SetupSettings.names(of: bundle.host, files, directory)
     written = written.filter { present[$0] != $1 }
   }
@@ -86,7 +86,7 @@ struct Installation {
   /// Whether the host adopts the bundle's authority and root's access key, because it rejoins a cluster whose authority
   /// is no older than its own. The host may have been down when the authority was replaced. False if the secrets are
   /// omitted, as in a remote dry run.
-  private var takesKeys: Bool {
+  private var adoptsSecrets: Bool {
     guard bundle.purpose == .enter, bundle.files[.authorityKey]?.isEmpty == false, let sent = bundle.files[.authority],
       let later = try? CertificateChain(sent, named: ""),
       let own = try? CertificateChain(present[.authority] ?? [], named: "")
@@ -112,7 +112,7 @@ struct Installation {
     guard files[.authorityKey] != nil else {
       throw CommandError(.failure, "\(directory.path(of: .authorityKey)) is missing; copy it from another host")
     }
-    certified = hosts
+    newCertificateHosts = hosts
   }
 
   private func closedPorts() throws(CommandError) -> [PortProbe] {
@@ -123,12 +123,12 @@ struct Installation {
   private func install() throws(CommandError) {
     let configuration = try directory.configuration(with: written)
     var changed = written
-    if let certified {
-      changed[.certificate] = try HostCertificate.issue(for: configuration, certified, days: bundle.days, by: files)
+    if let newCertificateHosts {
+      changed[.certificate] = try HostCertificate.issue(for: configuration, newCertificateHosts, days: bundle.days, by: files)
     }
     let offer = Offer(of: files)
     if Offer(sealed: present[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }
-    if bundle.purpose.isFirst { try DiskChecks.giveToNode(configuration) }
+    if bundle.purpose.isForNewHost { try DiskChecks.giveToNode(configuration) }
     for file in HostFile.allCases {
       if let contents = changed[file] { try directory.write(file, contents) }
     }
@@ -156,7 +156,7 @@ struct Installation {
         "\(host): \(isDryRun ? "would stop kvnode, and remove" : "stopped kvnode, and removed") \(paths.joined(separator: " "))"
       ]
     }
-    let files = HostFile.allCases.filter { written[$0] != nil || $0 == .certificate && certified != nil }
+    let files = HostFile.allCases.filter { written[$0] != nil || $0 == .certificate && newCertificateHosts != nil }
     var lines: [String] = []
     for (place, group) in [
       (directory.keys, files.filter { !$0.isDropIn }), (directory.dropIns, files.filter(\.isDropIn)),

@@ -32,7 +32,7 @@ struct Membership: Sendable {
   func answer(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
     let nodes = try nodes()
     return try Runtime.value {
-      await ClusterQuestion.answer(of: Endpoint(peer, nodes.manner), nodes.configuration.limits)
+      await ClusterStatusClient.answer(of: Endpoint(peer, nodes.connectionOptions), nodes.configuration.limits)
     }
   }
 
@@ -47,18 +47,18 @@ struct Membership: Sendable {
 
   /// Returns the cluster's nodes, set up to use root's access key regardless of the environment.
   func nodes() throws(CommandError) -> Nodes {
-    Nodes(configuration, named: [], manner: try RootToken.manner(configuration))
+    Nodes(configuration, named: [], connectionOptions: try RootToken.connectionOptions(configuration))
   }
 
   /// Requests the current status of the cluster.
   func report() throws(CommandError) -> ClusterReport {
-    let question = ClusterQuestion(nodes: try nodes())
-    return try Runtime.value { await question.report() }
+    let client = ClusterStatusClient(nodes: try nodes())
+    return try Runtime.value { await client.report() }
   }
 
   /// Waits until the listed hosts, and no others, hold all values. Fails if there is no progress for `patience`.
   func awaitSettling(patience: Duration) throws(CommandError) {
-    let wait = SettlingWait(question: ClusterQuestion(nodes: try nodes()))
+    let wait = SettlingWait(client: ClusterStatusClient(nodes: try nodes()))
     let listed = Set(configuration.peers.filter { $0.weight > 0 }.map(\.name))
     let (own, disksOnly) = (configuration.nodeName, configuration.storesOnDisksOnly)
     _ = try Runtime.value { () async throws(CommandError) in

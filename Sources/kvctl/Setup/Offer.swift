@@ -11,7 +11,7 @@ struct Offer: Equatable {
   private static let kinds: [HostFile] = [.names, .sites, .list]
   /// The maximum number of hosts to query. A few suffice, because each host also offers the changes that it has
   /// received.
-  private static let askedMax = 8
+  private static let queriedHostsMax = 8
 
   private(set) var files: [HostFile: [UInt8]]
 
@@ -25,7 +25,7 @@ struct Offer: Equatable {
   }
 
   func sealed(as bundle: Bundle, _ own: [HostFile: [UInt8]]) -> [UInt8] {
-    Self.seal(own).close(Bundle(purpose: .update, cluster: bundle.cluster, host: bundle.host, files: files).bytes)
+    Self.seal(own).seal(Bundle(purpose: .update, cluster: bundle.cluster, host: bundle.host, files: files).bytes)
   }
 
   /// Derives the seal from the cluster identifier and the authority's private key. An open cluster has no authority,
@@ -47,8 +47,8 @@ struct Offer: Equatable {
 
   /// Fetches the offers of other hosts and installs the changes that this host lacks. Returns messages for the user.
   static func catchUp(_ member: Membership, isDryRun: Bool) throws(CommandError) -> [String] {
-    let (nodes, own) = (try member.nodes().impatient, member.configuration.nodeName)
-    let others = Array(nodes.all.filter { $0.name != own }.shuffled().prefix(askedMax))
+    let (nodes, own) = (try member.nodes().withShortTimeout, member.configuration.nodeName)
+    let others = Array(nodes.all.filter { $0.name != own }.shuffled().prefix(queriedHostsMax))
     let limits = nodes.configuration.limits
     let answers = try Runtime.value {
       await others.concurrentMap(on: IOExecutor.current) { endpoint in

@@ -47,7 +47,7 @@ final class RemoteShell: Sendable {
       known.withLock { $0[peer.address] = login }
       if isDone { return child }
       let isEarlier = child.status == Int(ExitStatus.usage.rawValue)
-      throw CommandError(.failure, "\(isEarlier ? "upgrade its kvctl: " : "")\(child.complaint)")
+      throw CommandError(.failure, "\(isEarlier ? "upgrade its kvctl: " : "")\(child.errorSummary)")
     }
     throw CommandError(
       failures.allSatisfy { $0.status == .unreachable } ? .unreachable : .failure,
@@ -99,7 +99,7 @@ final class RemoteShell: Sendable {
           last = text
           return text
         }
-        complaint = ": \(child.complaint)"
+        complaint = ": \(child.errorSummary)"
       }
       throw CommandError(.failure, "sudo at \(login.name) took no password\(complaint)")
     }
@@ -113,13 +113,13 @@ final class RemoteShell: Sendable {
           + "\(login.launcher.isEmpty ? "" : "without sudo ")ssh-keygen -R \(ShellWord(login.address)), and log in there once"
       )
     }
-    if child.status == sshFailure { return CommandError(.unreachable, "ssh \(login.name) failed: \(child.complaint)") }
+    if child.status == sshFailure { return CommandError(.unreachable, "ssh \(login.name) failed: \(child.errorSummary)") }
     if child.status == notFound || child.lacksKvctl {
-      return CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl (\(child.complaint))")
+      return CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl (\(child.errorSummary))")
     }
     let advice =
       child.lacksPassword ? "run this at a terminal, where sudo can ask" : "--ssh-user names another user"
-    return CommandError(.failure, "ssh \(login.name) ended without an answer from kvctl: \(child.complaint); \(advice)")
+    return CommandError(.failure, "ssh \(login.name) ended without an answer from kvctl: \(child.errorSummary); \(advice)")
   }
 }
 
@@ -129,7 +129,7 @@ extension ChildProcess {
 
   /// The last lines of the process's standard error and standard output, joined into one line. If kvctl reported
   /// errors, only those are included.
-  var complaint: String {
+  var errorSummary: String {
     let texts = [errors, output].map {
       TextFile.lines(of: $0).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
     }

@@ -38,7 +38,7 @@ final class Rollout {
   func check(_ deliveries: [Delivery], showsContents: Bool = false) throws(CommandError) -> [String] {
     do throws(CommandError) {
       var lines: [String] = []
-      for delivery in deliveries where !absent.contains(delivery.peer.name) { lines += try ask(delivery) }
+      for delivery in deliveries where !absent.contains(delivery.peer.name) { lines += try dryRun(delivery) }
       if usesSSH { try checkPorts(lines.compactMap(PortProbe.init), deliveries) }
       return lines.filter { PortProbe(line: $0) == nil && (showsContents || !$0.hasPrefix(" ")) }
     } catch {
@@ -75,24 +75,24 @@ final class Rollout {
   }
 
   /// A line for each host that was left out.
-  var catchingUp: [String] { absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." } }
+  var absentHostMessages: [String] { absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." } }
 
   /// Performs a dry run of one delivery, and records the host as absent if it is down. A host counts as down only if
   /// its node does not respond either; otherwise ssh is at fault, and the error is thrown.
-  private func ask(_ delivery: Delivery) throws(CommandError) -> [String] {
+  private func dryRun(_ delivery: Delivery) throws(CommandError) -> [String] {
     do throws(CommandError) { return try deliver(delivery, isDryRun: true) } catch {
-      guard error.status == .unreachable, !delivery.bundle.purpose.isFirst,
+      guard error.status == .unreachable, !delivery.bundle.purpose.isForNewHost,
         try member?.isRunning(delivery.peer) == false
       else { throw error }
       absent.append(delivery.peer.name)
-      Slips.warn(error.message.split(separator: "\n").map(String.init))
+      RuleWarnings.warn(error.message.split(separator: "\n").map(String.init))
       return []
     }
   }
 
   /// Fails if a new host and another host cannot connect, unless the only cause is that no node listens on the port.
   private func checkPorts(_ failures: [PortProbe], _ deliveries: [Delivery]) throws(CommandError) {
-    let new = Set(deliveries.filter(\.bundle.purpose.isFirst).map(\.peer.name))
+    let new = Set(deliveries.filter(\.bundle.purpose.isForNewHost).map(\.peer.name))
     for failure in failures
     where failure.source != failure.target && !new.isDisjoint(with: [failure.source, failure.target]) {
       guard
@@ -121,7 +121,7 @@ final class Rollout {
       }
       var lines = ["\(peer.name): has joined already"]
       if let shell { lines = try Self.join(isDryRun ? bundle.withoutSecrets : bundle, at: peer, by: shell, isDryRun) }
-      return lines + (isDryRun ? [] : [BundleFile.removeKeys(from: name, of: bundle.cluster)].compactMap(\.self))
+      return lines + (isDryRun ? [] : [BundleFile.removeSecrets(from: name, of: bundle.cluster)].compactMap(\.self))
     } catch {
       throw CommandError(
         error.status, error.message.split(separator: "\n").map { "\(peer.name): \($0)" }.joined(separator: "\n"))

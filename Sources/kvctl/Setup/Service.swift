@@ -38,7 +38,7 @@ enum Service {
         try ChildProcess(running: ["systemctl"] + words, within: Self.timeout)
       }
       guard child.status != 0 else { continue }
-      throw CommandError(.failure, "\(name) failed; journalctl -u \(unit) has more: \(child.complaint)")
+      throw CommandError(.failure, "\(name) failed; journalctl -u \(unit) has more: \(child.errorSummary)")
     }
   }
 }

@@ -61,7 +61,7 @@ struct SiteList: Equatable {
     guard !chain.domainNames.isEmpty else {
       throw CommandError(.failure, "the certificate has no DNS name, by which clients would ask for it")
     }
-    let lines = try HostCertificate.making { () throws(TLSError) in try chain.text }.settingLines
+    let lines = try HostCertificate.translatingTLSError { () throws(TLSError) in try chain.text }.settingLines
     guard !entries.values.contains(where: { $0.lines == lines }) else { return }
     for (key, entry) in entries where entry.chain?.domainNames.allSatisfy(chain.domainNames.contains) == true {
       remove(key: key, atSeconds: now)

@@ -36,26 +36,26 @@ struct TakeOver {
   let movesValues: Bool
 
   /// Plans the steps. If `authority` is nil, a new one is generated.
-  init(_ wish: Founding.Wish, authority: CertificateAuthority.Pair?, in directory: HostDirectory) throws(CommandError) {
+  init(_ desired: Founding.Options, authority: CertificateAuthority.Pair?, in directory: HostDirectory) throws(CommandError) {
     let (found, current) = (try directory.read(), try directory.configuration())
-    let peers = try Self.peers(wish, current)
+    let peers = try Self.peers(desired, current)
     let present = found[.identifier] == nil ? [:] : found
     let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
     let list =
       present[.list].flatMap { $0.revision > 0 ? ClusterList($0) : nil }
       ?? ClusterList(peers: peers, copies: current.cluster.copies, placement: current.cluster.placement)
-    var files = wish.isOpen ? [:] : try Self.keys(wish, authority, present, rootToken: found[.rootToken], cluster)
+    var files = desired.isOpen ? [:] : try Self.secrets(desired, authority, present, rootToken: found[.rootToken], cluster)
     files[.list] = list.bytes
     // The clients of such a cluster have no access keys, so they must be reconfigured in any case.
-    let getsUsualAccess = !wish.disks.isEmpty && !wish.isOpen && !current.access.hasTokens
+    let getsUsualAccess = !desired.disks.isEmpty && !desired.isOpen && !current.access.hasTokens
     if getsUsualAccess { files[.accessSettings] = SetupSettings.access(isOpen: false, requiresTLS: false) }
-    let growth = try Growth(wish, peers, current)
+    let growth = try Growth(desired, peers, current)
     let (own, grown) = (current.nodeName, list.changing(copies: growth?.copies, placement: growth?.placement).bytes)
-    let order = [.trust] + (wish.isOpen ? [] : Step.closing) + (growth == nil ? [] : [.addDisks, .addCopies])
+    let order = [.trust] + (desired.isOpen ? [] : Step.closing) + (growth == nil ? [] : [.addDisks, .addCopies])
     steps = order.map { step in
       peers.putting(first: own).map { peer in
         var bundle = Bundle(purpose: .takeOver, cluster: cluster, host: peer.name, files: files)
-        (bundle.step, bundle.disks) = (step, peer.weight > 0 ? wish.disks : [])
+        (bundle.step, bundle.disks) = (step, peer.weight > 0 ? desired.disks : [])
         if step == .addCopies { bundle.files[.list] = grown }
         if peer.name == own, !current.access.hasTokens {
           bundle.files[.pendingAdminToken] = [UInt8](lines: [Token.newText])
@@ -64,7 +64,7 @@ struct TakeOver {
       }
     }
     (ownName, movesValues) = (own, growth != nil)
-    let forClients = wish.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
+    let forClients = desired.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
     let forMonitors = getsUsualAccess ? ["The admin port needs an access key too, and the hosts serve the page."] : []
     consequences =
       ["\(growth?.summary ?? "No value moves"), and the hosts serve meanwhile. For clients:"]
@@ -80,28 +80,28 @@ struct TakeOver {
     let summary: String
 
     /// Returns nil if neither option is given.
-    init?(_ wish: Founding.Wish, _ peers: [Peer], _ current: Configuration) throws(CommandError) {
-      guard !wish.disks.isEmpty || wish.copies != nil else { return nil }
-      copies = wish.copies ?? max(current.cluster.copies, wish.usualCopies(for: peers, current))
+    init?(_ desired: Founding.Options, _ peers: [Peer], _ current: Configuration) throws(CommandError) {
+      guard !desired.disks.isEmpty || desired.copies != nil else { return nil }
+      copies = desired.copies ?? max(current.cluster.copies, desired.defaultCopies(for: peers, current))
       guard copies >= current.cluster.copies else {
         throw CommandError(
           .usage, "the cluster has Replicas=\(current.cluster.copies), which --take-over does not lower")
       }
       let count = peers.count { $0.weight > 0 }
-      guard copies <= count || !wish.disks.isEmpty || !current.diskPatterns.isEmpty else {
+      guard copies <= count || !desired.disks.isEmpty || !current.diskPatterns.isEmpty else {
         throw CommandError(
           .failure, "\(Counted(count, "host")) cannot keep \(copies) copies; add --disks, or use --copies \(count)")
       }
-      placement = wish.disks.isEmpty ? nil : .rendezvous
-      let moving = wish.disks.isEmpty ? "" : " and moves to \(wish.disks.listed)"
+      placement = desired.disks.isEmpty ? nil : .rendezvous
+      let moving = desired.disks.isEmpty ? "" : " and moves to \(desired.disks.listed)"
       summary = "Each value gets \(Counted(copies, "copy", "copies"))\(moving)"
     }
   }
 
   /// Returns the authority, root's access key and the additional certificate names, reusing those of an earlier run if
   /// there are any.
-  private static func keys(
-    _ wish: Founding.Wish, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]], rootToken: [UInt8]?,
+  private static func secrets(
+    _ desired: Founding.Options, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]], rootToken: [UInt8]?,
     _ cluster: String
   ) throws(CommandError) -> [HostFile: [UInt8]] {
     let earlier = present[.authorityKey].map {
@@ -114,16 +114,16 @@ struct TakeOver {
     return [
       .authority: pair.certificate.firstCertificate, .authorityKey: pair.key,
       .rootToken: rootToken ?? [UInt8](lines: [Token.newText]),
-      .names: try CertificateName.file(present[.names], adding: wish.names),
+      .names: try CertificateName.file(present[.names], adding: desired.names),
     ]
   }
 
-  private static func peers(_ wish: Founding.Wish, _ current: Configuration) throws(CommandError) -> [Peer] {
-    guard !wish.isOpen || !current.access.isGuarded && current.tls.betweenNodes == .no else {
+  private static func peers(_ desired: Founding.Options, _ current: Configuration) throws(CommandError) -> [Peer] {
+    guard !desired.isOpen || !current.access.checksPermissions && current.tls.betweenNodes == .no else {
       throw CommandError(.usage, "--open is for a cluster without access keys and without TLS between its hosts")
     }
     guard current.peers.isEmpty else {
-      guard wish.peers.isEmpty || wish.peers == current.peers else {
+      guard desired.peers.isEmpty || desired.peers == current.peers else {
         let hosts = current.peers.map(ClusterList.line).joined(separator: " ")
         throw CommandError(.usage, "the hosts are \(hosts); name none, and change them afterwards with kvctl host")
       }
@@ -132,11 +132,11 @@ struct TakeOver {
       }
       return current.peers
     }
-    guard wish.peers.map(\.name) == [current.nodeName] else {
+    guard desired.peers.map(\.name) == [current.nodeName] else {
       throw CommandError(
         .usage, "this host runs alone: name it as \(current.nodeName)=ADDRESS, and add others afterwards")
     }
-    return wish.peers
+    return desired.peers
   }
 
   private static func consequences(_ current: Configuration, keepsAuthority: Bool) -> [String] {

@@ -4,18 +4,18 @@ import KVLinux
 enum Confirmation {
   /// Prints `loss`, which describes what a change to the rules would destroy. If `asks` is true, throws unless the user
   /// confirms.
-  static func announce(_ loss: String, asks: Bool, _ question: String, orElse refusal: String) throws(CommandError) {
+  static func announce(_ loss: String, asks: Bool, _ prompt: String, orElse refusal: String) throws(CommandError) {
     guard asks else { return Process.writeError("kvctl: \(loss)\n") }
     guard Terminal.isStandardInput else {
       throw CommandError(.usage, "RULES: \(loss); standard input is not a terminal, so add --yes; \(refusal)")
     }
-    try ask("\(loss). \(question)", orElse: refusal)
+    try ask("\(loss). \(prompt)", orElse: refusal)
   }
 
   /// Asks `question`, and throws unless the user answers yes. `refusal` is the error message, which says what was not
   /// done.
-  static func ask(_ question: String, orElse refusal: String) throws(CommandError) {
-    Process.writeError("\(question) [y/N] ")
+  static func ask(_ prompt: String, orElse refusal: String) throws(CommandError) {
+    Process.writeError("\(prompt) [y/N] ")
     guard let answer = readLine(), ["y", "yes"].contains(answer.lowercased()) else {
       throw CommandError(.failure, refusal)
     }

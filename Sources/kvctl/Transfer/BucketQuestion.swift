@@ -4,11 +4,11 @@ import KVLinux
 
 /// A client for S3's bucket requests. Any host can answer them, and they are authenticated by a bearer token instead of
 /// a signature.
-struct BucketQuestion: Sendable {
+struct BucketClient: Sendable {
   private static let pageCountMax = 1000
 
   /// The header fields that make a node treat a request as an S3 request.
-  static let marks: HTTPFields = ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"]
+  static let s3Fields: HTTPFields = ["x-amz-content-sha256": "UNSIGNED-PAYLOAD"]
 
   let nodes: Nodes
 
@@ -25,7 +25,7 @@ struct BucketQuestion: Sendable {
       guard let page = try? XMLDocument.parse(text), let found = page["Buckets"] else {
         throw CommandError(.failure, "BUCKETS: the answer is not a list of buckets; upgrade the hosts")
       }
-      buckets += found.children.map { (Self.word($0["Name"]), Self.word($0["CreationDate"])) }
+      buckets += found.children.map { (Self.printableText($0["Name"]), Self.printableText($0["CreationDate"])) }
       next = page["ContinuationToken"]?.text
       if next == nil { return buckets }
     }
@@ -63,7 +63,7 @@ struct BucketQuestion: Sendable {
   func ask(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
     async throws(CommandError) -> [UInt8]
   {
-    var head = HTTPRequestHead(method: method, target: target, fields: Self.marks)
+    var head = HTTPRequestHead(method: method, target: target, fields: Self.s3Fields)
     head.fields.append(contentsOf: fields)
     if method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
     if !body.isEmpty { head.fields.append("Content-MD5", Base64.encode(MD5.digest(body))) }
@@ -77,9 +77,9 @@ struct BucketQuestion: Sendable {
     let answer = try await connection.ask(head, body)
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: bytesMax)
     guard !(200..<300).contains(answer.status) else { return text }
-    let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.word) ?? HTTPStatus.reasonPhrase(answer.status)
+    let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.printableText) ?? HTTPStatus.reasonPhrase(answer.status)
     throw CommandError(httpStatus: answer.status, "\(connection.subject): \(reason)")
   }
 
-  private static func word(_ element: XMLElement?) -> String { PrintableText.sanitize((element?.text ?? "").utf8) }
+  private static func printableText(_ element: XMLElement?) -> String { PrintableText.sanitize((element?.text ?? "").utf8) }
 }

@@ -6,7 +6,7 @@ import KVLinux
 
 /// Collects the status of all hosts. The known hosts are queried concurrently, and one of them supplies the status of
 /// any others.
-struct ClusterQuestion: Sendable {
+struct ClusterStatusClient: Sendable {
   /// Longer than the ten seconds for which a node waits for the other hosts.
   private static let answerTimeout = Duration.seconds(15)
   private static let answerBytesMax = 16 << 20
@@ -19,7 +19,7 @@ struct ClusterQuestion: Sendable {
   /// Returns the status of all hosts. The hosts that were queried directly come first, in their given order.
   func report() async -> ClusterReport {
     var report = await answers()
-    report.needsRoot = nodes.manner.needsRoot
+    report.needsRoot = nodes.connectionOptions.needsRoot
     report.unfinishedCommand = directory.flatMap {
       UnfinishedCommand.problem(in: $0, dataDirectory: nodes.configuration.dataDirectory)
     }
@@ -33,7 +33,7 @@ struct ClusterQuestion: Sendable {
     guard let spokesman = asked.first(where: { $0.status != nil })?.endpoint else {
       return ClusterReport(entries: asked, fingerprint: nodes.fingerprint)
     }
-    let layout = try? await LayoutQuestion.report(of: spokesman, nodes)
+    let layout = try? await LayoutClient.report(of: spokesman, nodes)
     // A configured peer list names all hosts, whereas the nodes named by the user may be only some of them.
     let others = nodes.configuration.peers.isEmpty ? await hosts(as: spokesman) : []
     return ClusterReport(
@@ -44,7 +44,7 @@ struct ClusterQuestion: Sendable {
   static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
     var isSilent = false
     do throws(CommandError) {
-      let connection = try await NodeConnection.open([endpoint], limits.forState, subject: "STATUS")
+      let connection = try await NodeConnection.open([endpoint], limits.withShortTimeout, subject: "STATUS")
       defer { isSilent = connection.hasTimedOut }
       let text = try await connection.text(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
       do throws(NodeStatusError) {
@@ -62,13 +62,13 @@ struct ClusterQuestion: Sendable {
   }
 
   /// Returns the status of all hosts as `spokesman` sees them, or an empty array if that request fails.
-  private func hosts(as spokesman: Endpoint) async -> [ClusterAnswer.Host] {
+  private func hosts(as spokesman: Endpoint) async -> [ClusterStatusResponse.Host] {
     var limits = nodes.configuration.limits
     limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
     do {
       let connection = try await NodeConnection.open([spokesman], limits, subject: "STATUS")
       let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("cluster".utf8)))
-      return try ClusterAnswer(parsing: try await connection.text(head, bytesMax: Self.answerBytesMax)).hosts
+      return try ClusterStatusResponse(parsing: try await connection.text(head, bytesMax: Self.answerBytesMax)).hosts
     } catch {
       // Earlier releases do not support this request.
       return []
@@ -78,7 +78,7 @@ struct ClusterQuestion: Sendable {
   /// Appends the hosts that were not queried directly, and fills in the names of the queried hosts that did not
   /// respond.
   private static func merged(
-    _ asked: [ClusterReport.Entry], _ others: [ClusterAnswer.Host], _ layout: LayoutReport?
+    _ asked: [ClusterReport.Entry], _ others: [ClusterStatusResponse.Host], _ layout: LayoutReport?
   ) -> [ClusterReport.Entry] {
     // No `??` with an address: Swift 6.3 misaligns the copy of its UInt128 in debug builds, which then crash.
     let peers = others.map { host in
@@ -113,14 +113,14 @@ struct ClusterQuestion: Sendable {
 
 /// The response to `GET /?cluster`: `{"nodes":[…]}`, with each host's status or the reason why it is missing. Other
 /// members may follow.
-struct ClusterAnswer {
+struct ClusterStatusResponse {
   struct Host: Sendable {
     let name: String
-    let state: Result<NodeStatus, Silence>
+    let state: Result<NodeStatus, Unavailability>
   }
 
   /// The reason why a host's status is unavailable.
-  struct Silence: Error {
+  struct Unavailability: Error {
     let reason: String
     var code = Problem.Code.hostDown
   }
@@ -129,28 +129,28 @@ struct ClusterAnswer {
 
   init(parsing text: [UInt8]) throws(JSONError) {
     var reader = JSONReader(text)
-    try reader.take(UInt8(ascii: "{"))
-    guard try reader.takeString() == "nodes" else { throw reader.expected("\"nodes\"") }
-    try reader.take(UInt8(ascii: ":"))
-    try reader.take(UInt8(ascii: "["))
-    repeat { hosts.append(try Self.host(&reader)) } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "]"))
-    while reader.takeIfNext(UInt8(ascii: ",")) {
-      _ = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
+    try reader.consume(UInt8(ascii: "{"))
+    guard try reader.readString() == "nodes" else { throw reader.expected("\"nodes\"") }
+    try reader.consume(UInt8(ascii: ":"))
+    try reader.consume(UInt8(ascii: "["))
+    repeat { hosts.append(try Self.host(&reader)) } while reader.consumeIfNext(UInt8(ascii: ","))
+    try reader.consume(UInt8(ascii: "]"))
+    while reader.consumeIfNext(UInt8(ascii: ",")) {
+      _ = try reader.readString()
+      try reader.consume(UInt8(ascii: ":"))
       try reader.skipValue()
     }
-    try reader.take(UInt8(ascii: "}"))
+    try reader.consume(UInt8(ascii: "}"))
     try reader.finish()
   }
 
   private static func host(_ reader: inout JSONReader) throws(JSONError) -> Host {
     var (object, name, reason, code) = (JSONObject(), "?", String?.none, Problem.Code.hostDown)
-    try reader.take(UInt8(ascii: "{"))
+    try reader.consume(UInt8(ascii: "{"))
     repeat {
-      let member = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
-      switch try reader.takeValue() {
+      let member = try reader.readString()
+      try reader.consume(UInt8(ascii: ":"))
+      switch try reader.readValue() {
       case .integer(let number): object.add(member, number)
       case .string(let text):
         object.add(member, text)
@@ -159,13 +159,13 @@ struct ClusterAnswer {
         if member == "node" { name = PrintableText.sanitize(text.utf8) }
         if member == "error" { reason = PrintableText.sanitize(text.utf8) }
       }
-    } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "}"))
-    if let reason { return Host(name: name, state: .failure(Silence(reason: reason, code: code))) }
+    } while reader.consumeIfNext(UInt8(ascii: ","))
+    try reader.consume(UInt8(ascii: "}"))
+    if let reason { return Host(name: name, state: .failure(Unavailability(reason: reason, code: code))) }
     do throws(NodeStatusError) {
       return Host(name: name, state: .success(try NodeStatus(parsing: object.bytes)))
     } catch {
-      return Host(name: name, state: .failure(Silence(reason: "\(name) has a malformed status: \(error.reason)")))
+      return Host(name: name, state: .failure(Unavailability(reason: "\(name) has a malformed status: \(error.reason)")))
     }
   }
 }

@@ -16,7 +16,7 @@ final class ConnectionCache {
   func with<Result>(
     _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {
-    let candidates = SilentNodes.last(of: candidates)
+    let candidates = UnresponsiveNodes.last(of: candidates)
     if let address = candidates.first?.address, let kept = idle.removeValue(forKey: address) {
       kept.subject = subject
       do throws(CommandError) {
@@ -57,7 +57,7 @@ final class ConnectionCache {
 
 /// The nodes that have failed to respond to this process. They are tried last from then on, so that each costs only one
 /// timeout.
-enum SilentNodes {
+enum UnresponsiveNodes {
   private static let addresses = Mutex<Set<PeerAddress>>([])
 
   static func add(_ endpoint: Endpoint) { addresses.withLock { _ = $0.insert(endpoint.address) } }

@@ -4,23 +4,23 @@ import KVCore
 extension JSONReader {
   /// Consumes a non-empty object. `take` is called with each member's name and must consume that member's value.
   mutating func takeMembers(_ take: (String, inout JSONReader) throws(JSONError) -> Void) throws(JSONError) {
-    try self.take(UInt8(ascii: "{"))
+    try self.consume(UInt8(ascii: "{"))
     repeat {
-      let name = try takeString()
-      try self.take(UInt8(ascii: ":"))
+      let name = try readString()
+      try self.consume(UInt8(ascii: ":"))
       try take(name, &self)
-    } while takeIfNext(UInt8(ascii: ","))
-    try self.take(UInt8(ascii: "}"))
+    } while consumeIfNext(UInt8(ascii: ","))
+    try self.consume(UInt8(ascii: "}"))
   }
 
   mutating func takeElements<Element>(_ take: (inout JSONReader) throws(JSONError) -> Element) throws(JSONError)
     -> [Element]
   {
-    try self.take(UInt8(ascii: "["))
-    if takeIfNext(UInt8(ascii: "]")) { return [] }
+    try self.consume(UInt8(ascii: "["))
+    if consumeIfNext(UInt8(ascii: "]")) { return [] }
     var elements: [Element] = []
-    repeat { elements.append(try take(&self)) } while takeIfNext(UInt8(ascii: ","))
-    try self.take(UInt8(ascii: "]"))
+    repeat { elements.append(try take(&self)) } while consumeIfNext(UInt8(ascii: ","))
+    try self.consume(UInt8(ascii: "]"))
     return elements
   }
 
@@ -28,12 +28,12 @@ extension JSONReader {
   mutating func takeFlag() throws(JSONError) -> Bool {
     var ahead = self
     try skipValue()
-    return ahead.takeIfNext(UInt8(ascii: "t"))
+    return ahead.consumeIfNext(UInt8(ascii: "t"))
   }
 
   /// Consumes a string and converts it with `parse`. `what` describes the expected string in the error.
   mutating func takeString<Value>(_ what: String, _ parse: ([UInt8]) -> Value?) throws(JSONError) -> Value {
-    guard let value = parse(Array(try takeString().utf8)) else { throw expected(what) }
+    guard let value = parse(Array(try readString().utf8)) else { throw expected(what) }
     return value
   }
 }

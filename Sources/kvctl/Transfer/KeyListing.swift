@@ -28,7 +28,7 @@ extension ListedValue {
 /// one task.
 final class KeyListing {
   /// The entries of one page.
-  struct Part: Sendable {
+  struct Page: Sendable {
     /// The values in byte order of their keys.
     var values: [ListedValue] = []
     /// The common prefixes, each of which stands for keys that are not listed individually.
@@ -44,7 +44,7 @@ final class KeyListing {
   private let nodes: Nodes
   private let connections: ConnectionCache
   private let retries: Retries
-  private let mayLack: Bool
+  private let allowsIncomplete: Bool
   private var valuesLeft: Int
   private var lastKey: [UInt8]?
   private var isOver = false
@@ -52,9 +52,9 @@ final class KeyListing {
   /// Creates a listing that fails at the first incomplete page. If `mayLack` is true, incomplete pages are accepted,
   /// and the caller must call `checkWhole` at the end.
   init(
-    _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max, mayLack: Bool = false
+    _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max, allowsIncomplete: Bool = false
   ) {
-    self.mayLack = mayLack
+    self.allowsIncomplete = allowsIncomplete
     self.request = request
     self.request.format = .lines
     self.nodes = nodes
@@ -64,13 +64,13 @@ final class KeyListing {
   }
 
   /// Returns the next page, or nil after the last page.
-  func next() async throws(CommandError) -> Part? {
+  func next() async throws(CommandError) -> Page? {
     guard !isOver, valuesLeft > 0 else { return nil }
     request.limit = min(valuesLeft, Self.pageValuesMax)
     let page = try await ask(request)
     missing.formUnion(page.missing)
-    if !mayLack { try checkWhole() }
-    var part = Part()
+    if !allowsIncomplete { try checkComplete() }
+    var part = Page()
     for entry in page.entries {
       switch entry {
       case .value(let value): part.values.append(ListedValue(value))
@@ -100,7 +100,7 @@ final class KeyListing {
   }
 
   /// Throws if any page so far was incomplete.
-  func checkWhole() throws(CommandError) {
+  func checkComplete() throws(CommandError) {
     guard !missing.isEmpty else { return }
     let names = missing.sorted().joined(separator: ", ")
     throw CommandError(
@@ -118,7 +118,7 @@ final class KeyListing {
 
   /// Checks that keys ascend and that the listing advances. Commands that compare listings rely on the order, and a
   /// listing that went backwards would never end.
-  private func check(_ part: Part, _ next: [UInt8]?) throws(CommandError) {
+  private func check(_ part: Page, _ next: [UInt8]?) throws(CommandError) {
     for value in part.values {
       if let lastKey, !lastKey.lexicographicallyPrecedes(value.key) {
         throw CommandError(.failure, "LIST: the keys are not in order: \(PrintableText.escape(value.key))")

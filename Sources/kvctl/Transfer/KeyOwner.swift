@@ -31,17 +31,17 @@ struct KeyOwner: Sendable {
   /// Queries all nodes and returns the owner according to the newest layout, or according to the peer list if there is
   /// no layout.
   static func find(_ key: Key, _ nodes: Nodes) async -> KeyOwner? {
-    let reports = await nodes.each { endpoint in try? await LayoutQuestion.report(of: endpoint, nodes) }
+    let reports = await nodes.each { endpoint in try? await LayoutClient.report(of: endpoint, nodes) }
     let newest = reports.compactMap { $0 }.max { $0.layout?.version ?? 0 < $1.layout?.version ?? 0 }
     if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? listed(key, nodes) { return owner }
     // The only node that was named may be a standalone node, which owns every key.
-    guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.wish.names.count <= 1 }) else { return nil }
+    guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.desired.names.count <= 1 }) else { return nil }
     return KeyOwner(Peer(name: newest.node, address: nodes.all[0].address))
   }
 
   /// Returns the owner according to a single node, which has just responded to another request.
   static func find(_ key: Key, at endpoint: Endpoint, _ nodes: Nodes) async -> KeyOwner? {
-    let report = try? await LayoutQuestion.report(of: endpoint, nodes)
+    let report = try? await LayoutClient.report(of: endpoint, nodes)
     return report.flatMap { KeyOwner(key, $0) } ?? listed(key, nodes)
   }
 

@@ -5,18 +5,18 @@ import KVHTTP
 import KVLinux
 
 /// The requests by which kvctl reads the layout from nodes and sends them admin commands.
-enum LayoutQuestion {
-  private static let orderTextBytesMax = 4096
+enum LayoutClient {
+  private static let commandResponseBytesMax = 4096
 
   /// Returns the layout report of the first reachable node.
   static func report(_ nodes: Nodes) async throws(CommandError) -> LayoutReport {
     try await report(
-      NodeConnection.open(nodes.candidates, nodes.configuration.limits.forState, subject: "LAYOUT"))
+      NodeConnection.open(nodes.candidates, nodes.configuration.limits.withShortTimeout, subject: "LAYOUT"))
   }
 
   /// Returns the layout report of one node.
   static func report(of endpoint: Endpoint, _ nodes: Nodes) async throws(CommandError) -> LayoutReport {
-    try await report(NodeConnection.open([endpoint], nodes.configuration.limits.forState, subject: "LAYOUT"))
+    try await report(NodeConnection.open([endpoint], nodes.configuration.limits.withShortTimeout, subject: "LAYOUT"))
   }
 
   /// Requests the layout report over an open connection.
@@ -38,12 +38,12 @@ enum LayoutQuestion {
   }
 
   /// Sends a command to the admin port of this host's node, and returns the first line of the response.
-  static func order(
-    _ name: String, about topic: String = "layout", _ parameters: [(String, String)], _ manner: Endpoint.Manner,
+  static func sendCommand(
+    _ name: String, about topic: String = "layout", _ parameters: [(String, String)], _ connectionOptions: Endpoint.ConnectionOptions,
     _ configuration: Configuration
   ) async throws(CommandError) -> String {
     let query = parameters.map { "\($0)=" + String(decoding: PercentCoding.encode(Array($1.utf8)), as: UTF8.self) }
-    let endpoint = adminPort(configuration, manner)
+    let endpoint = adminPort(configuration, connectionOptions)
     let connection = try await NodeConnection.open([endpoint], configuration.limits, subject: topic.uppercased())
     let head = HTTPRequestHead(
       method: "POST",
@@ -52,19 +52,19 @@ enum LayoutQuestion {
       fields: ["Kvnode-Order": name, "Content-Length": "0"])
     let answer = try await connection.ask(head)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "POST") }
-    let text = try await connection.receiveText(answer, method: "POST", bytesMax: orderTextBytesMax)
+    let text = try await connection.receiveText(answer, method: "POST", bytesMax: commandResponseBytesMax)
     return PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") })
   }
 
   /// Returns the endpoint of the admin port. Any local user can listen on that port while the node is stopped, so an
   /// access key that kvctl found by itself is sent only to a node that presents this host's certificate.
-  private static func adminPort(_ configuration: Configuration, _ manner: Endpoint.Manner) -> Endpoint {
+  private static func adminPort(_ configuration: Configuration, _ connectionOptions: Endpoint.ConnectionOptions) -> Endpoint {
     let address = adminAddress(configuration)
-    guard configuration.access.adminTakesTokens else { return Endpoint(address) }
-    guard manner.isTokenFound else {
-      return Endpoint(address, Endpoint.Manner(token: manner.token, needsRoot: manner.needsRoot))
+    guard configuration.access.adminRequiresTokens else { return Endpoint(address) }
+    guard connectionOptions.isTokenFound else {
+      return Endpoint(address, Endpoint.ConnectionOptions(token: connectionOptions.token, needsRoot: connectionOptions.needsRoot))
     }
-    var endpoint = Endpoint(address, manner)
+    var endpoint = Endpoint(address, connectionOptions)
     if !configuration.peers.isEmpty {
       let listed = configuration.peers.first { $0.name == configuration.nodeName }
       endpoint.certifiedHost = listed?.address.host ?? .name(configuration.nodeName.lowercased())

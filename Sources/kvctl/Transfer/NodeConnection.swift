@@ -33,18 +33,18 @@ final class NodeConnection {
   ) async throws(CommandError) -> NodeConnection {
     var failure = CommandError(.failure, subject: subject, "no node to ask")
     var slow: Endpoint?
-    for endpoint in SilentNodes.last(of: candidates) {
+    for endpoint in UnresponsiveNodes.last(of: candidates) {
       do throws(CommandError) {
         let connection = try await open(endpoint, limits, subject: subject)
         if candidates.count == 1 { return connection }
-        if try await connection.isAwake() {
+        if try await connection.isResponsive() {
           return connection.isReusable ? connection : try await open(endpoint, limits, subject: subject)
         }
         slow = slow ?? endpoint
       } catch {
         failure = error
       }
-      SilentNodes.add(endpoint)
+      UnresponsiveNodes.add(endpoint)
     }
     guard let slow else { throw failure }
     return try await open(slow, limits, subject: subject)
@@ -84,7 +84,7 @@ final class NodeConnection {
   }
 
   /// Returns whether the node responds promptly to a trivial request.
-  private func isAwake() async throws(CommandError) -> Bool {
+  private func isResponsive() async throws(CommandError) -> Bool {
     let idleTimeout = stream.idleTimeout
     stream.idleTimeout = min(idleTimeout, Self.firstByteTimeout)
     defer { stream.idleTimeout = idleTimeout }
@@ -126,7 +126,7 @@ final class NodeConnection {
   private func receiveNextHead() async throws(CommandError) -> HTTPResponseHead {
     let answer: Result<HTTPResponseHead, HTTPSyntaxError>?
     do throws(StreamError) {
-      answer = try await Messages().response(from: &stream, within: .whole(stream.idleTimeout))
+      answer = try await HeadReader().response(from: &stream, within: .whole(stream.idleTimeout))
     } catch {
       throw failure(error)
     }
@@ -136,7 +136,7 @@ final class NodeConnection {
       isReusable = isReusable && head.keepAlive
       return head
     case .failure(let error): throw failure(error)
-    case nil: throw brokenOff
+    case nil: throw closedEarlyError
     }
   }
 
@@ -252,7 +252,7 @@ final class NodeConnection {
   private func failure(_ error: BodyError) -> CommandError {
     switch error {
     case .stream(let error): failure(error)
-    case .brokenOff: brokenOff
+    case .truncated: closedEarlyError
     case .malformed(let error): failure(error)
     }
   }
@@ -267,7 +267,7 @@ final class NodeConnection {
     return CommandError(.unreachable, subject: subject, "\(endpoint) \(hasTimedOut ? silence : "failed: \(error)")")
   }
 
-  private var brokenOff: CommandError {
+  private var closedEarlyError: CommandError {
     CommandError(.unreachable, subject: subject, "\(endpoint) closed the connection too early")
   }
 }
@@ -277,7 +277,7 @@ extension Limits {
 
   /// These limits with a short idle timeout, for requests that a node answers from memory. Only a hung node takes long
   /// to answer them.
-  var forState: Limits {
+  var withShortTimeout: Limits {
     var limits = self
     limits.idleTimeout = min(idleTimeout, Self.stateTimeout)
     return limits

@@ -11,26 +11,26 @@ struct Nodes: Sendable {
   /// The nodes given with `--node`.
   private let named: [Endpoint]
   /// The connection options for all nodes. A named node's URL scheme can turn encryption off for that node.
-  let manner: Endpoint.Manner
+  let connectionOptions: Endpoint.ConnectionOptions
 
-  init(_ configuration: Configuration, named addresses: [NodeAddress], manner: Endpoint.Manner = .init()) {
-    (self.configuration, self.manner) = (configuration, manner)
-    named = addresses.map { Endpoint($0.address, manner.encrypting($0.isEncrypted)) }
+  init(_ configuration: Configuration, named addresses: [NodeAddress], connectionOptions: Endpoint.ConnectionOptions = .init()) {
+    (self.configuration, self.connectionOptions) = (configuration, connectionOptions)
+    named = addresses.map { Endpoint($0.address, connectionOptions.encrypting($0.isEncrypted)) }
   }
 
   /// Creates a set that contains only this host's node.
-  init(ownOnly configuration: Configuration, manner: Endpoint.Manner) {
+  init(ownOnly configuration: Configuration, connectionOptions: Endpoint.ConnectionOptions) {
     // The node's certificate is issued for its address in the peer list, and seldom for the loopback address.
-    let listed = configuration.peers.filter { $0.name == configuration.nodeName && manner.tls != nil }
+    let listed = configuration.peers.filter { $0.name == configuration.nodeName && connectionOptions.tls != nil }
     var configuration = configuration
     configuration.peers = []
-    self.init(configuration, named: listed.map { NodeAddress($0.address) }, manner: manner)
+    self.init(configuration, named: listed.map { NodeAddress($0.address) }, connectionOptions: connectionOptions)
   }
 
   /// These nodes with a short timeout, for requests whose results a command can do without.
-  var impatient: Nodes {
+  var withShortTimeout: Nodes {
     var nodes = self
-    nodes.configuration.limits = configuration.limits.forState
+    nodes.configuration.limits = configuration.limits.withShortTimeout
     return nodes
   }
 
@@ -39,7 +39,7 @@ struct Nodes: Sendable {
 
   /// The configured peers in order, if there are any; otherwise the named nodes, or else this host's node.
   var all: [Endpoint] {
-    let peers = configuration.peers.map { Endpoint($0, manner) }
+    let peers = configuration.peers.map { Endpoint($0, connectionOptions) }
     if !peers.isEmpty { return peers }
     return named.isEmpty ? [ownNode] : named
   }
@@ -62,7 +62,7 @@ struct Nodes: Sendable {
   /// first instead.
   func candidates(for key: Key) -> [Endpoint] {
     let caching = configuration.hasCache ? topology.peer(named: configuration.nodeName) : nil
-    guard let owner = (caching ?? owner(of: key)).map({ Endpoint($0, manner) }) else { return all }
+    guard let owner = (caching ?? owner(of: key)).map({ Endpoint($0, connectionOptions) }) else { return all }
     return [owner] + named + all.filter { $0 != owner }
   }
 
@@ -84,7 +84,7 @@ struct Nodes: Sendable {
 
   /// This host's node, at the address given by `Listen=`.
   private var ownNode: Endpoint {
-    var endpoint = Endpoint(ownAddress, manner)
+    var endpoint = Endpoint(ownAddress, connectionOptions)
     if let listen = configuration.listen.first, listen.port != Configuration(nodeName: "").listen.first?.port {
       endpoint.advice = "the port is from Listen=, and under systemd kvnode.socket must have the same"
     } else {
@@ -135,7 +135,7 @@ struct NodeAddress: Sendable, Equatable {
 /// A node that kvctl can connect to: a configured peer, or an address from the command line.
 struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   /// The credentials and encryption used for connections to a node.
-  struct Manner: Sendable {
+  struct ConnectionOptions: Sendable {
     /// The access key that is sent as a bearer token.
     var token: String?
     /// Whether kvctl found the access key by itself. Such a key is sent only to a node that has presented its
@@ -149,43 +149,43 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
     var authorityAdvice = "name its authority with --ca FILE or KVNODE_CA"
 
     /// Returns these options adjusted for a node whose address may state whether to encrypt.
-    func encrypting(_ isEncrypted: Bool?) -> Manner {
+    func encrypting(_ isEncrypted: Bool?) -> ConnectionOptions {
       precondition(isEncrypted != true || tls != nil, "there is nothing to encrypt with")
-      return isEncrypted == false ? Manner(token: token) : self
+      return isEncrypted == false ? ConnectionOptions(token: token) : self
     }
   }
 
   /// The node's name, if known.
   let name: String?
   let address: PeerAddress
-  private let manner: Manner
+  private let connectionOptions: ConnectionOptions
   /// The advice shown if the node cannot be reached.
   var advice: String?
   /// The host that the node's certificate must name, if that differs from the node's address.
   var certifiedHost: PeerAddress.Host?
 
-  init(_ peer: Peer, _ manner: Manner = .init()) { (name, address, self.manner) = (peer.name, peer.address, manner) }
+  init(_ peer: Peer, _ connectionOptions: ConnectionOptions = .init()) { (name, address, self.connectionOptions) = (peer.name, peer.address, connectionOptions) }
 
-  init(_ address: PeerAddress, _ manner: Manner = .init()) {
-    (name, self.address, self.manner) = (nil, address, manner)
+  init(_ address: PeerAddress, _ connectionOptions: ConnectionOptions = .init()) {
+    (name, self.address, self.connectionOptions) = (nil, address, connectionOptions)
   }
 
   /// The access key that is sent as a bearer token.
-  var token: String? { manner.token }
+  var token: String? { connectionOptions.token }
 
   /// The advice shown if the node requires an access key.
   var tokenAdvice: String {
-    manner.needsRoot
+    connectionOptions.needsRoot
       ? "on this host, run it as root: \(ForgottenSudo.command)" : "--token-file FILE, or \(TokenOption.fileVariable)"
   }
 
   /// The TLS context, or nil if the connection is not encrypted.
-  var tls: TLSContext? { manner.tls }
+  var tls: TLSContext? { connectionOptions.tls }
 
   /// Returns advice for the user about a failed connection, if there is any.
   func advice(after error: any Error) -> String? {
     guard case .tls(let error)? = error as? StreamError else { return advice }
-    return error.isOfUnknownAuthority ? manner.authorityAdvice : nil
+    return error.isOfUnknownAuthority ? connectionOptions.authorityAdvice : nil
   }
 
   /// Two endpoints are equal if they have the same name and address.

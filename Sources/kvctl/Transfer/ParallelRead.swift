@@ -44,7 +44,7 @@ struct ParallelRead: Sendable {
   /// Fetches the layout over a separate connection, so that a late response after a failure cannot be mistaken for the
   /// value.
   private static func layout(at endpoint: Endpoint, _ limits: Limits) async -> Layout? {
-    try? await LayoutQuestion.report(NodeConnection.open([endpoint], limits, subject: "LAYOUT")).layout
+    try? await LayoutClient.report(NodeConnection.open([endpoint], limits, subject: "LAYOUT")).layout
   }
 
   /// The state shared by the connections of one run.
@@ -92,7 +92,7 @@ struct ParallelRead: Sendable {
     defer { transfer.events.continuation.yield(.connectionEnded) }
     do throws(CommandError) {
       let connection = try await NodeConnection.open([hosts[host]], limits, subject: "GET \(key)")
-      if hosts[host].name == nil, try await !ownerNames.contains(LayoutQuestion.report(connection).node) { return }
+      if hosts[host].name == nil, try await !ownerNames.contains(LayoutClient.report(connection).node) { return }
       while !Task.isCancelled {
         switch transfer.plan.withLock({ $0.assign(to: host, at: .now) }) {
         case .stop: return

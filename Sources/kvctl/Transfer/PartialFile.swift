@@ -147,7 +147,7 @@ struct PartialFile: ~Copyable {
   }
 
   /// Keeps the file but prevents later runs from resuming it, because its bytes do not match the value.
-  consuming func distrust() {
+  consuming func markNotResumable() {
     try? file.removeAttribute(Self.attributeName)
   }
 }

@@ -13,9 +13,9 @@ struct PartMap: Sendable {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)))
     guard
       let connection = try? await NodeConnection.open(
-        nodes.candidates(for: key), nodes.configuration.limits.forState, subject: "PARTS \(key)"),
+        nodes.candidates(for: key), nodes.configuration.limits.withShortTimeout, subject: "PARTS \(key)"),
       let text = try? await connection.text(head, bytesMax: PartList.writtenBytesMax),
-      let list = PartList(parsing: text), let layout = try? await LayoutQuestion.report(connection).layout
+      let list = PartList(parsing: text), let layout = try? await LayoutClient.report(connection).layout
     else { return nil }
     return PartMap(list: list, layout: layout)
   }
@@ -47,7 +47,7 @@ struct PartsDownload {
       }
     }
     let (key, map, entityTag) = (key, map, entityTag)
-    let transfer = SideBySide(lacking, fits: { map.owners(of: $0).contains($1) }) {
+    let transfer = ParallelUpload(lacking, fits: { map.owners(of: $0).contains($1) }) {
       part, connection, moved throws(CommandError) in
       try await Self.fetch(part, of: key, entityTag, over: connection, into: file, moved)
     }

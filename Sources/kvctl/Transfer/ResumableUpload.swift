@@ -10,7 +10,7 @@ final class ResumableUpload {
   /// The minimum file size. Sending a smaller file again is faster than resuming it.
   static let bytesMin = (64 << 20) + 1
   /// How long the upload is retried without progress.
-  private static let patience = Duration.seconds(30)
+  private static let retryTimeout = Duration.seconds(30)
 
   private let key: Key
   private let terms: Upload.Terms
@@ -18,7 +18,7 @@ final class ResumableUpload {
   private let source: SharedFile
   private let status: File.Status
   private let moved: (Int) -> Void
-  private let note: UploadNote?
+  private let note: UploadResumeFile?
   private var handle: UploadHandle?
   /// The number of bytes that the cluster is known to have. `shownBytes` is the number that the progress bar shows.
   private var offset = 0
@@ -28,8 +28,8 @@ final class ResumableUpload {
   private var summedBytes = 0
   /// The checksum of the whole file, which is known in advance only if the parts were sent in parallel.
   private var wholeChecksum: ValueChecksum?
-  private var hasTriedSideBySide = false
-  private var hasHeardOfUpload = false
+  private var hasTriedParallel = false
+  private var hasReadUploadState = false
   /// Whether an earlier run completed the upload without seeing the response. Another client may have replaced or
   /// deleted the value since.
   private var wasComplete = false
@@ -42,7 +42,7 @@ final class ResumableUpload {
   ) throws(CommandError) {
     source = try SharedFile(sharing: file, name: name)
     (self.key, self.terms, self.nodes, self.status, self.moved) = (key, terms, nodes, status, moved)
-    note = UploadNote(key, terms, status)
+    note = UploadResumeFile(key, terms, status)
     handle = note?.handle
   }
 
@@ -55,17 +55,17 @@ final class ResumableUpload {
       do throws(CommandError) {
         let stored = try await attempt()
         let isInForce = wasComplete ? try await holds(stored) : true
-        await forget()
+        await discard()
         if isInForce { return stored }
       } catch {
         guard error.status == .unreachable, handle != nil else {
           // An upload that was refused for lack of space or of an access key is kept, so that it can be resumed later.
-          if isDeclined || handle == nil || error.status != .failure { await forget() }
+          if isDeclined || handle == nil || error.status != .failure { await discard() }
           if isDeclined { return nil }
           throw error
         }
         if (offset, shownBytes) != reached || failureCount == 0 {
-          (failureCount, deadline) = (0, .after(Self.patience))
+          (failureCount, deadline) = (0, .after(Self.retryTimeout))
         }
         guard Instant.now < deadline else {
           throw CommandError(.unreachable, error.message + (note == nil ? "" : "; the same command goes on from there"))
@@ -91,11 +91,11 @@ final class ResumableUpload {
   private func attempt() async throws(CommandError) -> ValueChecksum {
     var connection = try await connect()
     var state = try await resume(over: &connection)
-    if !hasTriedSideBySide, nodes.all.count > 1, offset < status.byteCount,
+    if !hasTriedParallel, nodes.all.count > 1, offset < status.byteCount,
       let partBytes = state.fields[Field.partBytes].flatMap({ Int(decimalDigits: $0) }), partBytes > 0
     {
-      hasTriedSideBySide = true
-      try await sendSideBySide(partBytes)
+      hasTriedParallel = true
+      try await sendInParallel(partBytes)
       connection = try await connect()
       state = try await resume(over: &connection)
     }
@@ -111,7 +111,7 @@ final class ResumableUpload {
 
   /// Queries the upload's offset, or starts a new upload if there is none.
   private func resume(over connection: inout NodeConnection) async throws(CommandError) -> HTTPResponseHead {
-    let isNoted = handle != nil && !hasHeardOfUpload
+    let isNoted = handle != nil && !hasReadUploadState
     var state: HTTPResponseHead?
     if let handle {
       let answer = try await connection.ask(Self.head("GET", key, handle))
@@ -126,14 +126,14 @@ final class ResumableUpload {
         connection = try await connect()
       }
     }
-    let told = if let state { state } else { try await begin(over: connection) }
-    guard let count = told.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), count <= status.byteCount else {
+    let reported = if let state { state } else { try await begin(over: connection) }
+    guard let count = reported.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), count <= status.byteCount else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) does not tell how far the upload is")
     }
-    if isNoted { wasComplete = told.fields[Field.complete] == "?1" }
-    (offset, hasHeardOfUpload) = (count, true)
+    if isNoted { wasComplete = reported.fields[Field.complete] == "?1" }
+    (offset, hasReadUploadState) = (count, true)
     show(count)
-    return told
+    return reported
   }
 
   private func begin(over connection: NodeConnection) async throws(CommandError) -> HTTPResponseHead {
@@ -147,7 +147,7 @@ final class ResumableUpload {
     guard answer.status == 201 else { throw try await connection.failure(answer, method: "POST") }
     handle = answer.fields["Location"]?.split(separator: "=").last.flatMap { UploadHandle(Array($0.utf8)[...]) }
     guard let handle else { throw CommandError(.failure, "PUT \(key): \(connection.endpoint) names no upload") }
-    note?.keep(handle)
+    note?.save(handle)
     return answer
   }
 
@@ -177,13 +177,13 @@ final class ResumableUpload {
 
   /// Sends whole parts to all hosts in parallel, so that no single link limits the speed. Failed parts are left to
   /// `sendRest`.
-  private func sendSideBySide(_ partBytes: Int) async throws(CommandError) {
+  private func sendInParallel(_ partBytes: Int) async throws(CommandError) {
     guard let handle else { return }
     let (key, source, byteCount) = (key, source, status.byteCount)
     let parts = stride(from: offset / partBytes * partBytes, to: byteCount, by: partBytes).map {
       $0..<min($0 + partBytes, byteCount)
     }
-    let transfer = SideBySide(parts) { part, connection, moved throws(CommandError) in
+    let transfer = ParallelUpload(parts) { part, connection, moved throws(CommandError) in
       var head = Self.patch(key, handle, part, isLast: false)
       head.fields.append(Field.wholePart, "?1")
       let checksum = Checksum()
@@ -236,7 +236,7 @@ final class ResumableUpload {
   }
 
   /// Discards the upload and its local record. An upload that cannot be deleted now expires later.
-  private func forget() async {
+  private func discard() async {
     note?.remove()
     guard let handle else { return }
     (self.handle, wasComplete) = (nil, false)

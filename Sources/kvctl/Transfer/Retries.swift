@@ -15,7 +15,7 @@ struct Retries: Equatable, Sendable {
 
   let retriesMax: Int
   /// Whether each failure is reported on standard error before the retry.
-  var isTold = false
+  var reportsFailures = false
 
   /// Returns the backoff after the failure with the given zero-based number. The pause doubles each time and is
   /// shortened by up to half, so that clients do not all retry at once. `chance` is a random number from 0 to 1.
@@ -39,7 +39,7 @@ struct Retries: Equatable, Sendable {
         else { throw error }
         let pause = Self.pause(afterFailure: failures, chance: .random(in: 0...1))
         failures += 1
-        if isTold { Process.writeError("kvctl: \(error.message); trying again (\(failures) of \(retriesMax))\n") }
+        if reportsFailures { Process.writeError("kvctl: \(error.message); trying again (\(failures) of \(retriesMax))\n") }
         _ = await IOExecutor.current.wait(until: .after(pause))
       }
     }

@@ -4,7 +4,7 @@ import KVHTTP
 import KVLinux
 
 /// A client that reads and changes the cluster's access keys and rules through any host.
-struct SettingsQuestion: Sendable {
+struct SettingsClient: Sendable {
   private static let answerBytesMax = 16 << 20
   /// A long timeout, because a change waits for unresponsive hosts.
   private static let answerTimeoutMin = Duration.seconds(60)
@@ -33,8 +33,8 @@ struct SettingsQuestion: Sendable {
   }
 
   /// Prints a listing as a table, or as the host's JSON.
-  func show(_ request: SettingsRequest, isJSON: Bool, table: (SettingsAnswer) -> String) throws(CommandError)
-    -> SettingsAnswer
+  func show(_ request: SettingsRequest, isJSON: Bool, table: (SettingsResponse) -> String) throws(CommandError)
+    -> SettingsResponse
   {
     let answer = try Runtime.value { () async throws(CommandError) in try await ask(request) }
     try StandardOutput().write(isJSON ? "\(answer.text)\n" : table(answer))
@@ -42,7 +42,7 @@ struct SettingsQuestion: Sendable {
   }
 
   /// Prints a note for each rule of the given kinds on a shorter prefix, because those rules also apply to these keys.
-  func tellOfWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
+  func reportWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
     guard !kinds.isEmpty, let answer = try? await ask(.listRules) else { return }
     for row in answer.rows where kinds.contains(where: { $0.rawValue == row["kind"] }) {
       let encoded = Array((row["prefix"] ?? "").utf8)
@@ -54,7 +54,7 @@ struct SettingsQuestion: Sendable {
     }
   }
 
-  func ask(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) -> SettingsAnswer {
+  func ask(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) -> SettingsResponse {
     var (head, limits) = (request.head, nodes.configuration.limits)
     limits.idleTimeout = max(limits.idleTimeout, Self.answerTimeoutMin)
     if head.method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
@@ -67,14 +67,14 @@ struct SettingsQuestion: Sendable {
     }
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.answerBytesMax)
     let date = answer.fields["Date"].flatMap { HTTPDate.parse($0, now: .now) }
-    do throws(JSONError) { return try SettingsAnswer(parsing: text, date: date) } catch {
+    do throws(JSONError) { return try SettingsResponse(parsing: text, date: date) } catch {
       throw CommandError(.failure, "\(request.name): the answer of \(connection.endpoint) cannot be read: \(error)")
     }
   }
 }
 
 /// A response about access keys or rules. The parsed strings are escaped, so that they are safe to print to a terminal.
-struct SettingsAnswer {
+struct SettingsResponse {
   /// The JSON as it was received.
   let text: String
   /// The cluster's time.
@@ -91,8 +91,8 @@ struct SettingsAnswer {
     try reader.takeMembers { name, reader throws(JSONError) in
       switch name {
       case "tokens", "rules", "changes": rows = try reader.takeElements(Self.row)
-      case "unreached": unreached = try reader.takeElements(Self.word)
-      case "expiry": isExpiryPaused = try reader.takeString() == "paused"
+      case "unreached": unreached = try reader.takeElements(Self.printableValue)
+      case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.takeString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()
       }
@@ -102,12 +102,12 @@ struct SettingsAnswer {
 
   private static func row(_ reader: inout JSONReader) throws(JSONError) -> [String: String] {
     var row: [String: String] = [:]
-    try reader.takeMembers { name, reader throws(JSONError) in row[name] = try word(&reader) }
+    try reader.takeMembers { name, reader throws(JSONError) in row[name] = try printableValue(&reader) }
     return row
   }
 
-  private static func word(_ reader: inout JSONReader) throws(JSONError) -> String {
-    switch try reader.takeValue() {
+  private static func printableValue(_ reader: inout JSONReader) throws(JSONError) -> String {
+    switch try reader.readValue() {
     case .string(let text): PrintableText.escape(Array(text.utf8))
     case .integer(let number): "\(number)"
     }

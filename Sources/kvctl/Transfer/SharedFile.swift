@@ -31,7 +31,7 @@ final class SharedFile: Sendable {
       guard !Task.isCancelled else { throw CommandError(.interrupted, "\(name): it is not needed any more") }
       guard try await take(buffer[..<count], offset) else { return }
       offset += count
-      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
   }
 

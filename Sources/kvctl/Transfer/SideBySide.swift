@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Only hosts named by the user or the configuration are contacted, because an access key must not be sent to an
 /// address that a node has supplied.
-final class SideBySide<Part: Sendable>: Sendable {
+final class ParallelUpload<Part: Sendable>: Sendable {
   /// Transfers one part, and reports the transferred byte counts to `moved`.
   typealias Work = @Sendable (Part, NodeConnection, _ moved: (Int) -> Void) async throws(CommandError) -> Void
 
@@ -47,9 +47,9 @@ final class SideBySide<Part: Sendable>: Sendable {
     at host: Endpoint, _ limits: Limits, _ subject: String, moved: (Int) -> Void
   ) async throws(CommandError) {
     // This request also detects a hung host before it can hold up a part.
-    let name = try await LayoutQuestion.report(NodeConnection.open([host], limits.forState, subject: subject)).node
+    let name = try await LayoutClient.report(NodeConnection.open([host], limits.withShortTimeout, subject: subject)).node
     let connection = try await NodeConnection.open([host], limits, subject: subject)
-    while connection.isReusable, let part = take(for: name) {
+    while connection.isReusable, let part = claimPart(for: name) {
       var byteCount = 0
       do throws(CommandError) {
         try await work(part, connection) {
@@ -65,7 +65,7 @@ final class SideBySide<Part: Sendable>: Sendable {
     }
   }
 
-  private func take(for host: String) -> Part? {
+  private func claimPart(for host: String) -> Part? {
     waiting.withLock { waiting in waiting.firstIndex { fits($0, host) }.map { waiting.remove(at: $0) } }
   }
 }

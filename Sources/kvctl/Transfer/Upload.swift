@@ -61,7 +61,7 @@ struct Upload {
         var rest = bytes._mutatingExtracting(filled..<byteCount)
         return try read(&rest, byteCount - filled)
       }
-      guard count > 0 else { throw shorter }
+      guard count > 0 else { throw truncatedSourceError }
       filled += count
     }
     value.withBytes { checksum.update($0) }
@@ -96,7 +96,7 @@ struct Upload {
     return sent
   }
 
-  private var shorter: CommandError {
+  private var truncatedSourceError: CommandError {
     CommandError(.failure, "PUT \(key): the file became shorter while it was read")
   }
 
@@ -123,7 +123,7 @@ struct Upload {
       let count = try Self.fill(&buffer, bytesMax: byteCount.map { $0 - sent } ?? .max, checksum, from: read)
       if connection.hasArrived { return false }
       guard count > 0 else {
-        guard byteCount == nil else { throw shorter }
+        guard byteCount == nil else { throw truncatedSourceError }
         try await connection.send(ChunkHead.lastChunk[...])
         return true
       }

@@ -6,7 +6,7 @@ import KVLinux
 ///
 /// The file's name is derived from the key, the terms, and the source file's identity and timestamps, so a modified
 /// source starts a new upload.
-final class UploadNote {
+final class UploadResumeFile {
   private let file: File
   private let path: String
 
@@ -30,7 +30,7 @@ final class UploadNote {
   var handle: UploadHandle? { (try? file.contents(bytesMax: 64)).flatMap { UploadHandle($0[...]) } }
 
   /// Saves the handle. A failure is ignored, because it only prevents resuming.
-  func keep(_ handle: UploadHandle) { Array(handle.description.utf8).withBytes { try? file.write($0, at: 0) } }
+  func save(_ handle: UploadHandle) { Array(handle.description.utf8).withBytes { try? file.write($0, at: 0) } }
 
   func remove() { try? Process.remove(path) }
 }

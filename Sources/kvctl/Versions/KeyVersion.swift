@@ -46,7 +46,7 @@ struct KeyVersion: Equatable, Sendable {
 }
 
 extension KeyVersion {
-  fileprivate static func take(from reader: inout JSONReader) throws(JSONError) -> KeyVersion {
+  fileprivate static func parse(from reader: inout JSONReader) throws(JSONError) -> KeyVersion {
     let flags: [String: WritableKeyPath<KeyVersion, Bool>] = [
       "current": \.isCurrent, "deleted": \.isMarker, "created": \.isCreation, "damaged": \.isDamaged,
       "undecided": \.isUndecided, "hold": \.hasLegalHold,
@@ -62,9 +62,9 @@ extension KeyVersion {
       case "replaced": replacedAt = try reader.takeString("a time") { Moment($0) }
       case "until": until = try reader.takeString("a time") { Moment($0) }
       case "size":
-        guard case .integer(let count) = try reader.takeValue(), count >= 0 else { throw reader.expected("a size") }
+        guard case .integer(let count) = try reader.readValue(), count >= 0 else { throw reader.expected("a size") }
         size = count
-      case "etag", "tag", "type", "writer", "lock": texts[member] = try reader.takeString()
+      case "etag", "tag", "type", "writer", "lock": texts[member] = try reader.readString()
       default: if try reader.takeFlag(), let flag = flags[member] { setFlags.append(flag) }
       }
     }
@@ -81,14 +81,14 @@ extension KeyVersion {
 /// One page of the response to `?versions`.
 struct KeyVersionPage: Equatable, Sendable {
   private(set) var versions: [KeyVersion] = []
-  private(set) var next: VersionPlace?
+  private(set) var next: VersionCursor?
 
   init(parsing bytes: [UInt8]) throws(JSONError) {
     var (reader, hasVersions) = (JSONReader(bytes), false)
     try reader.takeMembers { name, reader throws(JSONError) in
       switch name {
-      case "versions": (versions, hasVersions) = (try reader.takeElements(KeyVersion.take), true)
-      case "next": next = try reader.takeString("the start of a page", VersionPlace.init(token:))
+      case "versions": (versions, hasVersions) = (try reader.takeElements(KeyVersion.parse), true)
+      case "next": next = try reader.takeString("the start of a page", VersionCursor.init(token:))
       default: try reader.skipValue()
       }
     }

@@ -31,7 +31,7 @@ struct PrefixRules: Equatable, Sendable {
   /// rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
   var followed: [[UInt8]: Followed] = [:]
-  var sizes: [SizeUse] = []
+  var sizes: [QuotaUsage] = []
   /// Whether all expiry is paused, as it is after a restore.
   var isExpiryPaused = false
   /// The cluster's time when the rules were read.
@@ -75,7 +75,7 @@ struct PrefixRules: Equatable, Sendable {
 extension PrefixRules {
   static func read(_ nodes: Nodes, by request: SettingsRequest = .listRules) async throws(CommandError) -> PrefixRules {
     let askedAt = Moment.now
-    let answer = try await SettingsQuestion(nodes).ask(request)
+    let answer = try await SettingsClient(nodes).ask(request)
     var rules = PrefixRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: .now))
     rules.isExpiryPaused = answer.isExpiryPaused
     for row in answer.rows {
@@ -105,9 +105,9 @@ extension PrefixRules {
     return PrefixRule(prefix: [], .size(bytes: use.size.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
   }
 
-  private static func quotaUse(in row: [String: String], prefix: [UInt8]) -> SizeUse {
-    let bytes = { (name: String) in min(max(row[name].flatMap { Int($0) } ?? 0, 0), PrefixSize.byteCounts.upperBound) }
-    let size = PrefixSize(prefix: prefix, bytes: bytes("bytes"))
-    return SizeUse(size, usedBytes: bytes("used"), isComplete: row["used"] != nil && row["incomplete"] == nil)
+  private static func quotaUse(in row: [String: String], prefix: [UInt8]) -> QuotaUsage {
+    let bytes = { (name: String) in min(max(row[name].flatMap { Int($0) } ?? 0, 0), PrefixQuota.byteCounts.upperBound) }
+    let size = PrefixQuota(prefix: prefix, bytes: bytes("bytes"))
+    return QuotaUsage(size, usedBytes: bytes("used"), isComplete: row["used"] != nil && row["incomplete"] == nil)
   }
 }

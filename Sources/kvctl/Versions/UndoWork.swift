@@ -10,7 +10,7 @@ import Synchronization
 /// unchanged, so repeating the command continues an interrupted run.
 final class UndoWork: Sendable {
   /// The settings shared by all passes of one command.
-  struct Order: Sendable {
+  struct Context: Sendable {
     /// The first word of messages.
     let label: String
     let goal: UndoGoal
@@ -27,7 +27,7 @@ final class UndoWork: Sendable {
   }
 
   let report: ManyReport
-  private let order: Order
+  private let context: Context
   private let isDryRun: Bool
   /// Whether this pass records its plan, so that the user can confirm it.
   private let remembersPlan: Bool
@@ -38,9 +38,9 @@ final class UndoWork: Sendable {
   private let hasListed = Atomic(false)
 
   init(
-    _ order: Order, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil, linesMax: Int = .max
+    _ order: Context, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil, linesMax: Int = .max
   ) {
-    (self.order, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
+    (self.context, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
     self.remembersPlan = remembersPlan
     report = ManyReport(isDryRun: isDryRun)
     linesLeft = Atomic(linesMax)
@@ -51,28 +51,28 @@ final class UndoWork: Sendable {
 
   func run() async {
     // One task keeps the lines of a plan in order.
-    let crew = Crew(
-      nodes: order.nodes, taskCount: isDryRun ? 1 : order.taskCount, report: report,
-      showsProgress: order.showsProgress && !Terminal.isStandardOutput)
+    let crew = WorkerPool(
+      nodes: context.nodes, taskCount: isDryRun ? 1 : context.taskCount, report: report,
+      showsProgress: context.showsProgress && !Terminal.isStandardOutput)
     await crew.run(
-      order.label, plan: { (queue) async throws(CommandError) in try await self.plan(queue) },
-      work: { (step, connections) async throws(CommandError) in try await self.take(step, connections) })
+      context.label, plan: { (queue) async throws(CommandError) in try await self.plan(queue) },
+      work: { (step, connections) async throws(CommandError) in try await self.apply(step, connections) })
   }
 
   private var isOver: Bool { report.isStopped || report.hasEnded }
 
   private func plan(_ queue: JobQueue<UndoStep>) async throws(CommandError) {
-    let listing = VersionListing(order.requests, order.nodes, retries: order.retries)
-    var plan = UndoPlan(order.goal, order.rules)
+    let listing = VersionListing(context.requests, context.nodes, retries: context.retries)
+    var plan = UndoPlan(context.goal, context.rules)
     while !isOver {
       let versions = try await listing.next()
       if versions?.isEmpty == false { hasListed.store(true, ordering: .relaxed) }
-      for step in plan.add(versions, now: order.now) where step.action != .none { await queue.add(step) }
+      for step in plan.add(versions, now: context.now) where step.action != .none { await queue.add(step) }
       if versions == nil { return }
     }
   }
 
-  private func take(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) {
+  private func apply(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) {
     guard !isOver else { return }
     if try await isReached(step, connections) { return report.add(.unchanged) }
     switch step.action {
@@ -92,7 +92,7 @@ final class UndoWork: Sendable {
     _ step: UndoStep, _ head: HTTPRequestHead, _ outcome: ManyReport.Outcome, _ line: String,
     _ connections: ConnectionCache
   ) async throws(CommandError) {
-    let raced = CommandError(.preconditionFailed, "\(order.label) \(step.key): it was written meanwhile, and stays")
+    let raced = CommandError(.preconditionFailed, "\(context.label) \(step.key): it was written meanwhile, and stays")
     if confirmed?.contains(step.fingerprint) == false { throw raced }
     if remembersPlan { planned.withLock { _ = $0.insert(step.fingerprint) } }
     if !isDryRun, try await !send(head, onConditionOf: step, connections) {
@@ -115,7 +115,7 @@ final class UndoWork: Sendable {
     case (.number(let number)?, _): head.fields.append(VersionTerms.expectedField, number.description)
     case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.matchField)
     case (.null?, nil):
-      throw CommandError(.failure, "\(order.label) \(step.key): its value has neither an id nor a checksum, and stays")
+      throw CommandError(.failure, "\(context.label) \(step.key): its value has neither an id nor a checksum, and stays")
     }
     return try await ask(about: step.key, connections) { [head] (connection) async throws(CommandError) in
       let answer = try await connection.ask(head)
@@ -128,9 +128,9 @@ final class UndoWork: Sendable {
   }
 
   private func replanned(_ key: Key) async throws(CommandError) -> UndoStep? {
-    let listing = VersionListing([VersionListRequest(of: key)], order.nodes, retries: order.retries)
-    var planner = UndoPlanner(key, order.goal, order.rules)
-    while let versions = try await listing.next() { for version in versions { planner.add(version, now: order.now) } }
+    let listing = VersionListing([VersionListRequest(of: key)], context.nodes, retries: context.retries)
+    var planner = UndoPlanner(key, context.goal, context.rules)
+    while let versions = try await listing.next() { for version in versions { planner.add(version, now: context.now) } }
     return planner.step.action == .none ? nil : planner.step
   }
 
@@ -160,16 +160,16 @@ final class UndoWork: Sendable {
   }
 
   private func ask<Answer>(
-    about key: Key, _ connections: ConnectionCache, _ question: (NodeConnection) async throws(CommandError) -> Answer
+    about key: Key, _ connections: ConnectionCache, _ client: (NodeConnection) async throws(CommandError) -> Answer
   ) async throws(CommandError) -> Answer {
-    try await order.retries.run { () async throws(CommandError) -> Answer in
-      try await connections.with(order.nodes.candidates(for: key), subject: "\(order.label) \(key)", question)
+    try await context.retries.run { () async throws(CommandError) -> Answer in
+      try await connections.with(context.nodes.candidates(for: key), subject: "\(context.label) \(key)", client)
     }
   }
 
   private func failure(_ obstacle: UndoStep.Obstacle, _ step: UndoStep) -> CommandError {
     let needed =
-      switch order.goal {
+      switch context.goal {
       case .state(let time): "what it had at \(time)"
       case .before: "what it had before that access key wrote it"
       case .undeleted: "its last value"
@@ -182,7 +182,7 @@ final class UndoWork: Sendable {
       case .undecided: "too few of its hosts answer (kvctl status)"
       }
     return CommandError(
-      obstacle == .undecided ? .unreachable : .failure, "\(order.label) \(step.key): left as it is: \(reason)")
+      obstacle == .undecided ? .unreachable : .failure, "\(context.label) \(step.key): left as it is: \(reason)")
   }
 }
 

@@ -48,7 +48,7 @@ import Testing
   func theOthersNeedRoomForAThirdMore(roomBytes: Int, outcome: String) throws {
     let found = try leaving([4]) {
       for number in 1...3 {
-        $0.hellos["h0/\(number)"]?.space = DiskSpace(mebibytes: 1000, usedBytes: 300, roomBytes: roomBytes)
+        $0.hellos["h0/\(number)"]?.space = DiskSpace(mebibytes: 1000, usedBytes: 300, freeBytes: roomBytes)
       }
       $0.fail(["h0/4"])
     }

@@ -7,10 +7,10 @@ import Testing
 @Suite struct DiskCodingTests {
   private let fixture = DiskFixture([[1000, 2000], [3000]], copies: 3, rule: .ranges)
 
-  private func greeting(_ host: String, _ disks: [String]) throws -> HostGreeting {
+  private func greeting(_ host: String, _ disks: [String]) throws -> HostHeartbeat {
     var hello = try #require(fixture.hellos[host])
     hello.overdue = [7, 60]
-    return HostGreeting(hello, disks: disks.compactMap { fixture.hellos[$0] })
+    return HostHeartbeat(hello, disks: disks.compactMap { fixture.hellos[$0] })
   }
 
   /// The value is read as it was written; so is whatever damaged bytes are taken for.
@@ -36,33 +36,33 @@ import Testing
 
   @Test func votesOfSeveralDisksAreReadAsTheyWereWritten() throws {
     let (key, ballot) = (try Key(text: "a"), Ballot(counter: 7, member: Member(2)))
-    let votes: [DiskQuestion.Vote] = [
-      .read(ReadQuestion(epoch: 1, key: key)), .prepareLayout(ballot), .prepareLayout(ballot),
-      .register(RegisterQuestion(version: 1, epoch: 1, key: key, request: .prepare(ballot), source: nil)),
+    let votes: [BatchedDiskRequest.Vote] = [
+      .read(ReadRequest(epoch: 1, key: key)), .prepareLayout(ballot), .prepareLayout(ballot),
+      .register(KeyRequest(version: 1, epoch: 1, key: key, request: .prepare(ballot), source: nil)),
     ]
-    let questions = votes.enumerated().map { DiskQuestion($1, ofDisk: 20 * $0) }
-    try check(NodeQuestion.disks(questions), write: \.bytes) { try NodeQuestion($0) }
-    let layoutVotes = zip([LayoutAnswer.done, .done, .outbid(ballot)], fixture.hellos.values.map(\.disk).sorted())
-    let answers = [.absent, .late, .key(.register(.done, Member(3)))] + layoutVotes.map(DiskAnswer.Vote.layout)
-    try check(NodeAnswer.disks(answers.map { DiskAnswer($0, after: .milliseconds(3)) }), write: \.bytes) {
-      try NodeAnswer($0)
+    let questions = votes.enumerated().map { BatchedDiskRequest($1, ofDisk: 20 * $0) }
+    try check(PeerRequest.disks(questions), write: \.bytes) { try PeerRequest($0) }
+    let layoutVotes = zip([LayoutResponse.done, .done, .outbid(ballot)], fixture.hellos.values.map(\.disk).sorted())
+    let answers = [.absent, .late, .key(.register(.done, Member(3)))] + layoutVotes.map(BatchedDiskResponse.Vote.layout)
+    try check(PeerResponse.disks(answers.map { BatchedDiskResponse($0, after: .milliseconds(3)) }), write: \.bytes) {
+      try PeerResponse($0)
     }
   }
 
   @Test func aLayoutIsSentOnceForAllDisks() throws {
-    let vote = DiskQuestion.Vote.acceptLayout(Ballot(counter: 7, member: Member(2)), try fixture.roughLayout)
-    let question = NodeQuestion.disks((0...24).map { DiskQuestion(vote, ofDisk: $0) })
-    #expect(question.bytes.count < vote.alone.bytes.count + 25 * 3)
-    #expect(try NodeQuestion(question.bytes) == question)
+    let vote = BatchedDiskRequest.Vote.acceptLayout(Ballot(counter: 7, member: Member(2)), try fixture.roughLayout)
+    let question = PeerRequest.disks((0...24).map { BatchedDiskRequest(vote, ofDisk: $0) })
+    #expect(question.bytes.count < vote.unbatched.bytes.count + 25 * 3)
+    #expect(try PeerRequest(question.bytes) == question)
   }
 
   @Test func messagesAreReadAsTheyWereWritten() throws {
     let greeting = try greeting("h0", ["h0/1", "h0/2"])
-    for question in [NodeQuestion.greeting(greeting), .sharedDigests(version: 3, of: Member(1), with: Member(2))] {
-      try check(question, write: \.bytes) { try NodeQuestion($0) }
+    for question in [PeerRequest.heartbeat(greeting), .sharedDigests(version: 3, of: Member(1), with: Member(2))] {
+      try check(question, write: \.bytes) { try PeerRequest($0) }
     }
-    for answer in [NodeAnswer.greeting(greeting, nil, [nil, greeting.host.history]), .sharedDigests(Array(0..<256))] {
-      try check(answer, write: \.bytes) { try NodeAnswer($0) }
+    for answer in [PeerResponse.heartbeat(greeting, nil, [nil, greeting.host.progress]), .sharedDigests(Array(0..<256))] {
+      try check(answer, write: \.bytes) { try PeerResponse($0) }
     }
   }
 
@@ -91,16 +91,16 @@ import Testing
 
   @Test(arguments: [("h0", "h1/1"), ("h0", "h0"), ("h0/1", "h0/2")])
   func aHostSpeaksOnlyForItsOwnDisks(host: String, disk: String) throws {
-    let bytes = NodeQuestion.greeting(try greeting(host, [disk])).bytes
-    #expect(throws: ByteReader.Malformed("the disks of another host")) { try NodeQuestion(bytes) }
+    let bytes = PeerRequest.heartbeat(try greeting(host, [disk])).bytes
+    #expect(throws: ByteReader.Malformed("the disks of another host")) { try PeerRequest(bytes) }
   }
 
   @Test func fiftyHostsOf24DisksFitIntoALayout() throws {
     let sizes = Array(repeating: Array(repeating: 1000, count: 24), count: 50)
     let first = try DiskFixture(sizes, copies: 3, rule: .ranges).roughLayout
     let layout = first.changing(to: first.current, proposal: DiskFixture.ballot)
-      .reversing(refusing: first.current.wish, proposal: DiskFixture.ballot)
+      .reversing(refusing: first.current.desired, proposal: DiskFixture.ballot)
     #expect(written(layout.write).count <= Layout.writtenBytesMax)
-    #expect(try NodeQuestion(NodeQuestion.learnLayout(layout).bytes) == .learnLayout(layout))
+    #expect(try PeerRequest(PeerRequest.learnLayout(layout).bytes) == .learnLayout(layout))
   }
 }

@@ -24,7 +24,7 @@ struct DiskFixture {
   mutating func mount(_ number: Int, on host: Int, mebibytes: Int) {
     let name = MemberName.of("h\(host)", disk: number)
     hellos[name] = Hello(
-      name: name, disk: DiskID(high: UInt64(host + 1), low: UInt64(number)), wish: wish, valueCount: 0)
+      name: name, disk: DiskID(high: UInt64(host + 1), low: UInt64(number)), desired: wish, valueCount: 0)
     hellos[name]?.space = DiskSpace(mebibytes: mebibytes)
   }
 
@@ -39,14 +39,14 @@ struct DiskFixture {
   mutating func makeReadOnly(_ names: [String]) {
     for name in names {
       hellos[name]?.isUnwritable = true
-      hellos[name]?.history = .unrecorded
+      hellos[name]?.progress = .unrecorded
     }
   }
 
   /// That of h0.
   func plan(_ layout: Layout? = nil) -> LayoutPlan {
     let all = hellos.values.sorted { $0.name < $1.name }
-    return LayoutPlan(known: layout, own: all[0], heard: Array(all[1...]), digest: MD5.digest)
+    return LayoutPlan(known: layout, own: all[0], heartbeats: Array(all[1...]), digest: MD5.digest)
   }
 
   /// The first layout, with weights by size alone: correcting them takes seconds without optimization.

@@ -82,7 +82,7 @@ struct SimulatedClient: Sendable {
       reply.wasSent = true
       try await stream.send(Array((lines + ["", ""]).joined(separator: "\r\n").utf8) + body.dropLast(holdingBytes))
       if holdingBytes > 0, await pause(2) { try await stream.send(Array(body.suffix(holdingBytes))) }
-      guard let head = try await Messages().response(from: &stream, within: .whole(Self.patience))?.get() else {
+      guard let head = try await HeadReader().response(from: &stream, within: .whole(Self.patience))?.get() else {
         return reply
       }
       var reader = BodyReader(try head.bodyFraming(requestMethod: method))

@@ -5,14 +5,14 @@ import KVLinux
 
 /// The model as another kvnode cluster, which tells digests.
 extension ModelSource {
-  func slots(_ request: SlotsRequest) -> SlotsAnswer {
+  func slots(_ request: SlotsRequest) -> SlotsResponse {
     let all = Dictionary(grouping: hidesKeys ? [:] : histories.filter { !$1.isEmpty }) { try? Key($0.key.utf8).slot }
     let digests = { (group: Int) in
       Slot.all(inGroup: group).map { slot in
         (all[slot] ?? []).flatMap(\.value).reduce(UInt64(0)) { $0 ^ FNV1a.hash(numbers: [UInt64($1.stamp)]) }
       }
     }
-    var answer = SlotsAnswer()
+    var answer = SlotsResponse()
     answer.groupDigests = (request.group.map { [$0] } ?? Array(0..<Slot.groupCount)).map {
       FNV1a.hash(numbers: digests($0))
     }
@@ -33,7 +33,7 @@ extension ModelSource.Version {
   fileprivate func inSlot(isCurrent: Bool) -> SlotKey.Version {
     let (fingerprint, time) = (listed.fingerprint, listed.fingerprint.storedAtMilliseconds)
     var record = VersionRecord(
-      number: VersionNumber(Ballot(counter: UInt64(time), member: Member(1))), storedAtMilliseconds: time)
+      number: VersionID(Ballot(counter: UInt64(time), member: Member(1))), storedAtMilliseconds: time)
     (record.isMarker, record.lock) = (fingerprint.isMarker, lock)
     var value = ListedValue(
       key: listed.key, byteCount: fingerprint.byteCount, checksum: nil,

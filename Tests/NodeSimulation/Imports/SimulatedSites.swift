@@ -22,9 +22,9 @@ struct SimulatedSites: SlotSites, Sendable {
     missing?.since(versions, of: key, atMilliseconds: nowMilliseconds)
   }
 
-  func sourceSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsAnswer { source.slots(request) }
+  func sourceSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsResponse { source.slots(request) }
 
-  func targetSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsAnswer {
+  func targetSlots(_ request: SlotsRequest) async throws(Unsettled) -> SlotsResponse {
     guard let answer = await client.slots(request, at: drawHost()) else {
       throw Unsettled("the slots cannot be listed")
     }
@@ -112,10 +112,10 @@ struct SimulatedSites: SlotSites, Sendable {
 
 extension SimulatedClient {
   /// Nil if it fails. The prefix begins with a bucket, which need not exist.
-  func slots(_ request: SlotsRequest, at host: Int) async -> SlotsAnswer? {
+  func slots(_ request: SlotsRequest, at host: Int) async -> SlotsResponse? {
     let words = String(decoding: request.prefix, as: UTF8.self).split(separator: "/", maxSplits: 1)
     let target = "\(request.group == nil ? Keys.bucket : String(words[0]))?\(SlotsRequest.parameter)=\(request.text)"
     let reply = await send("GET", "\(target)&prefix=\(words.dropFirst().joined())", [Self.s3], to: host)
-    return reply.status == 200 ? try? SlotsAnswer(reply.body, to: request) : nil
+    return reply.status == 200 ? try? SlotsResponse(reply.body, to: request) : nil
   }
 }

@@ -70,7 +70,7 @@ final class Driver: Sendable {
     state.withLock { state in
       let process = state.lanes.count
       for lane in lanes {
-        simulated_system_watch(lane.executor.readinessNumber, CInt(state.lanes.count))
+        simulated_system_watch(lane.executor.epollDescriptor, CInt(state.lanes.count))
         state.outlooks.append(Outlook(number: state.lanes.count, process: process))
         state.lanes.append(lane)
       }
@@ -89,7 +89,7 @@ final class Driver: Sendable {
   func dismiss(_ process: Int) {
     state.withLock { state in
       for outlook in state.outlooks where outlook.process == process {
-        simulated_system_watch(state.lanes[outlook.number].executor.readinessNumber, -1)
+        simulated_system_watch(state.lanes[outlook.number].executor.epollDescriptor, -1)
       }
       state.outlooks.removeAll { $0.process == process }
     }

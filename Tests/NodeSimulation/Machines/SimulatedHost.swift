@@ -177,20 +177,20 @@ final class SimulatedHost: Sendable {
       change(&state.configuration)
       state.changeCount += 1
     }
-    run { node in await node.take(self.state.withLock { $0.configuration }) }
+    run { node in await node.apply(self.state.withLock { $0.configuration }) }
   }
 
   /// As `kvctl disk`. False if the node refuses, or dies.
   @discardableResult
-  func order(_ order: DiskOrder) async -> Bool { await refusal(of: .disk(order)) == nil }
+  func order(_ order: AdminDiskCommand) async -> Bool { await refusal(of: .disk(order)) == nil }
 
   /// Gives an order, and returns what kvctl would print if it fails.
-  func refusal(of order: Order) async -> String? {
+  func refusal(of order: AdminCommand) async -> String? {
     final class Refusal: Sendable { let text = Mutex<String?>("the node is down") }
     let refusal = Refusal()
     await runTool { [driver, node = state.withLock({ $0.node })] _ in
       do throws(Failure) {
-        guard let text = try await node?.take(order) else { return }
+        guard let text = try await node?.apply(order) else { return }
         driver.note("changes of disks", text)
         refusal.text.withLock { $0 = nil }
       } catch {

@@ -12,16 +12,16 @@ extension Maintenance {
       try check.retrying(after: .rename, store.features.allowVersions)
     }
     for key in keys {
-      let stored = try await required(store.records.held(key)).descriptor
-      let record = VersionRecord(number: VersionNumber(try store.votes.ballot(above: .none)), storedAtMilliseconds: 1)
-      let version = ValueVersion(
-        upload: stored.upload, kind: .value, valueBytes: stored.valueBytes,
+      let stored = try await required(store.records.held(key)).registerValue
+      let record = VersionRecord(number: VersionID(try store.votes.ballot(above: .none)), storedAtMilliseconds: 1)
+      let version = RegisterValue(
+        blob: stored.blob, kind: .value, valueBytes: stored.valueBytes,
         committedAtNanoseconds: stored.committedAtNanoseconds, checksum: stored.checksum, versionRecord: record)
       let old = try required(key.oldVersion(record.number))
       try await check.expectSafe("the numbering of a value") { try await accept(version, for: key, in: store) }
       try await check.expectSafe("the keeping of a version") { try await accept(version, for: old, in: store) }
       try await check.expectSafe("a marker") {
-        try await accept(.deletion(stored.upload, 1, record), for: key, in: store)
+        try await accept(.deletion(stored.blob, 1, record), for: key, in: store)
       }
       try await check.expectSafe("the return of a version", discards: true) {
         try await accept(version, for: key, in: store)
@@ -37,7 +37,7 @@ extension Maintenance {
     } catch StoreError.versioned {}
   }
 
-  private func accept(_ version: ValueVersion, for key: Key, in store: Store) async throws {
+  private func accept(_ version: RegisterValue, for key: Key, in store: Store) async throws {
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), version)
     let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
       request, key, isCurrent: { true }, from: nil, fetch: { _ in false })

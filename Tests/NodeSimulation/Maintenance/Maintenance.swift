@@ -103,12 +103,12 @@ extension Maintenance {
   }
 
   /// Stores a value durably, and returns the vote that gives it other tags.
-  private func stageTags() async throws -> () async -> RegisterAnswer? {
+  private func stageTags() async throws -> () async -> RegisterResponse? {
     let store = try open()
     let stored = try await put(keys[0], in: store)
     let fields = try ValueFields(["Kvnode-Meta-A": "b"])
     let change = FieldsChange(ofValueWith: stored.checksum, byteCount: stored.valueBytes, to: fields)
-    let sealed = try required(store.blobs.seal(change, of: keys[0], as: VersionID(member: Member(9), counter: 1)))
+    let sealed = try required(store.blobs.seal(change, of: keys[0], as: BlobID(member: Member(9), counter: 1)))
     store.set(ValuePath.shards.map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let request = RegisterRequest.accept(try store.votes.ballot(above: .none), sealed.descriptor)
     check.disk.replace(by: check.disk.image)

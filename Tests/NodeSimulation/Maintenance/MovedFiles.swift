@@ -43,7 +43,7 @@ extension Maintenance {
     _ = try store.joining.leaveForCluster { _ in false }
     let taken = try await required(store.shelves.place(of: keys[0], in: StoreName.joining))
     try await check.expectSafe("the removal of a joined value", discards: true) {
-      try await store.shelves.removeTaken(taken.name, in: taken.place)
+      try await store.shelves.removeStored(taken.name, in: taken.place)
     }
     let outdated = try await required(store.shelves.place(of: keys[1], in: StoreName.joining))
     try await check.expectSafe("the setting aside of a joining value") {
@@ -57,7 +57,7 @@ extension Maintenance {
     try write("source", in: check.disk.path)
     for key in keys {
       try await check.expectSafe("an adoption") {
-        try adoption.take(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
+        try adoption.importFile(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
       }
       let (place, name) = try await required(store.shelves.place(of: key, in: StoreName.joining))
       try await check.expectSafe("a refusal") { try store.shelves.refuse(key, name, in: place, because: "it differs") }

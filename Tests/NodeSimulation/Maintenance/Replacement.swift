@@ -6,7 +6,7 @@ import KVStore
 extension Maintenance {
   func replaceStore() async throws {
     _ = try await openFilled()
-    let format = try required(Directory(path: path).contents(of: StoreReplacement.lastName, bytesMax: 64))
+    let format = try required(Directory(path: path).contents(of: StoreReplacement.formatFileName, bytesMax: 64))
     let replacement = try StoreReplacement(path: path)
     try await check.expectSafe("a restore's beginning") { try replacement.begin() }
     try await check.expectDurable("a restore's end") {
@@ -18,7 +18,7 @@ extension Maintenance {
       try StoreReplacement.confirm(inStateDirectory: Directory(path: statePath))
     }
     try replacement.begin()
-    try await check.expectDurable("the emptying of a store") { try replacement.empty() }
+    try await check.expectDurable("the emptying of a store") { try replacement.erase() }
     // Without `format`, a node would make a new store around what is left.
     let moment = try required(check.disk.journal.moments.first { DiskTree($0.visible).files["data/format"] == nil })
     guard DiskTree(moment.afterPowerCut { false }).values.isEmpty else {

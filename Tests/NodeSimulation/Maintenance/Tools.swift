@@ -8,7 +8,7 @@ extension Maintenance {
   func quarantine() async throws {
     let store = try open()
     for key in keys {
-      let version = try await putDamaged(key, in: store).upload
+      let version = try await putDamaged(key, in: store).blob
       try await check.expectSafe("a reader's quarantine") { try await store.verifier.verify(version, of: key) }
       _ = try await putDamaged(key, in: store)
       try await check.expectSafe("a check") {
@@ -25,9 +25,9 @@ extension Maintenance {
       try file(of: key).setAttribute(ValueAttribute.name, voted.encoded)
       try file(of: key).sync()
     }
-    try await check.expectSafe("a quarantine beside a vote") { try await store.verifier.verify(voted.upload, of: key) }
+    try await check.expectSafe("a quarantine beside a vote") { try await store.verifier.verify(voted.blob, of: key) }
 
-    let version = try await putDamaged(key, in: store).upload
+    let version = try await putDamaged(key, in: store).blob
     let (directory, name) = place(of: key)
     try write("copy", in: directory)
     check.disk.before(.rename) {

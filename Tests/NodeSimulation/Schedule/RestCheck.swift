@@ -120,7 +120,7 @@ extension NodeWorld {
         "\(host.name) counts \(status.values) values of \(status.bytes) bytes, and has \(files.count) of \(byteCount)")
     }
     if let difference = await host.indexDifference() { throw Unsettled("at \(host.name) \(difference)") }
-    guard status.takesValues else { throw Unsettled("\(host.name) stays unhealthy: \(status.health)") }
+    guard status.acceptsValues else { throw Unsettled("\(host.name) stays unhealthy: \(status.health)") }
     var tags: [String: String] = [:]
     for key in Keys.all { tags[Keys.name(key)] = values[key].map(Values.tag) }
     for version in versions where version.isCurrent { tags[version.key] = version.entityTag }

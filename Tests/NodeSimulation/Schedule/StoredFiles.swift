@@ -18,7 +18,7 @@ struct StoredFile: Sendable {
 
   /// What all copies of a version have in common.
   struct Content: Equatable, Sendable {
-    let version: VersionID
+    let version: BlobID
     let fields: ValueFields
     let checksum: ValueChecksum
     let bytes: [UInt8]
@@ -80,14 +80,14 @@ extension SimulatedHost {
     let status = try file.status()
     if let marker = try ValueAttribute.read(file, of: key), marker.isDeletion {
       return StoredFile.Content(
-        version: marker.upload, fields: ValueFields(), checksum: marker.checksum, bytes: [],
+        version: marker.blob, fields: ValueFields(), checksum: marker.checksum, bytes: [],
         record: marker.versionRecord)
     }
     guard let value = try StoredValue.read(file, status, of: key), let attribute = value.attribute else { return nil }
     let bytes = try PlainReader(value.label).bytes(value.file, 0..<attribute.valueBytes)
     guard Values.checksum(of: bytes) == attribute.checksum else { return nil }
     return StoredFile.Content(
-      version: attribute.upload, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes,
+      version: attribute.blob, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes,
       record: attribute.versionRecord)
   }
 }

@@ -15,7 +15,7 @@ extension Story {
 
 extension NodeWorld {
   /// A little longer than a move waits for a host that is down.
-  private static let absenceSeconds = PeerReports.patience.inSeconds + 10
+  private static let absenceSeconds = PeerReports.gracePeriod.inSeconds + 10
 
   /// An owner is down for much longer than tombstones are usually kept.
   fileprivate func returnAfterDeletion() async throws {
@@ -51,8 +51,8 @@ extension NodeWorld {
     // The restart empties the backlogs of repair, and no comparison gets through.
     for host in hosts { host.kill() }
     let comparisons = network.hold {
-      switch try? NodeQuestion($0) {
-      case .digests?, .sharedDigests?, .look?: true
+      switch try? PeerRequest($0) {
+      case .digests?, .sharedDigests?, .repair?: true
       default: false
       }
     }

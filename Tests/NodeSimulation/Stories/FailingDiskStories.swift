@@ -156,7 +156,7 @@ extension NodeWorld {
   fileprivate func writeBeforeLayoutArrives() async throws {
     network.slowDown(1)
     let trap = network.hold {
-      guard case .learnLayout(let layout)? = try? NodeQuestion($0) else { return false }
+      guard case .learnLayout(let layout)? = try? PeerRequest($0) else { return false }
       return layout.groups.contains { $0.phase == .moving }
     }
     try await addDisk(to: hosts[0])
@@ -187,12 +187,12 @@ extension NodeWorld {
   private func raiseFloor(of key: Key, atSenderOf message: MessageTrap.Message) async throws -> Bool {
     let (asked, ballot) = try required(Self.prepare(of: key, in: message.body))
     let higher = Ballot(counter: ballot.counter + 1, member: ballot.member)
-    let deletion = ValueVersion.deletion(VersionID(member: higher.member, counter: higher.counter), 0)
+    let deletion = RegisterValue.deletion(BlobID(member: higher.member, counter: higher.counter), 0)
     let mark = String(decoding: message.head, as: UTF8.self).split(separator: "\r\n")
       .filter { $0.hasPrefix("Kvnode-") && !$0.hasPrefix("Kvnode-Disk") }.map(String.init)
     for request in [RegisterRequest.accept(higher, deletion), .purge(higher)] {
-      let vote = RegisterQuestion(version: asked.version, epoch: asked.epoch, key: key, request: request, source: nil)
-      let question = NodeQuestion.disks([1, 2].map { DiskQuestion(.register(vote), ofDisk: $0) })
+      let vote = KeyRequest(version: asked.version, epoch: asked.epoch, key: key, request: request, source: nil)
+      let question = PeerRequest.disks([1, 2].map { BatchedDiskRequest(.register(vote), ofDisk: $0) })
       guard await client.send("POST", "?message", mark, question.bytes, to: message.sender).status == 200 else {
         return false
       }
@@ -200,8 +200,8 @@ extension NodeWorld {
     return true
   }
 
-  private static func prepare(of key: Key, in message: [UInt8]) -> (question: RegisterQuestion, ballot: Ballot)? {
-    for question in (try? NodeQuestion(message))?.registerQuestions ?? [] where question.key == key {
+  private static func prepare(of key: Key, in message: [UInt8]) -> (question: KeyRequest, ballot: Ballot)? {
+    for question in (try? PeerRequest(message))?.registerQuestions ?? [] where question.key == key {
       if case .prepare(let ballot) = question.request { return (question, ballot) }
     }
     return nil
@@ -230,7 +230,7 @@ extension NodeWorld {
   fileprivate func repairAtSilentOwner() async throws {
     try await storeAtRest()
     let trap = network.hold {
-      switch try? NodeQuestion($0) {
+      switch try? PeerRequest($0) {
       case .register(let question)?: if case .learn = question.request { true } else { false }
       case .digests?, .sharedDigests?: true
       default: false

@@ -35,7 +35,7 @@ extension NodeWorld {
     try await importAndJudge(Self.versioned)
     try await setVersioning("Enabled")
     let second = [
-      "\(Original.field): time=1&null",
+      "\(SourceMetadata.field): time=1&null",
       "\(VersionTerms.expectedField): \(try await importedVersions(of: Self.versioned)[0].id)",
     ]
     try reach("a second null is stated", if: await client.send("PUT", Self.versioned, second, to: 0).outcome == .done)
@@ -64,7 +64,7 @@ extension NodeWorld {
     }
     try await startAll()
     try await insist("PUT", "\(rule)&follow=http://minio:9000", at: hosts[0])
-    let (original, s3) = (["\(Original.field): time=1"], [SimulatedClient.s3])
+    let (original, s3) = (["\(SourceMetadata.field): time=1"], [SimulatedClient.s3])
     try reach("the follower writes", if: await client.send("PUT", key, original, [1], to: 1).outcome == .done)
     let deletion = Array("<Delete><Object><Key>imported</Key></Object></Delete>".utf8)
     let replies = [

@@ -70,7 +70,7 @@ extension NodeWorld {
       image.apply(.resize(file, byteCount: 0))
       image.apply(.write(file, offset: 0, outdated[...]))
       host.dataDisk.replace(by: image)
-      let trap = network.hold { if case .settings? = try? NodeAnswer($0) { true } else { false } }
+      let trap = network.hold { if case .settings? = try? PeerResponse($0) { true } else { false } }
       try await host.start()
       try await reach("the later rules are held back") { trap.sender != nil }
       let reply = await client.send("PUT", "docs/a", to: host.index)

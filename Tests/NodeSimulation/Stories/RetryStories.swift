@@ -84,7 +84,7 @@ extension NodeWorld {
   fileprivate func writeWithLostVotes(_ key: String) async throws {
     await calmNetwork()
     let (value, path) = (Values.bytes(of: 1), DiskImage.path(of: try Key(key.utf8)))
-    let trap = network.hold { if case .register(.done, _)? = try? NodeAnswer($0) { true } else { false } }
+    let trap = network.hold { if case .register(.done, _)? = try? PeerResponse($0) { true } else { false } }
     async let written = client.send("PUT", key, [], value, to: 0)
     try await reach("the votes are late", pauseSeconds: 0.05) { trap.sender != nil }
     await pause(0.2)
@@ -124,7 +124,7 @@ extension NodeWorld {
     let key = try Key(name.utf8)
     let first = Mutex<Ballot?>(nil)
     return network.hold { message in
-      guard let ballot = (try? NodeQuestion(message))?.proposedBallot(for: key) else { return false }
+      guard let ballot = (try? PeerRequest(message))?.proposedBallot(for: key) else { return false }
       return first.withLock { first in
         first = first ?? ballot
         return first == ballot

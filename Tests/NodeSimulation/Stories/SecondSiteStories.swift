@@ -173,7 +173,7 @@ extension NodeWorld {
     try reach("each host has missed a write", if: true)
   }
 
-  private func slots(_ request: SlotsRequest, at host: SimulatedHost) async throws -> SlotsAnswer {
+  private func slots(_ request: SlotsRequest, at host: SimulatedHost) async throws -> SlotsResponse {
     try await eventually(pauseSeconds: 0.02) {
       guard let answer = await client.slots(request, at: host.index) else {
         throw Unsettled("the slots cannot be listed")

@@ -99,7 +99,7 @@ struct InterruptedChanges {
     try await write()
     var wasLate = false
     for receiver in world.administrator.members {
-      let trap = world.network.hold { if case .written? = try? NodeAnswer($0) { true } else { false } }
+      let trap = world.network.hold { if case .written? = try? PeerResponse($0) { true } else { false } }
       async let held = versions.put(key, at: receiver.index)
       await pause(1)
       world.network.disarm()
@@ -148,7 +148,7 @@ struct InterruptedChanges {
       _ = try required(image[file])
       image.apply(.names([(file, nil)]))
       host.dataDisk.replace(by: image)
-      let trap = world.network.hold { if case .settings? = try? NodeAnswer($0) { true } else { false } }
+      let trap = world.network.hold { if case .settings? = try? PeerResponse($0) { true } else { false } }
       try await host.start()
       await pause(1)
       try await versions.put(key, at: anyHost)
@@ -190,7 +190,7 @@ struct InterruptedChanges {
     atOldVersion id: String? = nil, _ change: @Sendable (Int) async throws -> VersionOperation
   ) async throws -> SimulatedHost? {
     let own = try Key(key.name.utf8)
-    let register = try id.map { try required(VersionNumber($0.utf8).flatMap(own.oldVersion)) } ?? own
+    let register = try id.map { try required(VersionID($0.utf8).flatMap(own.oldVersion)) } ?? own
     // An owner that lags behind would also change, by catching up.
     await pause(0.1)
     let before = files(of: register)
@@ -220,7 +220,7 @@ extension NodeWorld {
   func interruptChange(
     of register: Key, through receiver: SimulatedHost, _ change: @Sendable (Int) async throws -> Void
   ) async throws -> SimulatedHost? {
-    let trap = network.hold { (try? NodeQuestion($0))?.proposedBallot(for: register) != nil }
+    let trap = network.hold { (try? PeerRequest($0))?.proposedBallot(for: register) != nil }
     async let operation: Void = change(receiver.index)
     let deadline = driver.seconds + 5
     while trap.sender == nil, driver.seconds < deadline { await pause(0.05) }
@@ -239,8 +239,8 @@ extension NodeWorld {
   }
 }
 
-extension NodeQuestion {
-  var registerQuestions: [RegisterQuestion] {
+extension PeerRequest {
+  var registerQuestions: [KeyRequest] {
     switch self {
     case .register(let question): [question]
     case .registers(let questions): questions

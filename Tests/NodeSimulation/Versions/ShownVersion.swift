@@ -42,16 +42,16 @@ struct ShownVersion: Equatable, Sendable {
   /// Reads an object whose members are strings, numbers and flags.
   fileprivate init(_ reader: inout JSONReader) throws(JSONError) {
     var members: [String: String] = [:]
-    try reader.take(UInt8(ascii: "{"))
+    try reader.consume(UInt8(ascii: "{"))
     repeat {
-      let name = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
-      members[name] = try? reader.takeText()
+      let name = try reader.readString()
+      try reader.consume(UInt8(ascii: ":"))
+      members[name] = try? reader.readText()
       guard members[name] == nil else { continue }
       try reader.skipValue()
       members[name] = "true"
-    } while reader.takeIfNext(UInt8(ascii: ","))
-    try reader.take(UInt8(ascii: "}"))
+    } while reader.consumeIfNext(UInt8(ascii: ","))
+    try reader.consume(UInt8(ascii: "}"))
     self.members = members
   }
 }
@@ -88,21 +88,21 @@ extension SimulatedClient {
   /// Returns where the next page starts.
   private static func readPage(_ body: [UInt8], into versions: inout [ShownVersion]) throws(JSONError) -> String? {
     var (reader, next) = (JSONReader(body), String?.none)
-    try reader.take(UInt8(ascii: "{"))
+    try reader.consume(UInt8(ascii: "{"))
     repeat {
-      let name = try reader.takeString()
-      try reader.take(UInt8(ascii: ":"))
+      let name = try reader.readString()
+      try reader.consume(UInt8(ascii: ":"))
       switch name {
-      case "next": next = try reader.takeString()
+      case "next": next = try reader.readString()
       case "versions":
-        try reader.take(UInt8(ascii: "["))
-        while !reader.takeIfNext(UInt8(ascii: "]")) {
+        try reader.consume(UInt8(ascii: "["))
+        while !reader.consumeIfNext(UInt8(ascii: "]")) {
           versions.append(try ShownVersion(&reader))
-          _ = reader.takeIfNext(UInt8(ascii: ","))
+          _ = reader.consumeIfNext(UInt8(ascii: ","))
         }
       default: try reader.skipValue()
       }
-    } while reader.takeIfNext(UInt8(ascii: ","))
+    } while reader.consumeIfNext(UInt8(ascii: ","))
     return next
   }
 }

@@ -8,7 +8,7 @@ import KVReplica
 extension DiskKeeper {
   func publish() {
     let serving = runs.compactMapValues(\.node)
-    for node in serving.values { node.take(configuration) }
+    for node in serving.values { node.adopt(configuration) }
     var leaving = Set(table.entries.filter { $1.role != .storing }.keys)
     // An empty data directory receives no values, even while the disks are not yet mounted.
     if table.entries[0] == nil, !configuration.diskPatterns.isEmpty || !table.entries.isEmpty, !hasOwnValues {

@@ -106,7 +106,7 @@ struct DiskKeeper: Worker {
       nextTrim = .after(Self.trimPause)
     }
     for (order, reply) in requests {
-      let result = await Result(of: { () async throws(Failure) in try await carryOut(order) })
+      let result = await Result(of: { () async throws(Failure) in try await execute(order) })
       await settle()
       reply.put(result)
     }
@@ -143,7 +143,7 @@ struct DiskKeeper: Worker {
   }
 
   private mutating func settle() async {
-    judge()
+    updateOutages()
     if let layout = members.newest, !runs.contains(where: { $1.isOpening && outages[$0] == nil }) {
       let before = table
       if configuration.storesOnDisksOnly, table.entries[0]?.role == .storing,

@@ -38,12 +38,12 @@ final class DiskNode: Sendable {
       || parts.store.usage.total.count.values > 0
   }
 
-  func take(_ host: Configuration) {
+  func adopt(_ host: Configuration) {
     let own = parts.current.value.configuration
     let configuration = host.ofDisk(MemberName.disk(of: own.nodeName), in: own.dataDirectory)
     guard configuration != own else { return }
     _ = parts.current.replace(by: configuration)
-    _ = parts.replica.coordinator.backgroundTasks.take(about: nil) { [layouts = parts.replica.layouts] in
+    _ = parts.replica.coordinator.backgroundTasks.submit(about: nil) { [layouts = parts.replica.layouts] in
       await layouts.reloaded()
     }
   }

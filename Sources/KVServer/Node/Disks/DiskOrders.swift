@@ -7,7 +7,7 @@ import KVReplica
 extension DiskKeeper {
   private static let followUp = "kvctl status --wait waits for that"
 
-  mutating func carryOut(_ order: DiskOrder) async throws(Failure) -> String {
+  mutating func execute(_ order: AdminDiskCommand) async throws(Failure) -> String {
     switch order {
     case .add(let path):
       if let number = await failedDisk(replacedAt: path) { return try await replace(number, by: path) }
@@ -22,7 +22,7 @@ extension DiskKeeper {
   private mutating func failedDisk(replacedAt path: String) async -> Int? {
     guard path != host.dataPath, !table.numbers(at: path).isEmpty else { return nil }
     await scan { _ in .none }
-    judge()
+    updateOutages()
     return matching.contains { $0.path == path && idle[$0.device]?.isEmpty == true }
       ? table.numbers(at: path).first : nil
   }
@@ -74,7 +74,7 @@ extension DiskKeeper {
     else { return false }
     if runs[number]?.node?.parts.store.isOpenedReadOnly != true {
       await reopen(matching.filter { $0.path == entry.path && $0.source == entry.device }.map(\.device))
-      judge()
+      updateOutages()
     }
     return runs[number]?.node?.parts.store.isOpenedReadOnly == true
   }
@@ -86,7 +86,7 @@ extension DiskKeeper {
         "Disks= in [Node] does not name \(Self.shown(path)): add it there, then run systemctl reload kvnode")
     }
     await rescan { $0.path == path ? intent : .none }
-    judge()
+    updateOutages()
     guard let mount = matching.first(where: { $0.path == path }) else {
       throw Self.refusal(Self.nothingMounted(at: path))
     }

@@ -10,10 +10,10 @@ import Synchronization
 extension DiskKeeper {
   /// How long self-checks must keep failing before the disk is blamed. One failure may be the host's fault, such as a
   /// lack of descriptors, but two in a row are the disk's.
-  private static let errorPatience = SelfCheck.interval * 1.2
+  private static let errorGracePeriod = SelfCheck.interval * 1.2
 
   /// Determines which disks have gone out of service, and which are back in service.
-  mutating func judge() {
+  mutating func updateOutages() {
     for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
       guard let run = runs[number] else {
         let isSeen = outages[number] != nil && matching.contains { $0.path == entry.path && $0.source == entry.device }
@@ -26,10 +26,10 @@ extension DiskKeeper {
           Outage(state: .failed, reason: "its index cannot be read; only a restart of the node lets go of it"),
           of: number)
         run.stop()
-      case .opening where Instant.now.since(run.began) > DiskThreads.patience * 3:
+      case .opening where Instant.now.since(run.began) > DiskThreads.operationTimeout * 3:
         note(Outage(state: .hanging, reason: "its store does not open"), of: number)
       case .opening, .stopping: break
-      case .open(let node): judge(node, run, number)
+      case .open(let node): updateOutages(node, run, number)
       case .ended(let reason):
         runs[number] = nil
         guard let reason = reason ?? run.failedSync else { break }
@@ -54,7 +54,7 @@ extension DiskKeeper {
 
   private static let absence = "it is not mounted at a path of Disks="
 
-  private mutating func judge(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
+  private mutating func updateOutages(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
     let (health, failedSync) = (node.parts.health, node.parts.store.syncs.failedReason)
     guard mounts.has(device: run.device), !health.isOverdue else {
       note(
@@ -70,7 +70,7 @@ extension DiskKeeper {
     }
     let since = errorsSince[number] ?? .now
     errorsSince[number] = since
-    guard failedSync != nil || Instant.now.since(since) >= Self.errorPatience else { return }
+    guard failedSync != nil || Instant.now.since(since) >= Self.errorGracePeriod else { return }
     note(Outage(state: .failed, reason: reason), of: number)
     // Without other copies, keeping the remaining values readable matters more than allowing the disk to be unmounted.
     guard members.newest?.current.copies != 1 else { return }

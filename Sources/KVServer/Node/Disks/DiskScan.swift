@@ -38,7 +38,7 @@ extension DiskKeeper {
       for run in readOnly { run.stop() }
       publish()
       await DiskSet.wait { readOnly.allSatisfy(\.hasEnded) }
-      judge()
+      updateOutages()
     }
     for device in devices { idle[device] = nil }
     await scan(intent)
@@ -57,7 +57,7 @@ extension DiskKeeper {
         && conflict(of: mount, among: all) == nil
     }
     guard !new.isEmpty else { return }
-    let sights = await look(at: new)
+    let sights = await examine(at: new)
     // A host without a table does not know the numbers of the disks that it cannot read.
     let mayTake = sights.count == new.count || !table.entries.isEmpty
     var claimed: [(number: Int, mount: Mount, id: String)] = []
@@ -79,7 +79,7 @@ extension DiskKeeper {
   }
 
   /// The contents found on a file system.
-  private struct Sight {
+  private struct ExaminedMount {
     let mount: Mount
     let content: DiskContent
     let serialNumber: String?
@@ -105,11 +105,11 @@ extension DiskKeeper {
 
   /// Examines the mounts and returns the readable ones. Those with the newest layout come first, so that neither an
   /// empty disk nor a replaced one takes their numbers.
-  private mutating func look(at mounts: [Mount]) async -> [Sight] {
+  private mutating func examine(at mounts: [Mount]) async -> [ExaminedMount] {
     let results = await mounts.concurrentMap(on: host.executors.network) { [threads] mount in
-      await threads.perform(on: mount.device) { try Sight(mount) }
+      await threads.perform(on: mount.device) { try ExaminedMount(mount) }
     }
-    var sights: [Sight] = []
+    var sights: [ExaminedMount] = []
     for (mount, result) in zip(mounts, results) {
       do { sights.append(try result.get()) } catch { noteFailure(of: mount, error) }
     }
@@ -118,7 +118,7 @@ extension DiskKeeper {
 
   /// Returns the number and ID of the disk that a file system holds, or nil if it is not to be used. An empty file
   /// system is labelled here.
-  private mutating func claim(_ sight: Sight, _ intent: DiskTable.Intent, taken: [Int]) async throws -> (
+  private mutating func claim(_ sight: ExaminedMount, _ intent: DiskTable.Intent, taken: [Int]) async throws -> (
     Int, id: String
   )? {
     let (mount, content) = (sight.mount, sight.content)

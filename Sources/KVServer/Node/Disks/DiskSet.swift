@@ -14,14 +14,14 @@ final class DiskSet: Sendable {
     var reports = DiskReports()
   }
 
-  typealias Request = (order: DiskOrder, reply: Mailbox<Result<String, Failure>>)
+  typealias Request = (order: AdminDiskCommand, reply: Mailbox<Result<String, Failure>>)
 
   /// A weak reference to the data directory's handler, which itself holds this set.
   private struct Host { weak var requests: RequestHandler? }
 
   private static let requestsMax = 32
   /// How long to wait for a command's result. This is shorter than kvctl's timeout.
-  private static let orderTimeout = Duration.seconds(50)
+  private static let commandTimeout = Duration.seconds(50)
 
   /// Signalled when a command arrives or the configuration is reloaded.
   let news = Event()
@@ -51,7 +51,7 @@ final class DiskSet: Sendable {
   func takeReload() -> Bool { isReloaded.exchange(false, ordering: .relaxed) }
 
   /// Submits a command to the keeper, and returns the text of its result.
-  func take(_ order: DiskOrder) async throws(Failure) -> String {
+  func submit(_ order: AdminDiskCommand) async throws(Failure) -> String {
     let reply = Mailbox<Result<String, Failure>>()
     let isTaken = requests.withLock { requests in
       guard requests.count < Self.requestsMax else { return false }
@@ -59,7 +59,7 @@ final class DiskSet: Sendable {
       return true
     }
     news.signal()
-    guard isTaken, case .message(let result) = await reply.next(until: .after(Self.orderTimeout)) else {
+    guard isTaken, case .message(let result) = await reply.next(until: .after(Self.commandTimeout)) else {
       throw Failure(.unavailable, "DISK: the node is still busy with its disks; kvctl disk list shows what comes of it")
     }
     return try result.get()
@@ -79,7 +79,7 @@ final class DiskSet: Sendable {
   func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger, _ forceExit: @escaping @Sendable () -> Void) {
     guard !reports.disks.isEmpty else { return }
     Task(executorPreference: threads) {
-      _ = await threads.wait(until: .after(DiskThreads.patience))
+      _ = await threads.wait(until: .after(DiskThreads.operationTimeout))
       logger.warning("a disk holds up the stop, so the node ends at once")
       forceExit()
     }
@@ -87,7 +87,7 @@ final class DiskSet: Sendable {
 
   /// Polls until `isDone` returns true, for at most the time that a disk operation may take.
   static func wait(until isDone: () -> Bool) async {
-    let deadline = Instant.after(DiskThreads.patience)
+    let deadline = Instant.after(DiskThreads.operationTimeout)
     while !isDone(), Instant.now < deadline,
       await IOExecutor.current.wait(until: .after(.milliseconds(10))) == .timedOut
     {}

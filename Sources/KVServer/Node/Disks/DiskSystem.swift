@@ -44,7 +44,7 @@ final class DiskThreads: Sendable {
   }
 
   /// How long examining a disk may take. A disk that has spun down needs half of this time.
-  static let patience = Duration.seconds(20)
+  static let operationTimeout = Duration.seconds(20)
 
   private let make: @Sendable () throws -> Executors
   private let state = Mutex<(free: [Executors], devices: Set<String>)>(([], []))
@@ -69,7 +69,7 @@ final class DiskThreads: Sendable {
   > {
     let mailbox = Mailbox<Result<Outcome, any Error>>()
     Task(executorPreference: IOExecutor.current) { mailbox.put(await self.wait(on: device, for: calls)) }
-    guard case .message(let result) = await mailbox.next(until: .after(Self.patience)) else {
+    guard case .message(let result) = await mailbox.next(until: .after(Self.operationTimeout)) else {
       return .failure(Hanging())
     }
     return result

@@ -128,7 +128,7 @@ extension S3Buckets {
       _ = try await record.change(subject, change)
       return true
     } catch {
-      guard isSo, case .refused(let failure) = error, failure.isOurs else { throw error }
+      guard isSo, case .refused(let failure) = error, failure.isServerError else { throw error }
       return false
     }
   }
@@ -136,7 +136,7 @@ extension S3Buckets {
   /// Removes the rules that are deleted with the bucket, if this host's current settings have any.
   func removeRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     let rules = exchange.rules
-    guard values.current.value.settings.rules.contains(where: rules.goesWithBucket) else { return }
+    guard values.current.value.settings.rules.contains(where: rules.isRemovedWithBucket) else { return }
     _ = try await settings(exchange).change(exchange.subject) { rules.removeAll(from: &$0) }
   }
 
@@ -153,7 +153,7 @@ extension S3Buckets {
 extension S3Exchange {
   var rules: S3BucketRules { S3BucketRules(of: bucket) }
 
-  var needToManage: Need { Need(.manage, keys: rules.prefix) }
+  var needToManage: RequiredPermission { RequiredPermission(.manage, keys: rules.prefix) }
 
   /// The permissions that `Anonymous=` or an open cluster gives to clients on other hosts, regardless of rules.
   private var configuredGrants: Grants { cluster.configuration.access.anonymousGrants(isOwnHost: false) }
@@ -173,6 +173,6 @@ extension S3Exchange {
   func has(_ acl: S3BucketACL) -> Bool {
     let present = rules.acl(in: cluster.settings)
     return acl == present
-      || acl == .publicRead && present == .private && configuredGrants.permit(Need(.list, keys: rules.prefix))
+      || acl == .publicRead && present == .private && configuredGrants.permit(RequiredPermission(.list, keys: rules.prefix))
   }
 }

@@ -146,7 +146,7 @@ extension S3Buckets {
     }
     guard exchange.request.key != nil, acl != .private else { return acl }
     let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
-    guard acl == .publicRead, anonymous.permit(Need(.read, keys: exchange.key.bytes)) else {
+    guard acl == .publicRead, anonymous.permit(RequiredPermission(.read, keys: exchange.key.bytes)) else {
       throw ExchangeError(
         S3Error(
           .notImplemented,

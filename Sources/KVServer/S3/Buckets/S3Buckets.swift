@@ -38,7 +38,7 @@ struct S3Buckets: Sendable {
   ) async throws(ExchangeError) -> Response {
     // Public rules are ignored here: they do not make a bucket appear in the list.
     let access = exchange.cluster.configuration.access
-    guard !access.isGuarded || access.commonGrants != Grants.none || exchange.caller.name != nil else {
+    guard !access.checksPermissions || access.commonGrants != Grants.none || exchange.caller.name != nil else {
       throw ExchangeError(S3Error(.accessDenied))
     }
     var buckets: [(name: String, created: HTTPDate)] = []
@@ -51,7 +51,7 @@ struct S3Buckets: Sendable {
       let page = try await catalog.page(request, exchange.cluster)
       for case .value(let value) in page.entries {
         let name = String(decoding: value.key.dropFirst(S3Name.buckets.count), as: UTF8.self)
-        let need = Need(.list, keys: Array("\(name)/".utf8))
+        let need = RequiredPermission(.list, keys: Array("\(name)/".utf8))
         if self.access.permits(need, to: exchange.caller, at: client, access) {
           buckets.append((name, value.modifiedAt))
         }
@@ -105,7 +105,7 @@ struct S3Buckets: Sendable {
   {
     let name = S3Name.bucket(exchange.bucket)
     guard try await values.head(try Key(s3: name), consistency: .majority) == nil else { return false }
-    let need = Need(.create, keys: exchange.rules.prefix)
+    let need = RequiredPermission(.create, keys: exchange.rules.prefix)
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try access.checkWithoutRules([need], exchange, at: client)
     if hasLocks { try await checkMayGetLocks(exchange, at: client) }
@@ -151,7 +151,7 @@ struct S3Buckets: Sendable {
       try await checkMayManage(exchange, at: client)
     }
     // Remove the rules first: if the node is killed in between, a new bucket with this name inherits nothing.
-    if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.goesWithBucket) {
+    if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.isRemovedWithBucket) {
       try await checkMayManage(exchange, at: client)
       try await removeRules(exchange)
     }
@@ -190,7 +190,7 @@ struct S3Buckets: Sendable {
       let present = try await catalog.bucketHead(exchange)
       var (properties, conditions) = (S3Properties(present.fields), ["If-Match": "*"] as HTTPFields)
       try edit(&properties)
-      conditions.demand(present)
+      conditions.requireUnchanged(present)
       if try await catalog.put(S3Name.bucket(exchange.bucket), properties, if: conditions) { return }
     }
     throw ExchangeError(S3Error(.operationAborted, "other clients keep changing the bucket; try again"))

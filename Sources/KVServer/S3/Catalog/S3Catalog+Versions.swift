@@ -99,10 +99,10 @@ extension S3Catalog {
   func object(_ exchange: S3Exchange) async throws(ExchangeError) -> S3Version {
     if let name = exchange.version {
       let (version, marker) = try await self.version(name, of: exchange.key)
-      guard let version else { throw await absence(marker, exchange) }
+      guard let version else { throw await notFoundError(marker, exchange) }
       return version
     }
-    guard let head = try await values.head(exchange.key) else { throw await absenceOfCurrent(exchange) }
+    guard let head = try await values.head(exchange.key) else { throw await notFoundErrorForCurrent(exchange) }
     return S3Version(head, at: exchange.key, hasVersioning: exchange.versioning != nil)
   }
 
@@ -117,18 +117,18 @@ extension S3Catalog {
   }
 
   /// Returns the error for an object without a current value, which reports a current delete marker if there is one.
-  func absenceOfCurrent(_ exchange: S3Exchange) async -> ExchangeError {
+  func notFoundErrorForCurrent(_ exchange: S3Exchange) async -> ExchangeError {
     let current: FoundVersion?
     do throws(ExchangeError) {
       current = exchange.versioning == nil ? nil : try await versions.find(nil, of: exchange.key)
     } catch { return error }
     let marker = current?.record.flatMap { $0.isMarker && $0.isShownToS3(current: $0) ? $0 : nil }
-    return await absence(marker, exchange)
+    return await notFoundError(marker, exchange)
   }
 
   /// Returns the error for a missing value, distinguishing a missing bucket, a delete marker, and a missing key or
   /// version.
-  func absence(_ marker: VersionRecord?, _ exchange: S3Exchange) async -> ExchangeError {
+  func notFoundError(_ marker: VersionRecord?, _ exchange: S3Exchange) async -> ExchangeError {
     do throws(ExchangeError) { try await bucket(exchange) } catch { return error }
     let isNamed = exchange.version != nil
     guard let marker else { return ExchangeError(S3Error(isNamed ? .noSuchVersion : .noSuchKey)) }
@@ -144,18 +144,18 @@ extension S3Catalog {
     return .xml(listing.document(bucket: exchange.bucket, page, owner: owner))
   }
 
-  private func start(of listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> VersionPlace {
+  private func start(of listing: S3ObjectListing, _ exchange: S3Exchange) async throws(ExchangeError) -> VersionCursor {
     let key = exchange.rules.prefix + (listing.after ?? [])
     guard let text = listing.versionMarker else { return listing.after == nil ? .start(of: key) : .end(of: key) }
     guard listing.after != nil, let name = VersionName(text.utf8) else {
       let reason = "a version-id-marker must be the id of a version, and needs a key-marker"
       throw ExchangeError(S3Error(argument: "version-id-marker", text, reason))
     }
-    if case .number(let number) = name { return VersionPlace(key, after: number) }
+    if case .number(let number) = name { return VersionCursor(key, after: number) }
     // If the `null` version is gone, its position is unknown. List the key again rather than skip versions.
     guard let whole = try? Key(key), let found = try await versions.find(.null, of: whole) else {
       return .start(of: key)
     }
-    return VersionPlace(key, after: found.record?.number ?? .unnumbered)
+    return VersionCursor(key, after: found.record?.number ?? .unnumbered)
   }
 }

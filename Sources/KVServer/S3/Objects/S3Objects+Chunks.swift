@@ -70,7 +70,7 @@ private struct S3ChunkedBody: S3WrappedBody, ~Copyable {
 
   var valueBytes: Int? { decoder.byteCount }
 
-  mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
+  mutating func decode(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error) {
     var rest = bytes[...]
     while true {
       switch try decoder.next(rest.span) {

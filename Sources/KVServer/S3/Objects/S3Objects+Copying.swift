@@ -9,7 +9,7 @@ extension S3Objects {
   func copyObject(
     _ copy: S3Copy, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    let copy = try await chosen(copy, exchange)
+    let copy = try await resolvedSource(copy, exchange)
     // A copy of a named version onto its key restores that version.
     let isOntoItself = copy.bucket == exchange.bucket && copy.key == exchange.objectKey && copy.version == nil
     guard !isOntoItself || copy.replacesMetadata || copy.replacesTags else {
@@ -25,7 +25,7 @@ extension S3Objects {
       let source = version.head
       let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
       var kept: HTTPFields = [:]
-      if copy.replacesMetadata { kept = S3Answer.kept(of: exchange.head) } else { source.fields.append(to: &kept) }
+      if copy.replacesMetadata { kept = S3Answer.storedFields(of: exchange.head) } else { source.fields.append(to: &kept) }
       let known = S3Object(source)
       let tags = copy.replacesTags ? stated : known.properties.tags
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
@@ -37,7 +37,7 @@ extension S3Objects {
       }
       var new = S3Transfer(to: exchange.key, write)
       (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
-      if isOntoItself { new.conditions.demand(source) }
+      if isOntoItself { new.conditions.requireUnchanged(source) }
       (new.checksum, new.digests) = (wanted ?? known.checksum?.algorithm, digests)
       return try await transfer(version.storedKey, source, new, exchange)
     }
@@ -71,7 +71,7 @@ extension S3Objects {
 
   /// Resolves the source of a copy: decides by which key exists whether a plus sign means a space, and drops the
   /// version `null` in a bucket without versioning.
-  func chosen(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
+  func resolvedSource(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
     var copy = copy
     if let name = copy.version, !exchange.reachesOldVersions {
       guard name == .null else { throw ExchangeError(S3Error(.noSuchVersion, details: [.versionID: name.description])) }
@@ -129,7 +129,7 @@ extension S3Objects {
     properties.hasMD5Checksum = new.checksum == .md5
     var request = try ValueRequest(
       storing: new.key, new.kept, properties, if: new.conditions,
-      wanted: exchange.kept(new.checksum, hasMD5: source.fields.md5 != nil), new.write)
+      wanted: exchange.digestsToStore(new.checksum, hasMD5: source.fields.md5 != nil), new.write)
     (request.options.digests, request.options.storedAtNanoseconds) = (new.digests, new.storedAtNanoseconds)
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount

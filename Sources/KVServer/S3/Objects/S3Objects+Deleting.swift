@@ -72,14 +72,14 @@ extension S3Objects {
     guard let name else {
       let present = try await values.singleFiles.state(of: key)
       var conditions = try condition.fields(given: present)
-      if let value = present.value { conditions.demand(value) }
+      if let value = present.value { conditions.requireUnchanged(value) }
       return try Preconditions(s3: conditions)
     }
     let head = try await catalog.version(name, of: key).0?.head
     _ = try condition.fields(given: CurrentValue(value: head, damage: nil))
     // A version number always names the same bytes. The owners identify a value in parts by its upload, not by its
     // checksum.
-    guard name == .null, let upload = head?.upload else { return Preconditions() }
+    guard name == .null, let upload = head?.blob else { return Preconditions() }
     return try Preconditions(s3: ["If-Match": "*", Preconditions.versionField: upload.text])
   }
 
@@ -108,14 +108,14 @@ extension S3Objects {
       if object.hasEmptyVersion, hasVersioning { return object.failing(Self.emptyVersion) }
       if case .number? = object.versionName, !hasVersioning { return object.failing(S3Error(.noSuchVersion)) }
       let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
-      let need = Need(permission, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
+      let need = RequiredPermission(permission, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
       let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
       return mayDelete ? object : object.failing(S3Error(.accessDenied, "\(holder) lacks \(permission) permission"))
     }
     try await catalog.checkBucket(exchange)
     // Handle each key's entries sequentially: concurrent changes of one key would only preempt each other.
-    let outcomes = await S3Deletions.turns(objects).requestEach { positions in
+    let outcomes = await S3Deletions.positionsByKey(objects).requestEach { positions in
       var results: [(Int, S3DeleteResult)] = []
       for position in positions {
         results.append((position, await self.delete(objects[position], hasVersioning, exchange)))

@@ -22,7 +22,7 @@ extension S3Objects {
     let change = try mappingFailures { () throws(S3Error) in
       try VersionLock.Change(of: part, try XMLDocument.s3(document), now: .now)
     }
-    let purge = Need(.purge, keys: exchange.key.bytes)
+    let purge = RequiredPermission(.purge, keys: exchange.key.bytes)
     let bypasses =
       exchange.head.asksToBypassGovernance
       && access.permits(purge, to: exchange.caller, at: client, exchange.cluster.access)
@@ -40,7 +40,7 @@ extension S3Objects {
   }
 
   private func lockable(_ found: FoundVersion?, _ exchange: S3Exchange) async throws(ExchangeError) -> FoundVersion {
-    guard let found, !found.isMarker else { throw await catalog.absence(found?.record, exchange) }
+    guard let found, !found.isMarker else { throw await catalog.notFoundError(found?.record, exchange) }
     return found
   }
 }

@@ -6,7 +6,7 @@ import KVS3
 /// GET and HEAD of objects.
 extension S3Objects {
   nonisolated(nonsending) func read(
-    _ operation: Operation, _ reading: S3Reading, _ exchange: S3Exchange
+    _ operation: Operation, _ reading: S3ReadOptions, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Answer {
     var request = ValueRequest(operation, exchange.key)
     request.options.range = exchange.head.fields["Range"]
@@ -17,7 +17,7 @@ extension S3Objects {
       }
       guard let name = exchange.version else { return try await values.answer(request).shownToS3(exchange) }
       let found = try await versions.read(request, name)
-      guard let answer = found?.answer else { throw await catalog.absence(found?.version.record, exchange) }
+      guard let answer = found?.answer else { throw await catalog.notFoundError(found?.version.record, exchange) }
       return answer.shownToS3(exchange)
     } catch {
       throw await explained(error, exchange)
@@ -48,12 +48,12 @@ extension S3Objects {
   /// Refines the store's "not found" into S3's more specific errors, such as NoSuchBucket.
   private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
-    return await catalog.absenceOfCurrent(exchange)
+    return await catalog.notFoundErrorForCurrent(exchange)
   }
 
   /// Handles GetObjectAttributes.
   func objectAttributes(
-    _ question: S3AttributesQuestion, _ exchange: S3Exchange
+    _ request: S3AttributesRequest, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
     let version = try await self.catalog.object(exchange)
     let object = version.head
@@ -64,7 +64,7 @@ extension S3Objects {
     case .failed: throw ExchangeError(S3Error(.preconditionFailed))
     }
     let known = S3Object(object)
-    let document = question.document(
+    let document = request.document(
       tag: known.tag, byteCount: object.byteCount, checksum: known.checksum, partCount: known.properties.partCount,
       parts: known.parts)
     var fields = version.fields

@@ -70,7 +70,7 @@ extension S3Objects {
   ) async throws(ExchangeError) -> ValueHead {
     let (key, object) = (version.storedKey, version.head)
     var conditions = change.conditions
-    conditions.demand(object)
+    conditions.requireUnchanged(object)
     let storedAt = change.keepsTime ? Int64(max(object.modifiedAt.secondsSince1970, 0)) * 1_000_000_000 : nil
     guard let checksum = object.checksum, object.byteCount > 0 else {
       // Composition needs bytes and a checksum that identifies them, so fall back to a copy.
@@ -95,9 +95,9 @@ extension S3Objects {
 
 extension HTTPFields {
   /// Adds conditions that the key still holds `value`, so that another client's concurrent write is not overwritten.
-  mutating func demand(_ value: ValueHead) {
+  mutating func requireUnchanged(_ value: ValueHead) {
     guard let checksum = value.checksum else { return }
     if !contains("If-Match") { append("If-Match", "\"\(checksum.entityTag)\"") }
-    if let version = value.upload { replace(Preconditions.versionField, by: version.text) }
+    if let version = value.blob { replace(Preconditions.versionField, by: version.text) }
   }
 }

@@ -11,7 +11,7 @@ protocol S3WrappedBody: ~Copyable {
   var valueBytes: Int? { get }
 
   /// Decodes the next piece of the body, and appends the value's bytes to `value`. The first piece is empty.
-  mutating func take(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error)
+  mutating func decode(_ bytes: [UInt8], _ value: inout [UInt8]) throws(S3Error)
 
   /// Throws unless the body is complete and valid.
   func check() throws(S3Error)
@@ -30,7 +30,7 @@ extension S3Objects {
       var piece: [UInt8] = []
       if !hasBegun {
         hasBegun = true
-        try await body.invite()
+        try await body.sendContinue()
       } else if body.reader.isComplete {
         try mappingFailures { () throws(S3Error) in try wrapped.check() }
         return nil
@@ -38,9 +38,9 @@ extension S3Objects {
         piece = try await body.receivePiece(about: request)
       }
       var value: [UInt8] = []
-      do throws(S3Error) { try wrapped.take(piece, &value) } catch { throw ExchangeError(error) }
+      do throws(S3Error) { try wrapped.decode(piece, &value) } catch { throw ExchangeError(error) }
       // Yield the thread: a body can have any number of bytes that do not belong to the value.
-      if value.isEmpty, IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if value.isEmpty, IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
       return value[...]
     }
   }

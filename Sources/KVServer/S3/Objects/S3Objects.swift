@@ -21,7 +21,7 @@ struct S3Objects: Sendable {
     let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
     var properties = S3Properties()
     properties.tags = try mappingFailures { () throws(S3Error) in try S3Tags(exchange.head).tags }
-    let kept = S3Answer.kept(of: exchange.head)
+    let kept = S3Answer.storedFields(of: exchange.head)
     return try await put(exchange.key, kept, properties, conditions, exchange) {
       request, checksum throws(ExchangeError) in try await store(request, checksum, exchange, &body)
     }
@@ -50,7 +50,7 @@ struct S3Objects: Sendable {
     let write = key.isReserved ? S3WriteTerms() : try exchange.newVersionTerms()
     var request = try ValueRequest(
       storing: key, kept, properties, if: conditions,
-      wanted: exchange.kept(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }), write)
+      wanted: exchange.digestsToStore(algorithm, hasMD5: stated.digests.contains { $0.algorithm == .md5 }), write)
     request.options.digests = stated.digests
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     request.body = (try? exchange.head.bodyFraming()) ?? .none

@@ -40,7 +40,7 @@ struct MultipartKind: UploadKind {
     object?.version = response.writtenVersion
   }
 
-  var doubt: ExchangeError {
+  var inDoubtError: ExchangeError {
     let reason = "an earlier request may have completed the upload, and the object has been written or deleted since"
     return ExchangeError(
       S3Error(.operationAborted, "\(reason); to store it all the same, repeat with If-Match or If-None-Match"))

@@ -29,7 +29,7 @@ extension S3UploadName {
       guard fewestElsewhere > 0, let record = try? Key(upload.name) else { break }
       let elsewhere = layout.view(of: record.slot).voters.count { !near.contains($0) }
       if elsewhere < fewestElsewhere { (best, fewestElsewhere) = (upload, elsewhere) }
-      if IOExecutor.turnIsOver { await IOExecutor.pause() }
+      if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
     return best
   }

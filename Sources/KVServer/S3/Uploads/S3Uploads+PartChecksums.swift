@@ -13,14 +13,14 @@ extension S3Uploads {
   func checksums(
     of parts: [ListedValue], _ algorithm: S3Checksum.Algorithm, _ cluster: Cluster
   ) async throws(ExchangeError) -> [S3Checksum?] {
-    var copies: [ValueAnswer] = []
+    var copies: [SmallValueResponse] = []
     while copies.count < parts.count {
-      let batch = parts[copies.count...].prefix(ReadQuestion.countMax)
+      let batch = parts[copies.count...].prefix(ReadRequest.countMax)
       let keys = try batch.map { part throws(ExchangeError) in try Key(s3: part.key) }
       guard case .values(let answers)? = await askFields(of: keys, cluster), answers.count == keys.count else { break }
       copies += answers
     }
-    copies += repeatElement(.alone, count: parts.count - copies.count)
+    copies += repeatElement(.fetchSeparately, count: parts.count - copies.count)
     let found = await Array(zip(parts, copies)).requestEach { pair throws(ExchangeError) -> S3Checksum? in
       let (part, copy) = pair
       let kept = { (head: ValueHead) in S3Object(head).computedChecksums.first { $0.algorithm == algorithm } }
@@ -60,9 +60,9 @@ extension S3Uploads {
     return checksum
   }
 
-  private func askFields(of keys: [Key], _ cluster: Cluster) async -> NodeAnswer? {
+  private func askFields(of keys: [Key], _ cluster: Cluster) async -> PeerResponse? {
     guard let slot = keys.first?.slot, let owner = values.singleFiles.preferredOwner(of: slot, cluster) else {
-      return await values.singleFiles.peerRequests.take(.fields(keys))
+      return await values.singleFiles.peerRequests.handle(.fields(keys))
     }
     return await values.singleFiles.relay.peers.ask(.fields(keys), of: owner, cluster)
   }

@@ -12,7 +12,7 @@ struct S3Uploads: Sendable {
   var values: LargeValues { catalog.values }
 
   func createUpload(_ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    let milliseconds = values.singleFiles.own.store.clock.nanoseconds / 1_000_000
+    let milliseconds = values.singleFiles.local.store.clock.nanoseconds / 1_000_000
     let new = await S3UploadName.choose(
       begunAtMilliseconds: milliseconds, of: exchange.objectKey, in: exchange.bucket, exchange.cluster.topology.layout)
     let (id, name) = (new.id, new.name)
@@ -22,14 +22,14 @@ struct S3Uploads: Sendable {
       properties.owner = exchange.owner.id
       properties.tags = try S3Tags(exchange.head).tags
       if let wanted = try S3ChecksumRequest(exchange.head) {
-        properties.checksum = S3Checksum(wanted.algorithm, try wanted.uploadKind(), text: Self.checksumToCome)
+        properties.checksum = S3Checksum(wanted.algorithm, try wanted.uploadKind(), text: Self.checksumPlaceholder)
       }
       let stated = try S3StatedBody(exchange).objectDigests
       if !stated.isEmpty { properties.statedDigests = StatedDigest.dictionary(stated) }
       return properties
     }
     try await catalog.checkBucket(exchange)
-    let (kept, write) = (S3Answer.kept(of: exchange.head), try exchange.newVersionTerms())
+    let (kept, write) = (S3Answer.storedFields(of: exchange.head), try exchange.newVersionTerms())
     // Metadata that the object cannot keep is refused before any part is sent.
     _ = try ValueRequest(storing: exchange.key, kept, properties, write)
     properties.lock = write.terms.lock
@@ -56,7 +56,7 @@ struct S3Uploads: Sendable {
       // too large for its owners is placed elsewhere.
       var request = request
       let stated = exchange.head.fields["x-amz-decoded-content-length"].flatMap { Int(decimalDigits: $0) }
-      request.options.roomBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
+      request.options.requiredFreeBytes = (stated ?? request.valueBytes).map { min($0, 1 << 40) * number }
       return try await objects.store(request, checksum, exchange, &body)
     }
   }
@@ -64,7 +64,7 @@ struct S3Uploads: Sendable {
   func copyPart(
     _ copy: S3Copy, _ number: Int, of upload: String, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> Response {
-    let copy = try await objects.chosen(copy, exchange)
+    let copy = try await objects.resolvedSource(copy, exchange)
     let begun = try await self.upload(upload, exchange)
     return try await objects.answer(copy, exchange, isPart: true) { version throws(ExchangeError) in
       let source = version.head
@@ -83,12 +83,12 @@ struct S3Uploads: Sendable {
   }
 
   /// The placeholder for the checksum of an object that is not complete yet.
-  private static let checksumToCome = "-"
+  private static let checksumPlaceholder = "-"
 
   /// Returns the record of an upload in progress. Throws if there is none.
   func upload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> ValueHead {
     let name = exchange.upload(id)
-    if name.isPossible, let upload = try await catalog.head(name.name) { return upload }
+    if name.isWellFormed, let upload = try await catalog.head(name.name) { return upload }
     throw await noSuchUpload(exchange)
   }
 
@@ -103,7 +103,7 @@ struct S3Uploads: Sendable {
   func checkUploadIsOwn(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let id = exchange.request.action.operands.changedUploadID else { return }
     let name = exchange.upload(id)
-    guard name.isPossible, let upload = try await catalog.head(name.name) else { return }
+    guard name.isWellFormed, let upload = try await catalog.head(name.name) else { return }
     guard exchange.owner(S3Properties(upload.fields)).id != exchange.owner.id else { return }
     throw ExchangeError(S3Error(.accessDenied, "another access key began this upload: changing it needs write"))
   }
@@ -118,7 +118,7 @@ struct S3Uploads: Sendable {
       request.from = request.first(after: all + key)
     } else if let key = listing.afterKey {
       let after = S3UploadName(listing.afterUpload ?? "", of: key, in: exchange.bucket)
-      request.from = listing.afterUpload == nil ? after.behindObject : after.name + [0]
+      request.from = listing.afterUpload == nil ? after.keyAfterObjectUploads : after.name + [0]
     }
     let page = try await catalog.page(request, exchange.cluster)
     let entries = page.entries.prefix(listing.max)
@@ -188,6 +188,6 @@ struct S3Uploads: Sendable {
 
   /// Removes the parts of an upload that has ended. What cannot be removed now is left to `UploadCollector`.
   func removeParts(of upload: S3UploadName) async {
-    if upload.isPossible { try? await values.deleteMultipartParts(below: upload.parts) }
+    if upload.isWellFormed { try? await values.deleteMultipartParts(below: upload.parts) }
   }
 }

@@ -50,7 +50,7 @@ struct CacheFill: Sendable {
       case .source(let source)?:
         start { await store.receiving(from: .cluster) { await fetch(from: source, report) } }
         return .begun
-      case .noted?:
+      case .acknowledged?:
         store.cache.finish(value, as: .abandoned)
         return .declined(report)
       default: continue
@@ -61,7 +61,7 @@ struct CacheFill: Sendable {
   }
 
   private func start(_ work: @escaping @Sendable () async -> CachedValue.Phase) {
-    let isTaken = backgroundTasks.take(about: nil) { store.cache.finish(value, as: await work()) }
+    let isTaken = backgroundTasks.submit(about: nil) { store.cache.finish(value, as: await work()) }
     if !isTaken { store.cache.finish(value, as: .abandoned) }
   }
 
@@ -89,7 +89,7 @@ struct CacheFill: Sendable {
     -> CachedValue.Phase
   {
     let checksum = Checksum()
-    var rest = 0..<value.descriptor.valueBytes
+    var rest = 0..<value.registerValue.valueBytes
     for attempt in 1...Self.sourcesMax {
       guard let peer = cluster.topology.peer(named: source.host) else { break }
       let patience = cluster.limits.connectTimeout + Self.patiencePerHop * Int(source.depth)
@@ -106,7 +106,7 @@ struct CacheFill: Sendable {
       for owner in owners where !rest.isEmpty { try await receive(&rest, from: owner, within: patience, checksum) }
     }
     guard rest.isEmpty else { return .abandoned }
-    return checksum.value == value.descriptor.checksum ? .complete : .damaged
+    return checksum.value == value.registerValue.checksum ? .complete : .damaged
   }
 
   /// Writes the bytes `rest` from `peer` to the cache file and advances `rest`. Stops early if the peer fails or stalls
@@ -115,10 +115,10 @@ struct CacheFill: Sendable {
     _ rest: inout Range<Int>, from peer: Peer, within patience: Duration, _ checksum: borrowing Checksum
   ) async throws(SystemError) {
     var sources = Failover(peers, cluster, value.key, [])
-    sources.upload = value.descriptor.upload
+    sources.blob = value.registerValue.blob
     let opened = try? await sources.connection(to: peer, rest, within: patience) { head in
       // Files that were placed in the store by hand at the same time have the same blob ID.
-      guard head.checksum == value.descriptor.checksum else { return false }
+      guard head.checksum == value.registerValue.checksum else { return false }
       value.begin(head.fields)
       return true
     }
@@ -150,11 +150,11 @@ struct TransferReport: Sendable {
   let fill: CacheFill
   let host: Peer
 
-  fileprivate func ask(_ event: TransferNote.Event) async -> NodeAnswer? {
-    let note = TransferNote(event, fill.value.key, fill.value.descriptor.upload, host: fill.cluster.topology.nodeName)
+  fileprivate func ask(_ event: TransferNote.Event) async -> PeerResponse? {
+    let note = TransferNote(event, fill.value.key, fill.value.registerValue.blob, host: fill.cluster.topology.nodeName)
     return await fill.peers.ask(.transfer(note), of: host, fill.cluster)
   }
 
   /// Sends the event in the background. If it is lost, the owner considers the transfer finished after a timeout.
-  func send(_ event: TransferNote.Event) { _ = fill.backgroundTasks.take(about: nil) { _ = await ask(event) } }
+  func send(_ event: TransferNote.Event) { _ = fill.backgroundTasks.submit(about: nil) { _ = await ask(event) } }
 }

@@ -36,14 +36,14 @@ final class CachedValues: Sendable {
     _ request: ValueRequest, of owners: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let report: TransferReport?
-    switch try await look(request, owners, cluster) {
+    switch try await lookUp(request, owners, cluster) {
     case .answer(let answer): return answer
-    case .miss(let told): report = told
+    case .miss(let reported): report = reported
     }
     do throws(ExchangeError) {
       let answer = try await relay.serve(request, at: owners[0], or: Array(owners.dropFirst()), cluster, &body)
       if case .peer(let value) = answer.value {
-        value.whenOver { report?.send(.relayed) }
+        value.onCompletion { report?.send(.relayed) }
       } else {
         report?.send(.relayed)
       }
@@ -51,7 +51,7 @@ final class CachedValues: Sendable {
     } catch {
       report?.send(.relayed)
       guard request.consistency == .any, case .refused(let failure) = error, failure.kind == .unavailable,
-        let answer = try await answerWithPresent(request, .any, cluster)
+        let answer = try await answerWithCachedVersion(request, .any, cluster)
       else { throw error }
       return answer
     }
@@ -59,36 +59,36 @@ final class CachedValues: Sendable {
 
   /// Serves the cached version without a quorum read, for a host that names this version or a client that accepts any
   /// version. Returns nil if no such version is cached.
-  func answerWithPresent(
+  func answerWithCachedVersion(
     _ request: ValueRequest, _ consistency: ReadConsistency, _ cluster: Cluster
   ) async throws(ExchangeError) -> Answer? {
-    guard health.verdict == .healthy, let descriptor = store.cache.descriptor(of: request.key),
-      consistency == .any || descriptor.upload == request.options.blob?.id,
-      let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: false)
+    guard health.verdict == .healthy, let registerValue = store.cache.registerValue(of: request.key),
+      consistency == .any || registerValue.blob == request.options.blob?.id,
+      let (value, duty) = store.cache.claim(registerValue, of: request.key, mayFetch: false)
     else { return nil }
     if duty == .verify { fill(value, [], cluster).startVerifying() }
     return try await answer(request, from: value, consistency, isHit: request.relayed == nil, [], cluster)
   }
 
-  private func look(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError) -> Lookup
+  private func lookUp(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError) -> Lookup
   {
     // A hanging disk must not delay a request that can be relayed.
     guard health.verdict == .healthy, store.cache.isLoaded, let layout = cluster.topology.layout else {
       return .miss(nil)
     }
-    guard request.operation == .get || store.cache.descriptor(of: request.key) != nil,
+    guard request.operation == .get || store.cache.registerValue(of: request.key) != nil,
       case .chosen(let held, let holders, _)? = try? await coordinator.read(request.key, layout, cluster)
     else { return .miss(nil) }
-    store.cache.keepOnly(held?.descriptor, of: request.key)
-    guard let descriptor = held?.descriptor, descriptor.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {
+    store.cache.keepOnly(held?.registerValue, of: request.key)
+    guard let registerValue = held?.registerValue, registerValue.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {
       return .miss(nil)
     }
     let mayFetch =
-      request.needsBytes(of: descriptor)
-      && descriptor.valueBytes <= store.cacheFiles.capacity(cluster.configuration.cacheSize)
+      request.needsBytes(of: registerValue)
+      && registerValue.valueBytes <= store.cacheFiles.capacity(cluster.configuration.cacheSize)
     // The first request for a value is only relayed. A request that has waited for it tries again as the second.
     for _ in 0..<2 {
-      guard let (value, duty) = store.cache.claim(descriptor, of: request.key, mayFetch: mayFetch) else { break }
+      guard let (value, duty) = store.cache.claim(registerValue, of: request.key, mayFetch: mayFetch) else { break }
       if duty == .verify { fill(value, owners, cluster).startVerifying() }
       if duty == .fetch, case .declined(let report) = await fill(value, owners, cluster).startFetching() {
         return .miss(report)
@@ -128,7 +128,7 @@ final class CachedValues: Sendable {
       return nil
     }
     var rest = Failover(relay.peers, cluster, request.key, owners)
-    rest.upload = value.descriptor.upload
+    rest.blob = value.registerValue.blob
     return Answer(response, .cache(CacheReading(value, opened, offsets, rest, isHit: isHit)))
   }
 }
@@ -136,9 +136,9 @@ final class CachedValues: Sendable {
 extension ValueRequest {
   /// Returns whether the response may include bytes of that version. A client that only validates its own copy needs
   /// none.
-  fileprivate func needsBytes(of descriptor: ValueVersion) -> Bool {
+  fileprivate func needsBytes(of registerValue: RegisterValue) -> Bool {
     let state = ValueState(
-      checksum: descriptor.checksum, modifiedAt: .init(nanosecondsSince1970: descriptor.committedAtNanoseconds))
+      checksum: registerValue.checksum, modifiedAt: .init(nanosecondsSince1970: registerValue.committedAtNanoseconds))
     return operation == .get && preconditions.evaluate(state, for: operation) != .notModified
   }
 }

@@ -14,7 +14,7 @@ final class DiskCall: Sendable {
   enum Event: Sendable {
     /// The disk has consumed the previous piece of the body and is waiting for the next.
     case wantsBytes
-    case goesOn
+    case progress
     case ended(Result<Answer, ExchangeError>)
   }
 
@@ -68,7 +68,7 @@ final class DiskCall: Sendable {
 
   /// Forwards the body after the disk has asked for it. Returns its length, or nil if the call ended before the body
   /// did.
-  nonisolated(nonsending) func forward(_ body: inout RequestBody, of request: ValueRequest, _ size: ValueSize)
+  nonisolated(nonsending) func forward(_ body: inout RequestBody, of request: ValueRequest, _ size: ValueSizeCheck)
     async throws(ExchangeError) -> Int?
   {
     let sizes = Self.pieceBytes
@@ -78,7 +78,7 @@ final class DiskCall: Sendable {
       while unfinishedCount > 1 {
         switch try await next() {
         case .wantsBytes: unfinishedCount -= 1
-        case .goesOn: continue
+        case .progress: continue
         case .ended(let outcome):
           events.put(.ended(outcome))
           return nil
@@ -112,7 +112,7 @@ final class DiskCall: Sendable {
     var body = RequestBody(of: [])
     if request.operation == .put {
       body.reader = BodyReader(suppliedBy: nextPiece)
-      body.reportProgress = { [events] in events.put(.goesOn) }
+      body.reportProgress = { [events] in events.put(.progress) }
     }
     let cluster = visit.disk.files.current.value
     let route = request.options.blob == nil ? cluster.route(request) : .own(.alone)
@@ -135,7 +135,7 @@ final class DiskCall: Sendable {
       return answer
     }
     var rest = rest
-    rest.upload = head.upload ?? request.options.blob?.id
+    rest.blob = head.blob ?? request.options.blob?.id
     let opened = DiskFile(file.take(), visit, link.peers.calls.backgroundTasks)
     return Answer(answer.response, .disk(DiskValue(opened, offsets, rest, link, meter)))
   }

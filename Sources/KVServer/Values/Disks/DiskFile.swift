@@ -32,7 +32,7 @@ final class DiskFile: @unchecked Sendable {
     _ = backgroundTasks.spawn { await store.close(file) }
   }
 
-  private var store: Store { visit.disk.files.own.store }
+  private var store: Store { visit.disk.files.local.store }
 
   /// Sends the start of `offsets` with sendfile(2), as far as it is in the page cache. Returns the number of bytes
   /// sent.

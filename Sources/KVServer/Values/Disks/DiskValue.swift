@@ -10,7 +10,7 @@ final class DiskValue: Sendable {
   /// The result of a read from the disk: the bytes, or a stream of the remaining range from another owner.
   enum Reading {
     case done([UInt8])
-    case goesOn(RelayedValue)
+    case failedOver(RelayedValue)
   }
 
   /// The maximum number of bytes buffered for a slow client, if the value is compressed or not in the page cache.
@@ -28,16 +28,16 @@ final class DiskValue: Sendable {
 
   /// Sends the range; may be called only once. Returns the remainder if it has to come from another owner.
   func send(to stream: borrowing Stream) async throws(ExchangeError) -> RelayedValue? {
-    stream.setFillsPackets(true)
+    stream.setCorked(true)
     defer {
-      stream.setFillsPackets(false)
+      stream.setCorked(false)
       meter?.finish()
     }
     var rest = offsets.dropFirst(try await file.sendCached(offsets, to: stream))
     meter?.moved(offsets.count - rest.count)
     while !rest.isEmpty {
       switch try await piece(rest.prefix(Self.pieceBytesMax), of: rest) {
-      case .goesOn(let relayed): return relayed
+      case .failedOver(let relayed): return relayed
       case .done(let piece):
         do throws(StreamError) { try await stream.send(piece) } catch {
           throw .broken(reason: "the client does not take the value: \(error)")
@@ -55,19 +55,19 @@ final class DiskValue: Sendable {
     let isStarted = link.peers.calls.start(atDisk: link.peer.diskNumber, link.limits) { [file] in
       outcomes.put(await file.read(offsets, of: rest))
     }
-    guard isStarted else { return .goesOn(try await relayed(rest, because: "too many requests wait for it")) }
+    guard isStarted else { return .failedOver(try await relayed(rest, because: "too many requests wait for it")) }
     var news = await outcomes.next(until: began.advanced(by: RelayAttempts.stallMax))
     let (isCrawling, hasStalled) = (isCrawling(since: began), news.isTimedOut)
     if isCrawling || hasStalled, let relayed = await others.relayed(rest, crawler: link.peer) {
-      return .goesOn(relayed)
+      return .failedOver(relayed)
     }
     if hasStalled { news = await outcomes.next(until: began.advanced(by: link.limits.idleTimeout)) }
     switch news {
     case .message(.success(let piece)):
       meter?.moved(piece.count)
       return .done(piece)
-    case .message(.failure(let error)): return .goesOn(try await relayed(rest, because: error.reason))
-    case .timedOut: return .goesOn(try await relayed(rest, because: "timed out"))
+    case .message(.failure(let error)): return .failedOver(try await relayed(rest, because: error.reason))
+    case .timedOut: return .failedOver(try await relayed(rest, because: "timed out"))
     case .cancelled: throw .broken(reason: "the node stops")
     }
   }
@@ -84,6 +84,6 @@ final class DiskValue: Sendable {
   }
 }
 
-extension Mailbox.News {
+extension Mailbox.WaitResult {
   fileprivate var isTimedOut: Bool { if case .timedOut = self { true } else { false } }
 }

@@ -30,12 +30,12 @@ final class LocalDisks: DiskListing {
   /// Runs `question` at one disk with a deadline, and returns its result.
   func ask<Part: Sendable>(
     _ peer: Peer, about subject: String, _ cluster: Cluster,
-    _ question: @escaping @Sendable (ValueService) async throws(ExchangeError) -> Part
+    _ request: @escaping @Sendable (ValueService) async throws(ExchangeError) -> Part
   ) async throws(ExchangeError) -> Part {
     let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: subject)
     let visit = try visit(link, cluster)
     let outcome = try await link.call {
-      await Result(of: { () async throws(ExchangeError) in try await question(visit.disk.files) })
+      await Result(of: { () async throws(ExchangeError) in try await request(visit.disk.files) })
     }
     return try outcome.mapError { failed(visit.naming($0), link) }.get()
   }
@@ -45,9 +45,9 @@ final class LocalDisks: DiskListing {
     switch error {
     case .broken: return link.failed(.closed)
     case .refused(let failure), .staleLayout(let failure):
-      if failure.isOurs { link.count(.refused) }
+      if failure.isServerError { link.count(.refused) }
       // A new disk declines its predecessor's keys until it has been rebuilt, which is not worth a warning.
-      if failure.isOurs, failure.kind != .misdirected, !failure.isLogged {
+      if failure.isServerError, failure.kind != .misdirected, !failure.isLogged {
         logger.warning("refused: \(Token.masked(failure.message))", metadata: ["disk": "\(link.peer.name)"])
       }
       return .refused(failure)

@@ -17,20 +17,20 @@ extension Relay {
     let rest = Failover(peers, cluster, request.key, attempts.others)
     let call = try DiskCall(request, try local.visit(link, cluster), link, meter, or: rest, cluster)
     defer { call.leave() }
-    progress = request.operation == .delete ? .ordered : .asked
+    progress = request.operation == .delete ? .requestComplete : .headSent
     var (event, receivedBytes) = (try await call.next(within: attempts.answerTimeout), 0)
     progress = max(progress, .answered)
     while true {
       switch event {
-      case .wantsBytes where progress < .begun:
-        progress = .begun
-        try await body.invite()
+      case .wantsBytes where progress < .bodyBegun:
+        progress = .bodyBegun
+        try await body.sendContinue()
         let byteCount = try await lanes.move(request.valueBytes) { () async throws(ExchangeError) in
-          try await call.forward(&body, of: request, ValueSize(of: request, limits: cluster.limits))
+          try await call.forward(&body, of: request, ValueSizeCheck(of: request, limits: cluster.limits))
         }
-        if let byteCount { (progress, receivedBytes) = (.ordered, byteCount) }
+        if let byteCount { (progress, receivedBytes) = (.requestComplete, byteCount) }
       case .wantsBytes: break
-      case .goesOn: if request.expectsProgress { try await body.tellProgress() }
+      case .progress: if request.expectsProgress { try await body.sendProgressInExchange() }
       case .ended(.failure(let error)): throw local.failed(error, link)
       case .ended(.success(let answer)):
         if case .disk = answer.value {} else { meter?.finish() }
@@ -44,7 +44,7 @@ extension Relay {
     var (response, traffic) = (answer.response, Traffic(receivedBytes: receivedBytes))
     if case .value(var head) = response {
       if request.operation == .get { traffic.sentBytes = head.offsets.count }
-      if !request.isOfNode { head.upload = nil }
+      if !request.isOfNode { head.blob = nil }
       response = .value(head)
     }
     peers.metrics.load.add(traffic, toDisk: disk.diskNumber)

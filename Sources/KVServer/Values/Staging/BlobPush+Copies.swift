@@ -10,21 +10,21 @@ import Synchronization
 extension BlobPush {
   /// The copies that are in progress. The result for an owner is that owner if it has made its copy, and nil otherwise.
   struct Copies {
-    fileprivate var answers: OwnerAnswers<Peer?>
+    fileprivate var answers: OwnerResponses<Peer?>
     /// Returns whether a round can reach a decision once these owners have their copies.
     fileprivate let isEnough: ([Peer]) -> Bool
 
     /// Waits until enough owners have a copy that a round need not wait for a fetch, or until all have responded.
     /// `tell` is called periodically, and the wait ends if it throws.
     mutating func wait(_ tell: () async throws(ExchangeError) -> Void) async throws(ExchangeError) {
-      var told = Result<Void, ExchangeError>.success(())
+      var reported = Result<Void, ExchangeError>.success(())
       _ = await answers.gather { [isEnough] in
         isEnough($0.compactMap(\.self))
       } while: {
-        told = await Result(of: tell)
-        return (try? told.get()) != nil
+        reported = await Result(of: tell)
+        return (try? reported.get()) != nil
       }
-      try told.get()
+      try reported.get()
     }
   }
 
@@ -57,7 +57,7 @@ extension BlobPush {
     guard !missing.isEmpty, !isEnough([]) else { return nil }
     state.withLock { $0.offered += missing }
     return copy(request, to: missing, isEnough: isEnough) { [self] peer in
-      guard let file = try? await local.store.blobs.openUpload(upload, of: request.key) else { return false }
+      guard let file = try? await local.store.blobs.openUpload(blob, of: request.key) else { return false }
       return await local.store.using(file) { value in
         await stage(request.streaming(byteCount), at: peer) { connection throws(ExchangeError) in
           try await local.send(value, 0..<byteCount, to: connection.stream)
@@ -70,7 +70,7 @@ extension BlobPush {
     _ request: ValueRequest, to owners: [Peer], isEnough: @escaping ([Peer]) -> Bool,
     make: @escaping @Sendable (Peer) async -> Bool
   ) -> Copies {
-    var answers = OwnerAnswers<Peer?>(peers.slow, backgroundTasks)
+    var answers = OwnerResponses<Peer?>(peers.slow, backgroundTasks)
     for peer in owners {
       let others = owners.filter { $0 != peer && peers.health.state(of: $0) == .healthy }
       guard let offer = peers.slow.offer(to: peer, isNeeded: !isEnough(others)) else { continue }
@@ -80,7 +80,7 @@ extension BlobPush {
           return nil
         }
         // A copy in progress cannot be cancelled, and the owner keeps the result, so it must be discarded now.
-        if state.withLock({ $0.isTakenBack }) { await takeBack(request, from: peer) }
+        if state.withLock({ $0.isDiscarded }) { await discard(request, from: peer) }
         return peer
       }
     }
@@ -95,7 +95,7 @@ extension BlobPush {
     let link = link(to: peer, request)
     do throws(ExchangeError) {
       var connection = try await ask(peer, request)
-      connection.bePatient()
+      connection.useIdleTimeout()
       connection.answerTimeout = nil
       try await send(&connection)
       let answer = try await link.receiveAnswer(&connection) {}

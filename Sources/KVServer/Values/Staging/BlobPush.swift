@@ -17,13 +17,13 @@ final class BlobPush: Sendable {
   struct State {
     /// The owners that were offered the bytes, whether or not they accepted them.
     var offered: [Peer]
-    var isTakenBack = false
+    var isDiscarded = false
   }
 
   let peers: PeerClient
   let pipes: PipePool
   let backgroundTasks: BackgroundTasks
-  let upload: VersionID
+  let blob: BlobID
   /// The other owners at the time of the upload.
   let owners: [Peer]
   /// The minimum number of `owners` that must receive the bytes for the write to continue.
@@ -34,11 +34,11 @@ final class BlobPush: Sendable {
   var cluster: Cluster { current.value }
 
   init(
-    _ upload: VersionID, to owners: [Peer], countMin: Int, _ relay: Relay, _ backgroundTasks: BackgroundTasks,
+    _ blob: BlobID, to owners: [Peer], countMin: Int, _ relay: Relay, _ backgroundTasks: BackgroundTasks,
     _ current: CurrentCluster
   ) {
     (peers, pipes, self.backgroundTasks, self.current) = (relay.peers, relay.pipes, backgroundTasks, current)
-    (self.upload, self.owners, self.countMin) = (upload, owners, countMin)
+    (self.blob, self.owners, self.countMin) = (blob, owners, countMin)
     state = Mutex(State(offered: owners))
   }
 
@@ -73,7 +73,7 @@ final class BlobPush: Sendable {
   }
 
   /// Checks the owners' free space like `begin`, without sending any bytes.
-  func checkRoom(for request: ValueRequest) async throws(ExchangeError) {
+  func checkFreeSpace(for request: ValueRequest) async throws(ExchangeError) {
     _ = try await waitingOwners(for: request, [])
   }
 
@@ -118,14 +118,14 @@ final class BlobPush: Sendable {
   private func staged(_ request: ValueRequest, isChained: Bool) -> ValueRequest {
     var (request, staging) = (request, BlobRequest.Staging())
     (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
-    request.options.peerOperation = .blob(BlobRequest(.stage(staging), upload))
+    request.options.peerOperation = .blob(BlobRequest(.stage(staging), blob))
     return request
   }
 
   private func readiness(for offers: [SlowPeers.Offer], _ request: ValueRequest, _ chained: [Peer], countMin: Int) async
     -> [Readiness]
   {
-    var answers = OwnerAnswers<Readiness>(peers.slow, backgroundTasks)
+    var answers = OwnerResponses<Readiness>(peers.slow, backgroundTasks)
     for offer in offers {
       let request = staged(request, isChained: chained.contains(offer.peer))
       answers.ask(offer.peer, extraPatience: offer.extraPatience) { [self] in
@@ -134,7 +134,7 @@ final class BlobPush: Sendable {
           // An owner that responds this late gets no bytes that could be timed, so its delay is recorded. A quick
           // response says nothing yet about its transfer speed.
           let waited = Instant.now.since(began)
-          if waited >= WaitMeter.pieceWait { peers.slow.note(.upload, of: offer.peer, waited: waited) }
+          if waited >= WaitMeter.waitPerSample { peers.slow.note(.upload, of: offer.peer, waited: waited) }
         }
         do throws(ExchangeError) { return .waiting(offer, Handoff(try await ask(offer.peer, request))) } catch {
           if case .refused(let failure) = error, failure.kind == .diskFull { return .full }
@@ -152,7 +152,7 @@ final class BlobPush: Sendable {
     connection.answerTimeout = cluster.limits.connectTimeout
     var options = RequestOptions()
     let action = request.options.isComposed ? BlobRequest.Action.compose : .stage(request.staging ?? .init())
-    (options.peerOperation, options.roomBytes) = (.blob(BlobRequest(action, upload)), request.options.roomBytes)
+    (options.peerOperation, options.requiredFreeBytes) = (.blob(BlobRequest(action, blob)), request.options.requiredFreeBytes)
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
@@ -167,19 +167,19 @@ final class BlobPush: Sendable {
 
   /// Asks all owners in the background to discard the bytes. An owner that misses the request removes them later by
   /// itself.
-  func takeBack(_ request: ValueRequest) {
-    let offered = state.withLock { exchange(&$0.isTakenBack, with: true) ? [] : $0.offered }
+  func discard(_ request: ValueRequest) {
+    let offered = state.withLock { exchange(&$0.isDiscarded, with: true) ? [] : $0.offered }
     if offered.isEmpty { return }
-    _ = backgroundTasks.take(about: nil) {
+    _ = backgroundTasks.submit(about: nil) {
       await withDiscardingTaskGroup { group in
-        for peer in offered { group.addTask { await self.takeBack(request, from: peer) } }
+        for peer in offered { group.addTask { await self.discard(request, from: peer) } }
       }
     }
   }
 
-  func takeBack(_ request: ValueRequest, from peer: Peer) async {
-    let asked = ValueRequest(.discard, blob: upload, of: request.key)
-    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isLook: true)
+  func discard(_ request: ValueRequest, from peer: Peer) async {
+    let asked = ValueRequest(.discard, blob: blob, of: request.key)
+    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isBackground: true)
     let head = PeerProtocol.head(asked, to: peer, mark: cluster.topology.relayMark)
     do throws(ExchangeError) { _ = try await link.text(head, bytesMax: 0) } catch { return }
   }

@@ -38,7 +38,7 @@ struct BlobTransfer {
       if let place, place > 0 {
         let sources = chained[..<place].reversed().map(\.name) + [push.cluster.topology.nodeName]
         // If the connection has failed, the `Fan` detects it later.
-        try? await stream.send(ChainOrder.follow(sources).chunk)
+        try? await stream.send(ChainCommand.follow(sources).chunk)
       }
       let meter = push.peers.slow.meter(.upload, of: offer.peer)
       let sink = Fan.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.holdMax)
@@ -77,7 +77,7 @@ struct BlobTransfer {
       case .source(let error): throw ExchangeError(error, receiving: request.subject)
       case .stopped: throw .refused(failure ?? Failure(.storeFailed, "\(request.subject): the store takes no more"))
       case .tooFew:
-        let taking = receivers.filter { !$0.sink.isLeftOut }.map(\.offer.peer)
+        let taking = receivers.filter { !$0.sink.isDropped }.map(\.offer.peer)
         let missing = push.owners.filter { !taking.contains($0) }.map(\.name).sorted().joined(separator: ", ")
         throw .refused(
           Failure(
@@ -90,21 +90,21 @@ struct BlobTransfer {
   /// Waits until enough receivers confirm that they have staged all `byteCount` bytes, and records their speeds.
   func finish(byteCount: Int) async {
     let ends = chain.links.first.map { ChainEnds(first: $0.meter) }
-    var answers = OwnerAnswers<Bool>(push.peers.slow, push.backgroundTasks, since: began)
+    var answers = OwnerResponses<Bool>(push.peers.slow, push.backgroundTasks, since: began)
     let longestWait = receivers.map(\.meter.total).max() ?? .zero
     // On a busy link, many bytes are still in socket buffers, and in a chain they must pass through several.
     let timeout = min(
       max(Self.lagMax, Instant.now.since(began) / 2), max(Self.lagMax, push.cluster.limits.connectTimeout))
     for receiver in receivers {
       let (offer, meter) = (receiver.offer, receiver.meter)
-      guard !receiver.sink.isLeftOut else {
+      guard !receiver.sink.isDropped else {
         offer.noteLeftOut()
         continue
       }
       // An owner that was limited by another owner's pace has not shown its own speed.
       let place = chain.links.firstIndex { $0.sink === receiver.sink }
       let isFollower = place ?? 0 > 0
-      let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.pieceWait
+      let isHeldBack = isFollower || longestWait - meter.total > WaitMeter.waitPerSample
       let stream = Handoff(receiver.sink.release())
       answers.ask(offer.peer) { [link = push.link(to: offer.peer, request), request, slow = push.peers.slow] in
         let began = Instant.now
@@ -134,7 +134,7 @@ struct BlobTransfer {
   {
     var connection = PeerConnection(
       stream, isReused: true, acknowledgementTimeout: link.limits.connectTimeout, signing: nil)
-    connection.bePatient()
+    connection.useIdleTimeout()
     connection.answerTimeout = timeout
     let head = try await connection.receiveHead()
     guard case .stored = try await connection.response(head, to: ValueRequest(.put, key), link.peer) else {

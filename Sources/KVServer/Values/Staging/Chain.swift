@@ -21,7 +21,7 @@ struct Chain {
   /// Starts the chain. Every owner but the first must already have been sent its sources.
   init(_ links: [BlobTransfer.Receiver], _ peers: PeerClient) {
     (self.peers, self.links) = (peers, links.count > 1 ? links : [])
-    links.first?.sink.join(after: ChainOrder.take(from: 0).chunk)
+    links.first?.sink.join(after: ChainCommand.receive(from: 0).chunk)
     for link in self.links { link.meter.holdReports(true) }
   }
 
@@ -29,9 +29,9 @@ struct Chain {
   /// sent so far.
   mutating func review(at byteCount: Int) {
     guard !links.isEmpty, links.contains(where: hasDroppedOut) || isCrawling(at: byteCount) else { return }
-    for link in links.dropFirst() { link.sink.join(after: ChainOrder.take(from: byteCount).chunk) }
+    for link in links.dropFirst() { link.sink.join(after: ChainCommand.receive(from: byteCount).chunk) }
     for link in links {
-      if link.sink.isLeftOut, link.meter.total >= Self.judgedWait { link.meter.finish() }
+      if link.sink.isDropped, link.meter.total >= Self.judgedWait { link.meter.finish() }
       link.meter.holdReports(false)
     }
     links = []
@@ -39,13 +39,13 @@ struct Chain {
 
   /// Sends the blob's length to the followers.
   func end(at byteCount: Int) {
-    for link in links.dropFirst() { link.sink.join(after: ChainOrder.end(at: byteCount).chunk) }
+    for link in links.dropFirst() { link.sink.join(after: ChainCommand.end(at: byteCount).chunk) }
   }
 
   /// Also checks the owner's health, because a hanging follower does not stall the sender but must no longer count as a
   /// copy.
   private func hasDroppedOut(_ link: BlobTransfer.Receiver) -> Bool {
-    link.sink.isLeftOut || peers.health.state(of: link.offer.peer) != .healthy
+    link.sink.isDropped || peers.health.state(of: link.offer.peer) != .healthy
   }
 
   private mutating func isCrawling(at byteCount: Int) -> Bool {

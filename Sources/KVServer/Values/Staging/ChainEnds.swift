@@ -21,7 +21,7 @@ final class ChainEnds: Sendable {
       if isStored { times[place] = now }
       return times[place - 1]
     }
-    guard let lag = source.map(now.since), lag >= max(WaitMeter.pieceWait, first.total) else { return nil }
+    guard let lag = source.map(now.since), lag >= max(WaitMeter.waitPerSample, first.total) else { return nil }
     return lag
   }
 }

@@ -12,7 +12,7 @@ import KVWire
 /// No source is trusted: an owner accepts a blob only if it has the sender's checksum.
 struct ChainFollower {
   private let request: ValueRequest
-  private let id: VersionID
+  private let id: BlobID
   private let blob: GrowingBlob
   private let peers: PeerClient
   private let cluster: Cluster
@@ -23,21 +23,21 @@ struct ChainFollower {
   private var isDissolved = false
   private var line: [UInt8] = []
 
-  init(_ request: ValueRequest, _ id: VersionID, _ blob: GrowingBlob, _ peers: PeerClient, _ cluster: Cluster) {
+  init(_ request: ValueRequest, _ id: BlobID, _ blob: GrowingBlob, _ peers: PeerClient, _ cluster: Cluster) {
     (self.request, self.id, self.blob, self.peers, self.cluster) = (request, id, blob, peers, cluster)
   }
 
   /// Fills `value` from the sources, up to the offset at which the request body continues.
   mutating func run(into value: inout StagedValue, _ body: inout RequestBody) async throws(ExchangeError) {
-    while try !readOrders(&body), sources.isEmpty { try await wait(for: &body) }
+    while try !readCommands(&body), sources.isEmpty { try await wait(for: &body) }
     var isWhole = false
     while !isWhole, value.byteCount < end ?? .max {
       guard let name = sources.first else { throw lacking }
       isWhole = try await fetch(from: name, into: &value, &body)
       sources = sources.drop { $0 == name }
-      try readOrders(&body)
+      try readCommands(&body)
     }
-    while try !readOrders(&body) { try await wait(for: &body) }
+    while try !readCommands(&body) { try await wait(for: &body) }
     // The source may have sent bytes that the body has too.
     var excessBytes = value.byteCount - (end ?? 0)
     while excessBytes > 0, !body.reader.isComplete {
@@ -56,7 +56,7 @@ struct ChainFollower {
 
   /// Reads the chain commands that have arrived. Returns whether the last command has been read.
   @discardableResult
-  private mutating func readOrders(_ body: inout RequestBody) throws(ExchangeError) -> Bool {
+  private mutating func readCommands(_ body: inout RequestBody) throws(ExchangeError) -> Bool {
     while end == nil {
       let count: Int?
       do throws(BodyError) {
@@ -66,10 +66,10 @@ struct ChainFollower {
       }
       if count == nil { return false }
       let isWhole = line.last == HTTPByte.lineFeed
-      guard isWhole || count == 0 || line.count > ChainOrder.lineBytesMax else { continue }
-      switch isWhole ? ChainOrder(line: exchange(&line, with: []).dropLast()) : nil {
+      guard isWhole || count == 0 || line.count > ChainCommand.lineBytesMax else { continue }
+      switch isWhole ? ChainCommand(line: exchange(&line, with: []).dropLast()) : nil {
       case .follow(let names)?: sources = names[...]
-      case .take(let offset)?: (end, sources, isDissolved) = (offset, sources.suffix(1), true)
+      case .receive(let offset)?: (end, sources, isDissolved) = (offset, sources.suffix(1), true)
       case .end(let byteCount)?: end = byteCount
       case nil: throw .refused(Failure(.badRequest, "\(request.subject): the order of its chain cannot be read"))
       }
@@ -83,12 +83,12 @@ struct ChainFollower {
     async throws(ExchangeError) -> Bool
   {
     guard let peer = cluster.topology.peer(named: name) else { return false }
-    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isLook: true)
+    let link = PeerLink(peers: peers, peer: peer, limits: cluster.limits, subject: request.subject, isBackground: true)
     var byteCount = value.byteCount
     let asked = ValueRequest(.follow(from: byteCount), blob: id, of: request.key)
     guard let fetch = try? await BlobFetch(asked, over: link, cluster, within: stallMax) else { return false }
     return try await fetch.run(into: &value) { () throws(ExchangeError) in
-      try readOrders(&body)
+      try readCommands(&body)
       return !isDissolved || sources.first == name && byteCount < end ?? 0
     } wait: {
       await wait(for: $0, or: body.stream)

@@ -89,16 +89,16 @@ final class GrowingBlob: Sendable {
 
 /// The growing blobs of one disk. Each belongs to a request, so their number is bounded.
 final class GrowingBlobs: Sendable {
-  private let blobs = Mutex<[VersionID: GrowingBlob]>([:])
+  private let blobs = Mutex<[BlobID: GrowingBlob]>([:])
 
-  subscript(id: VersionID) -> GrowingBlob? { blobs.withLock { $0[id] } }
+  subscript(id: BlobID) -> GrowingBlob? { blobs.withLock { $0[id] } }
 
   /// Registers a blob. The caller must call `remove` once the blob is sealed or abandoned.
-  func add(_ id: VersionID, in file: SharedFile) -> GrowingBlob {
+  func add(_ id: BlobID, in file: SharedFile) -> GrowingBlob {
     let blob = GrowingBlob(file)
     blobs.withLock { $0.updateValue(blob, forKey: id) }?.end(isComplete: false)
     return blob
   }
 
-  func remove(_ id: VersionID) { blobs.withLock { $0.removeValue(forKey: id) }?.end(isComplete: false) }
+  func remove(_ id: BlobID) { blobs.withLock { $0.removeValue(forKey: id) }?.end(isComplete: false) }
 }

@@ -4,7 +4,7 @@ import KVReplica
 
 /// Collects the results of concurrent requests to a key's other owners, of which only some must succeed. Once enough
 /// have, the rest get extra time in proportion to the time taken so far, and then continue in the background.
-struct OwnerAnswers<Answer: Sendable> {
+struct OwnerResponses<Answer: Sendable> {
   private static var pause: Duration { .milliseconds(250) }
 
   private let slow: SlowPeers
@@ -19,7 +19,7 @@ struct OwnerAnswers<Answer: Sendable> {
 
   /// Starts a request to an owner, unless too many background requests are in flight.
   mutating func ask(_ peer: Peer, extraPatience: Duration = .zero, _ request: @escaping @Sendable () async -> Answer) {
-    let isTaken = backgroundTasks.take(about: nil) { [mailbox] in mailbox.put((peer.name, await request())) }
+    let isTaken = backgroundTasks.submit(about: nil) { [mailbox] in mailbox.put((peer.name, await request())) }
     if isTaken { awaited.append((peer.name, extraPatience)) }
   }
 

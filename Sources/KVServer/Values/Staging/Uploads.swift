@@ -37,49 +37,49 @@ extension LocalValues {
   private func staged(_ request: ValueRequest, by receive: () async throws(ExchangeError) -> ReceivedValue)
     async throws(ExchangeError) -> Answer
   {
-    let descriptor = try await store.receiving(from: request.origin, receive).descriptor
+    let registerValue = try await store.receiving(from: request.origin, receive).registerValue
     return Answer(
-      .stored(request.key, checksum: descriptor.checksum, created: true), receivedBytes: descriptor.valueBytes)
+      .stored(request.key, checksum: registerValue.checksum, created: true), receivedBytes: registerValue.valueBytes)
   }
 
   private func receiveInChain(
-    _ request: ValueRequest, as upload: VersionID, _ peers: PeerClient, _ cluster: Cluster, _ body: inout RequestBody
+    _ request: ValueRequest, as blobID: BlobID, _ peers: PeerClient, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     let size = try checkHead(of: request, cluster.limits)
     var value = try await stage(request, 0)
-    let blob = growing.add(upload, in: value.shared)
-    defer { growing.remove(upload) }
-    try await body.invite()
-    var follower = ChainFollower(request, upload, blob, peers, cluster)
+    let blob = growing.add(blobID, in: value.shared)
+    defer { growing.remove(blobID) }
+    try await body.sendContinue()
+    var follower = ChainFollower(request, blobID, blob, peers, cluster)
     try await follower.run(into: &value, &body)
     let fields = try await receive(&value, request, size, &body, growing: blob)
     blob.end(isComplete: true)
-    return try await seal(&value, fields, request, as: upload)
+    return try await seal(&value, fields, request, as: blobID)
   }
 
-  private func answer(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    try await store.using(try await open(upload, request)) { value throws(ExchangeError) in
+  private func answer(_ blob: BlobID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
+    try await store.using(try await open(blob, request)) { value throws(ExchangeError) in
       try answer(value, to: request)
     }
   }
 
   /// Serves the blob's bytes from `offset` on, without its metadata.
-  private func answer(_ upload: VersionID, _ request: ValueRequest, from offset: Int) async throws(ExchangeError)
+  private func answer(_ blobID: BlobID, _ request: ValueRequest, from offset: Int) async throws(ExchangeError)
     -> Answer
   {
-    if let blob = growing[upload] {
+    if let blob = growing[blobID] {
       let head = HTTPResponseHead(status: 200, fields: ["Transfer-Encoding": "chunked"])
       return Answer(.written(head, []), .growing(Handoff(blob), from: offset))
     }
-    let value = try await open(upload, request).take()
+    let value = try await open(blobID, request).take()
     let offsets = (0..<value.head.byteCount).dropFirst(offset)
     let head = HTTPResponseHead(status: 200, fields: ["Content-Length": "\(offsets.count)"])
     return Answer(.written(head, []), .file(Handoff(value), offsets))
   }
 
-  private func open(_ upload: VersionID, _ request: ValueRequest) async throws(ExchangeError) -> Handoff<StoredValue> {
+  private func open(_ blob: BlobID, _ request: ValueRequest) async throws(ExchangeError) -> Handoff<StoredValue> {
     let file = try await mappingStoreErrors(request) { () async throws(StoreError) in
-      try await store.blobs.openUpload(upload, of: request.key)
+      try await store.blobs.openUpload(blob, of: request.key)
     }
     guard let file else { throw .refused(.absent(request.operation, request.key)) }
     return file
