@@ -24,7 +24,7 @@ package enum PeerRequest: Hashable, Sendable {
   /// Requests one digest per group of the slots that two members share in this layout version. The response is
   /// `sharedDigests`.
   case sharedDigests(version: UInt64, of: Member, with: Member)
-  /// Requests a page of the states of the keys in these slots, starting after `behind`.
+  /// Requests a page of the states of the keys in these slots, starting after `afterKey`.
   case states(GroupRequest, SlotSet, behind: Key?)
   /// Asks the receiver to repair a key, because it holds a version that the other owners lack.
   case repair(Key)
@@ -37,7 +37,7 @@ package enum PeerRequest: Hashable, Sendable {
   /// Requests the checksums and metadata of the receiver's copies of these keys, without a vote. The response is
   /// `values`, without the bytes.
   case fields([Key])
-  /// Deletes these keys, as a client would one by one. The response is `noted`, once all are deleted.
+  /// Deletes these keys, as a client would one by one. The response is `acknowledged`, once all are deleted.
   case delete([Key])
   /// Asks which of these uploads of the receiver are still in flight.
   case uploads([BlobID])
@@ -164,7 +164,7 @@ package struct HeldKeysRequest: Hashable, Sendable {
   }
 }
 
-/// The response to a `NodeQuestion`.
+/// The response to a `PeerRequest`.
 package enum PeerResponse: Hashable, Sendable {
   /// The receiver's state; the layout in force, if the sender uses an older one; and the remembered counters of the
   /// sender's disk, if they are ahead of those that it has just reported.

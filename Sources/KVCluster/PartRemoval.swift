@@ -68,7 +68,7 @@ package struct PartInquiry: Sendable {
   /// The next read to perform; nil once the inquiry is complete.
   package var nextRead: Lookup? { needsAll ? nil : pendingReads.first }
 
-  /// Records the result of the read that `question` names.
+  /// Records the result of the read that `nextRead` names.
   package mutating func record(_ reply: Reply) {
     pendingReads.removeFirst()
     switch reply {

@@ -10,7 +10,7 @@ package struct Standstill: Sendable {
 
   package var isPending: Bool { last != nil }
 
-  /// Records the state of the work, and returns true if it has not changed for `patience`. `progress` are counters that
+  /// Records the state of the work, and returns true if it has not changed for `threshold`. `progress` are counters that
   /// change while the work advances; pass nil if no work is pending.
   package mutating func observe(_ progress: [Int]?, at now: Instant) -> Bool {
     if progress != last?.progress { last = progress.map { ($0, now) } }

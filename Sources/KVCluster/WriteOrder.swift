@@ -18,7 +18,7 @@ package struct WriteCommand: Hashable, Sendable {
   /// Whether another owner may already have applied the write.
   package let mayBeWritten: Bool
   /// The change to the key's versions; nil for a write without such terms. For any change other than a write,
-  /// `descriptor` is a deletion.
+  /// `registerValue` is a deletion.
   package let change: VersionChange?
 
   package init(

@@ -17,7 +17,7 @@ package struct BlobRequest: Equatable, Sendable {
   package struct Staging: Equatable, Sendable {
     /// Whether the sender computes the wanted digests, and sends them after the bytes.
     package var hasDigestTrailer = false
-    /// Whether the body begins with `ChainOrder`s, and other owners may follow this copy.
+    /// Whether the body begins with `ChainCommand`s, and other owners may follow this copy.
     package var isChained = false
 
     package init() {}

@@ -13,7 +13,7 @@ package struct Pump {
     case complete(byteCount: Int)
     /// The sink responded or failed before it had received the whole body. A response may be waiting to be read.
     case sinkResponded
-    /// The source is too slow, as judged by `isCrawling`. All bytes read from it have been forwarded.
+    /// The source is too slow, as judged by `isSourceTooSlow`. All bytes read from it have been forwarded.
     case sourceTooSlow
   }
 
@@ -36,7 +36,7 @@ package struct Pump {
   /// Whether the body is sent with chunked framing.
   package let framesChunks: Bool
   /// Whether to watch for an early response from the sink. If so, a failure of the sink also ends the run with
-  /// `.sinkSpoke`.
+  /// `.sinkResponded`.
   package let watchesSinkResponse: Bool
   /// The size limits to enforce while the body arrives, or nil if the source's framing is trusted.
   package let size: ValueSizeCheck?

@@ -12,7 +12,7 @@ extension Stream {
     /// The stream is readable or writable.
     case readableOrWritable
 
-    /// The condition to wait for instead when TLS needs the opposite direction (`TLSSession.isCrossed`).
+    /// The condition to wait for instead when TLS needs the opposite direction (`TLSSession.needsOppositeDirection`).
     fileprivate var opposite: Readiness {
       switch self {
       case .readable: .writable

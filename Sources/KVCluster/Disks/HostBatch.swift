@@ -78,7 +78,7 @@ package struct BatchedDiskRequest: Hashable, Sendable {
   }
 }
 
-/// One disk's response to a `DiskQuestion`.
+/// One disk's response to a `BatchedDiskRequest`.
 package struct BatchedDiskResponse: Hashable, Sendable {
   package enum Vote: Hashable, Sendable {
     /// The disk is out of service, or cannot vote.

@@ -4,7 +4,7 @@ import KVCore
 package struct DiskSpace: Hashable, Sendable {
   /// The size of the file system; at least 1.
   package let mebibytes: Int
-  /// The space that the disk's values occupy. `roomBytes` is the free space for further values.
+  /// The space that the disk's values occupy. `freeBytes` is the free space for further values.
   package let usedBytes: Int
   package let freeBytes: Int
 

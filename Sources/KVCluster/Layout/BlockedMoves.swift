@@ -3,7 +3,7 @@ import KVCore
 /// The groups whose move is blocked by a full disk, and the resulting order in which the other groups move.
 ///
 /// Blocked groups are set back to their previous owners, because the keys of a moving group need the votes of their
-/// next owners. No further group moves to the full disk while it reports a `RoomShortage`. Groups that free space on
+/// next owners. No further group moves to the full disk while it reports a `SpaceShortage`. Groups that free space on
 /// that disk move first.
 struct BlockedMoves {
   private let layout: Layout

@@ -40,7 +40,7 @@ package struct DiskProgress: Hashable, Sendable {
   }
 }
 
-/// The latest `DiskHistory` that a host has received for a peer's disk, with the process that reported it. Used to
+/// The latest `DiskProgress` that a host has received for a peer's disk, with the process that reported it. Used to
 /// detect restored disks.
 package struct RememberedDisk: Hashable, Sendable {
   package let disk: DiskID

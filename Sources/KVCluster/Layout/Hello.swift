@@ -60,14 +60,14 @@ package struct Hello: Hashable, Sendable {
   /// The number of values on the disk that the desired list assigns to other members.
   package var strandedCount: UInt64
   package var synced: [SyncedGroup]
-  /// The groups of the disk's `RoomShortage`. None of them is among `synced`.
+  /// The groups of the disk's `SpaceShortage`. None of them is among `synced`.
   package var groupsWithoutSpace: [SyncedGroup] = []
   /// Whether the disk has no leftover values that it must still check with their new owners.
   package var isSwept: Bool
   /// The addresses of the layout's hosts. They are needed because a joining host's configuration may not list the hosts
   /// that are leaving.
   package var addresses: [HostAddress]
-  /// The disk's size and usage; nil from a release without `Disks=`. Only a `HostGreeting` transmits this field,
+  /// The disk's size and usage; nil from a release without `Disks=`. Only a `HostHeartbeat` transmits this field,
   /// `leaving` and `overdue`.
   package var space: DiskSpace?
   /// The numbers of the host's disks that are to store nothing. `overdue` has those that have failed for `DiskGrace=`.
@@ -101,7 +101,7 @@ package struct Hello: Hashable, Sendable {
     return hello != last
   }
 
-  /// Set in the epoch to encode a `withoutRoom` group in the list of synced groups. Earlier releases ignore such an
+  /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups. Earlier releases ignore such an
   /// entry, since no group has that epoch.
   private static let withoutRoomBit: UInt64 = 1 << 63
   private static let unwritableFlag = "disk-unwritable"

@@ -2,7 +2,7 @@ import KVCore
 
 /// A request for the number of bytes that one disk stores below some prefixes.
 package struct PrefixSumsRequest: Hashable, Sendable {
-  /// The maximum number of prefixes in a request. It keeps the response below `NodeAnswer.writtenBytesMax` even with
+  /// The maximum number of prefixes in a request. It keeps the response below `PeerResponse.writtenBytesMax` even with
   /// the maximum number of members.
   package static let prefixesMax = 32
 

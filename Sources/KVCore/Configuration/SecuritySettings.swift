@@ -142,7 +142,7 @@ package struct Access: Sendable, Equatable {
   /// Whether requests are subject to permission checks.
   package var checksPermissions: Bool { hasTokens || anonymous != nil }
 
-  /// The permissions of every client, with or without an access key, when `isGuarded` is true.
+  /// The permissions of every client, with or without an access key, when `checksPermissions` is true.
   package var commonGrants: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
 
   /// Returns the permissions of a client without an access key. If access keys are configured but `Anonymous=` is not,

@@ -4,7 +4,7 @@ import KVHTTP
 ///
 /// Query parameters, JSON responses and the stored history call a quota `size`, which was its name when it was released.
 package struct QuotaRule {
-  /// The quota, within `PrefixSize.byteCounts`.
+  /// The quota, within `PrefixQuota.byteCounts`.
   let bytes: Int
 }
 

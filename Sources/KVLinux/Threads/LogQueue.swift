@@ -29,7 +29,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private let state = Mutex(State())
   private let arrived = Semaphore()
 
-  /// Starts the thread, which passes each entry to `write`. `told` creates the entry that reports dropped entries.
+  /// Starts the thread, which passes each entry to `write`. `makeDropReport` creates the entry that reports dropped entries.
   package init(
     write: @escaping @Sendable (Entry) -> Void, makeDropReport: @escaping @Sendable (_ droppedCount: Int) -> Entry
   ) throws(SystemError) {

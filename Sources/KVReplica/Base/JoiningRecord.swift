@@ -70,7 +70,7 @@ package final class JoiningRecord: Sendable {
   /// Records that one value is no longer waiting. The number stays at least 1 until `end` is called.
   package func countDone() { change { $0.waitingCount = max($0.waitingCount - 1, 1) } }
 
-  /// Records that no value is waiting, unless more were added after the caller read `beginnings`.
+  /// Records that no value is waiting, unless more were added after the caller read `beginCount`.
   package func end(since beginnings: Int) {
     change { state in
       if state.beginCount == beginnings { (state.waitingCount, state.trouble) = (0, nil) }

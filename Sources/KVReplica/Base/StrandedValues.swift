@@ -11,7 +11,7 @@ package final class StrandedValues: Sendable {
   /// Marks the last count as stale, because values have been removed since.
   func invalidateCount() { invalidationCount.add(1, ordering: .relaxed) }
 
-  /// A counter that increases with each call to `countAgain`.
+  /// A counter that increases with each call to `invalidateCount`.
   package var generation: Int { invalidationCount.load(ordering: .relaxed) }
 
   /// The latest count. Nil before the first count, and for a standalone node.

@@ -16,7 +16,7 @@ extension Founding {
     return layouts.foundingState.withLock { $0.isMarkedAlone } || !layouts.isFresh || store.usage.total.count.values > 0
   }
 
-  /// Whether `settleStanding` has work to do: the host must either become standalone or record on disk that it is.
+  /// Whether `updateStandalone` has work to do: the host must either become standalone or record on disk that it is.
   var needsStandaloneUpdate: Bool {
     let topology = current.value.topology
     guard topology.layout == nil else { return false }
@@ -24,7 +24,7 @@ extension Founding {
     return servesAlone && layouts.foundingState.withLock { !$0.isMarkedAlone }
   }
 
-  /// Calls `takeStanding` under the layout lock, and signals the change.
+  /// Calls `updateStandaloneWhileLocked` under the layout lock, and signals the change.
   func updateStandalone() async {
     await store.changingLayout { updateStandaloneWhileLocked() }
     layouts.changes.signal()
@@ -36,7 +36,7 @@ extension Founding {
     guard known == nil else { return }
     if isLone { current.standAlone() }
     guard servesAlone, layouts.foundingState.withLock({ !$0.isMarkedAlone }) else { return }
-    // After a failure, `isStandingOpen` stays true, so the write is retried.
+    // After a failure, `needsStandaloneUpdate` stays true, so the write is retried.
     do throws(SystemError) { try store.joining.markAlone() } catch { return }
     layouts.foundingState.withLock { $0.isMarkedAlone = true }
   }

@@ -17,7 +17,7 @@ package final class HostMembers: Sendable {
     var disks: [Entry] = []
     /// The disks that each host reported in its last heartbeat.
     var reported: [String: Set<String>] = [:]
-    /// The hosts that do not understand `HostGreeting`, each with the id of the process that did not.
+    /// The hosts that do not understand `HostHeartbeat`, each with the id of the process that did not.
     var earlier: [String: UInt64] = [:]
     /// The disks that are still writing a layout that the host has forwarded.
     var learning: Set<ObjectIdentifier> = []

@@ -80,7 +80,7 @@ package final class PeerReports: Sendable {
     return record(hello, isMember: isMember, by: way)
   }
 
-  /// Records a report as `take` does, but without checking for a clone. Used directly for this host's own disks.
+  /// Records a report as `receive` does, but without checking for a clone. Used directly for this host's own disks.
   func record(_ hello: Hello, isMember: Bool, by way: Origin) -> DiskProgress? {
     let now = Instant.now
     var isNews = false

@@ -36,7 +36,7 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
   /// The requests of one message, with their listeners.
   private struct Batch {
     let requests: [Request]
-    /// The listeners of each request, in the order of `questions`.
+    /// The listeners of each request, in the order of `requests`.
     let listeners: [[Listener]]
     let send: Sender
 
@@ -105,7 +105,7 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
   private let watched = Mutex<Set<Route>>([])
 
   /// A batch with fewer than `readersMin` listeners is not sent, and its listeners get nil. A message counts as slow
-  /// after `patience`.
+  /// after `timeout`.
   init(backgroundTasks: BackgroundTasks, readersMin: Int = 1, timeout: Duration = .milliseconds(20)) {
     (self.backgroundTasks, self.readersMin, self.timeout) = (backgroundTasks, readersMin, timeout)
   }

@@ -2,7 +2,7 @@ import KVCluster
 import KVCore
 import Synchronization
 
-/// Coalesces concurrent quorum reads of a key (`JointQuestion`).
+/// Coalesces concurrent quorum reads of a key (`CoalescedRead`).
 ///
 /// The number of waiting readers is bounded, because each has a connection.
 final class ReadCoalescer: Sendable {

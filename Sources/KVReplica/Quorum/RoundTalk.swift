@@ -5,7 +5,7 @@ import KVLinux
 /// Sends a round's requests to the owners of its key, and turns their responses into the round's events.
 ///
 /// The first PREPARE goes only to a quorum, and to the other owners if one of those refuses or is slow. Later PREPAREs
-/// go to all owners. An ACCEPT goes to all at once, or in the order that `AcceptOrder` specifies.
+/// go to all owners. An ACCEPT goes to all at once, or in the order that `AcceptSequence` specifies.
 struct RoundTransport {
   /// How long slow owners are waited for once a healthy one has outbid a request.
   private static let outbidPatience = Duration.milliseconds(250)

@@ -15,7 +15,7 @@ package struct Writes: Sendable {
     /// The bytes of a small value. If nil, any bytes are staged on this node.
     package let content: SmallContent?
     package let preconditions: Preconditions
-    /// The change of the key's versions, as in `WriteOrder`.
+    /// The change of the key's versions, as in `WriteCommand`.
     package let change: VersionChange?
 
     package init(

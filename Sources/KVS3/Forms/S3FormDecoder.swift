@@ -2,7 +2,7 @@ import KVHTTP
 
 /// An incremental decoder for the fields and the file of a browser form (`multipart/form-data`, RFC 7578).
 ///
-/// Pass all pieces of the body to `take`, in order. The fields before the file are stored, and the file's bytes are
+/// Pass all pieces of the body to `decode`, in order. The fields before the file are stored, and the file's bytes are
 /// returned as they arrive. Fields after the file are ignored, but the form must have its closing boundary.
 package struct S3FormDecoder: Sendable {
   /// A field that precedes the file.

@@ -16,7 +16,7 @@ final class RecentMetrics: Sendable {
   func record(_ totals: RequestTotals) { state.withLock { $0.record(totals, at: .now) } }
 }
 
-/// A worker that samples the request totals into `History` at regular intervals.
+/// A worker that samples the request totals into `RecentMetrics` at regular intervals.
 struct RecentMetricsWorker: Worker {
   let history: RecentMetrics
   let metrics: Metrics

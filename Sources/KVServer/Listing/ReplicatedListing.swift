@@ -14,7 +14,7 @@ struct ReplicatedListing: Sendable {
   /// The maximum number of registers that are read concurrently.
   private static let concurrentReadsMax = 64
   private static let findingsMax = 1024
-  /// A page ends after this many register reads or after `questionsTime`, so that the client does not wait long.
+  /// A page ends after this many register reads or after `pageReadsTime`, so that the client does not wait long.
   private static let pageReadsMax = 1024
   private static let pageReadsTime = Duration.seconds(5)
 

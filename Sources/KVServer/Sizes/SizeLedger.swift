@@ -4,7 +4,7 @@ import KVLinux
 import KVReplica
 import Synchronization
 
-/// This host's accounts of the prefixes that have a quota. Writes reserve bytes in the accounts, and `SizeCounter`
+/// This host's accounts of the prefixes that have a quota. Writes reserve bytes in the accounts, and `QuotaCounter`
 /// supplies the counted usage.
 final class QuotaLedger: Sendable {
   /// How long a request waits for a new count before it uses the previous one.

@@ -57,12 +57,12 @@ package final class Syncs: Sendable {
     return !isEnabledNow.exchange(isVoting, ordering: .acquiringAndReleasing) && isVoting
   }
 
-  /// Makes a file's content and attributes durable, if `isWanted` is set.
+  /// Makes a file's content and attributes durable, if `isEnabled` is set.
   nonisolated(nonsending) func sync(_ file: borrowing File) async throws(SystemError) {
     try await wait { () throws(SystemError) in try syncNow(file) }
   }
 
-  /// Ensures that a file's content and attributes are durable no later than the name that it gets next, if `isWanted`
+  /// Ensures that a file's content and attributes are durable no later than the name that it gets next, if `isEnabled`
   /// is set. If syncs are ordered, it suffices to write the data out, because the directory's sync covers the rest.
   nonisolated(nonsending) func syncBeforeRename(_ file: borrowing File) async throws(SystemError) {
     guard isOrdered else { return try await sync(file) }
@@ -71,7 +71,7 @@ package final class Syncs: Sendable {
     }
   }
 
-  /// Makes a directory's entries durable, if `isWanted` is set.
+  /// Makes a directory's entries durable, if `isEnabled` is set.
   nonisolated(nonsending) func sync(_ directory: borrowing Directory) async throws(SystemError) {
     try await wait { () throws(SystemError) in
       do throws(SystemError) { try directory.sync() } catch { throw recordFailure(error) }
@@ -79,18 +79,18 @@ package final class Syncs: Sendable {
     }
   }
 
-  /// Makes a file durable on the calling thread, regardless of `isWanted`.
+  /// Makes a file durable on the calling thread, regardless of `isEnabled`.
   func syncNow(_ file: borrowing File) throws(SystemError) {
     do throws(SystemError) { try file.sync() } catch { throw recordFailure(error) }
     count.add(1, ordering: .relaxed)
   }
 
-  /// Syncs the whole file system of a directory on the calling thread, regardless of `isWanted`.
+  /// Syncs the whole file system of a directory on the calling thread, regardless of `isEnabled`.
   func syncFileSystem(of directory: borrowing Directory) throws(StoreError) {
     do throws(SystemError) { try directory.syncFileSystem() } catch { throw StoreError(writing: recordFailure(error)) }
   }
 
-  /// Runs a blocking sync on a thread where it does not delay other requests. Does nothing unless `isWanted` is set.
+  /// Runs a blocking sync on a thread where it does not delay other requests. Does nothing unless `isEnabled` is set.
   private func wait(for call: () throws(SystemError) -> Void) async throws(SystemError) {
     guard isEnabled else { return }
     let began = Instant.now
@@ -110,7 +110,7 @@ package final class Syncs: Sendable {
   }
 
   /// Returns the executor on which a sync must run, or nil if it may run on the calling thread. After nil, the caller
-  /// must call `leavePlace`.
+  /// must call `releaseInlineSlot`.
   private func acquireInlineSlot() -> IOExecutor? {
     if let threads, IOExecutor.current.isSingleThreaded { return threads }
     let isFirst = inPlaceCount.add(1, ordering: .relaxed).newValue <= Self.inPlaceMax

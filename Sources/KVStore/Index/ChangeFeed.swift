@@ -39,6 +39,6 @@ package final class ChangeFeed: Sendable {
   /// an overflow.
   package func drain() -> [Change]? { changes.withLock { exchange(&$0, with: []) } }
 
-  /// Stops collecting changes until the next call of `take`.
+  /// Stops collecting changes until the next call of `drain`.
   package func close() { changes.withLock { $0 = nil } }
 }

@@ -109,7 +109,7 @@ package final class StoreUsage: Sendable {
   /// Records that the shard's count may be wrong, for example because a value's size could not be read.
   package func markInexact(shard: Int) { inexactShards.withLock { _ = $0.insert(shard) } }
 
-  /// Removes and returns one of the shards passed to `noteGuess`, which the caller must count again.
+  /// Removes and returns one of the shards passed to `markInexact`, which the caller must count again.
   package func popInexactShard() -> Int? {
     inexactShards.withLock { shards in shards.randomElement().flatMap { shards.remove($0) } }
   }

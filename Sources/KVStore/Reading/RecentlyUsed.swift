@@ -2,7 +2,7 @@ import KVCore
 
 /// A cache with a limited number of entries, which evicts by the CLOCK algorithm.
 package struct RecentlyUsed<Value> {
-  /// A cache entry. `isWanted` is CLOCK's reference bit.
+  /// A cache entry. `isReferenced` is CLOCK's reference bit.
   private struct Slot {
     let key: Key
     let value: Value

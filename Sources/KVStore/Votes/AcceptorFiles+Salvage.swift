@@ -5,7 +5,7 @@ import KVLinux
 extension AcceptorFiles {
   /// Durably stores a version without a vote, unless the disk has a later one. Returns false if the version could not
   /// be stored, or if the disk's later version lacks bytes that this one has. The caller must hold the key's lock in
-  /// `Registers.turns`.
+  /// `Registers.keyLocks`.
   func putSalvaged(_ version: AcceptedValue, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
     let own = try await blobs.records.held(key)
     try await files.pendingSyncs.wait(for: key)

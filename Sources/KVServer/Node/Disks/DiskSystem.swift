@@ -63,7 +63,7 @@ final class DiskThreads: Sendable {
     return Loan(executors, self, device)
   }
 
-  /// Runs calls that may never return on the device's threads, and waits at most `patience` for the result.
+  /// Runs calls that may never return on the device's threads, and waits at most `operationTimeout` for the result.
   func perform<Outcome: Sendable>(on device: String, _ calls: @escaping @Sendable () throws -> Outcome) async -> Result<
     Outcome, any Error
   > {
