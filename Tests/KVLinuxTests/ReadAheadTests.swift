@@ -8,15 +8,15 @@ import TestSupport
     var generator = SeededGenerator(round: round, 8)
     let start = generator.size(through: 1 << 30)
     let wanted = start..<start + .random(in: 1...100 << 20, using: &generator)
-    var (readAhead, rest, askedTo) = (ReadAhead(), wanted, start)
+    var (readAhead, rest, requestedEnd) = (ReadAhead(), wanted, start)
     while !rest.isEmpty {
       if let window = readAhead.window(before: rest) {
-        #expect(window == (askedTo..<wanted.upperBound).prefix(ReadAhead.windowBytes))
-        askedTo = window.upperBound
+        #expect(window == (requestedEnd..<wanted.upperBound).prefix(ReadAhead.windowBytes))
+        requestedEnd = window.upperBound
       }
-      #expect(askedTo - rest.lowerBound <= ReadAhead.windowBytes + ReadAhead.marginBytes)
+      #expect(requestedEnd - rest.lowerBound <= ReadAhead.windowBytes + ReadAhead.marginBytes)
       rest = rest.dropFirst(.random(in: 1...ReadAhead.marginBytes, using: &generator))
-      #expect(rest.lowerBound <= askedTo)
+      #expect(rest.lowerBound <= requestedEnd)
     }
   }
 }

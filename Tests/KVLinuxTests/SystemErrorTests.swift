@@ -30,8 +30,8 @@ struct SystemErrorTests {
     (EACCES, true), (EPERM, true), (EROFS, true), (ENOTDIR, true), (ELOOP, true), (ENAMETOOLONG, true),
     (ENOENT, false), (EIO, false), (ENOSPC, false), (EMFILE, false), (EADDRINUSE, false), (EADDRNOTAVAIL, false),
   ])
-  func tellsWhatOnlyAHandCanMend(code: CInt, isForAdministrator: Bool) {
-    #expect(SystemError(call: "call", code: code).needsAdministrator == isForAdministrator)
+  func tellsWhatOnlyAHandCanMend(code: CInt, needsAdministrator: Bool) {
+    #expect(SystemError(call: "call", code: code).needsAdministrator == needsAdministrator)
   }
 
   @Test func repeatsWhatASignalInterrupted() throws {

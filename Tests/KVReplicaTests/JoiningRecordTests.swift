@@ -36,7 +36,7 @@ import Testing
     #expect(!record.mayHave(request))
     record.begin(count: 1)
     #expect(record.mayHave(request))
-    JoiningRecord.$isTaking.withValue(true) { #expect(!record.mayHave(request)) }
+    JoiningRecord.$isImporting.withValue(true) { #expect(!record.mayHave(request)) }
     #expect(!record.isAwaited(key))
   }
 }

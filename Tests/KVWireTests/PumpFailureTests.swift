@@ -7,8 +7,8 @@ import TestSupport
   /// More than all buffers between two sockets of the loopback hold, so that a pump must wait.
   private static let largeBytes = 24 << 20
 
-  private static func pump(_ pipes: PipePool?, heedsSink: Bool, framesChunks: Bool = true) -> Pump {
-    Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: heedsSink, size: nil)
+  private static func pump(_ pipes: PipePool?, watchesSinkResponse: Bool, framesChunks: Bool = true) -> Pump {
+    Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: watchesSinkResponse, size: nil)
   }
 
   /// Runs a transfer whose source ends too early, by a reset or in order.
@@ -20,7 +20,7 @@ import TestSupport
     let cut = Int.random(in: 0..<body.count, using: &generator)
     let isReset = test.shape == .untilEnd || generator.once(in: 2)
     let run = PumpRun(
-      pump: pump(pipes, heedsSink: generator.once(in: 2), framesChunks: test.framesChunks),
+      pump: pump(pipes, watchesSinkResponse: generator.once(in: 2), framesChunks: test.framesChunks),
       framing: test.shape.framing(payload.byteCount))
     let start = generator
     let (outcome, received) = try await run.run(port) { wire in
@@ -69,7 +69,7 @@ import TestSupport
               let test = PumpCase(variant: variant, shape: shape, framesChunks: generator.once(in: 2))
               switch generator.next() % 4 {
               case 0: try await Self.brokenTransfer(test, pipes, port, &generator)
-              case 1: try await Self.transferToDeafSink(pipes, port, heedsSink: generator.once(in: 2))
+              case 1: try await Self.transferToDeafSink(pipes, port, watchesSinkResponse: generator.once(in: 2))
               default:
                 let result = try await PumpTests.transfer(test, pipes, port, &generator)
                 #expect(result.outcome == result.expected, "worker \(worker), round \(round)")
@@ -85,11 +85,11 @@ import TestSupport
 
   /// Runs a transfer whose sink resets the connection before it has everything.
   private static func transferToDeafSink(
-    _ pipes: PipePool?, _ port: borrowing ListeningPort, heedsSink: Bool
+    _ pipes: PipePool?, _ port: borrowing ListeningPort, watchesSinkResponse: Bool
   ) async throws {
     var generator = SeededGenerator(round: 0, 3000)
     let payload = Payload(byteCount: largeBytes, &generator)
-    var run = PumpRun(pump: pump(pipes, heedsSink: heedsSink), framing: .length(payload.byteCount))
+    var run = PumpRun(pump: pump(pipes, watchesSinkResponse: watchesSinkResponse), framing: .length(payload.byteCount))
     run.sinkBufferBytes = 256 << 10
     let (outcome, _) = try await run.run(port) { wire in
       try await wire.send(payload.bytes)
@@ -98,16 +98,16 @@ import TestSupport
       wire.stream.setResetOnClose(true)
       return (bytes, .reset)
     }
-    #expect(outcome == (heedsSink ? .sinkSpoke(answer: []) : .failed("sink failed")))
+    #expect(outcome == (watchesSinkResponse ? .sinkSpoke(answer: []) : .failed("sink failed")))
   }
 
   @Test(arguments: PumpVariant.allCases, [true, false])
-  func noticesThatTheSinkIsReset(variant: PumpVariant, heedsSink: Bool) async throws {
+  func noticesThatTheSinkIsReset(variant: PumpVariant, watchesSinkResponse: Bool) async throws {
     try await Wire.test {
       let port = try ListeningPort()
       let pipes = variant.makePool()
       for _ in 0..<Rounds.count(10) {
-        try await Self.transferToDeafSink(pipes, port, heedsSink: heedsSink)
+        try await Self.transferToDeafSink(pipes, port, watchesSinkResponse: watchesSinkResponse)
         if let pipes { #expect(pipes.isWhole, "\(pipes.counts)") }
       }
     }
@@ -122,7 +122,7 @@ import TestSupport
         var generator = SeededGenerator(round: round, 4000)
         let payload = Payload(byteCount: Self.largeBytes, &generator)
         let heard = generator.size(through: 2 << 20) + 1
-        var run = PumpRun(pump: Self.pump(pipes, heedsSink: true), framing: .length(payload.byteCount))
+        var run = PumpRun(pump: Self.pump(pipes, watchesSinkResponse: true), framing: .length(payload.byteCount))
         run.answerBytes = 5
         // The kernel lets some connections buffer more than the whole body.
         run.sinkBufferBytes = 256 << 10
@@ -154,7 +154,7 @@ import TestSupport
       var generator = SeededGenerator(round: 0, 5000)
       let payload = Payload(byteCount: 3 << 20, &generator)
       let run = PumpRun(
-        pump: Self.pump(variant.makePool(), heedsSink: false, framesChunks: false), framing: .length(payload.byteCount))
+        pump: Self.pump(variant.makePool(), watchesSinkResponse: false, framesChunks: false), framing: .length(payload.byteCount))
       let (outcome, received) = try await run.run(port) { wire in
         try await wire.send(payload.bytes)
       } read: { wire in
@@ -173,7 +173,7 @@ import TestSupport
       var generator = SeededGenerator(round: 0, 8000)
       let chunk = Array("40000\r\n".utf8) + Payload(byteCount: 0x40000, &generator).bytes
       let pipes = variant.makePool()
-      let run = PumpRun(pump: Self.pump(pipes, heedsSink: true), framing: .chunked)
+      let run = PumpRun(pump: Self.pump(pipes, watchesSinkResponse: true), framing: .chunked)
       let (outcome, received) = try await run.run(port) { wire in
         try await wire.send(chunk + Array("\r\nnonsense\r\n".utf8))
       } read: { wire in
@@ -199,7 +199,7 @@ import TestSupport
       var body = BodyReader(.untilEnd)
       let end: String
       do throws(PumpError) {
-        end = "\(try await Self.pump(variant.makePool(), heedsSink: true).run(&body, from: &from, to: to))"
+        end = "\(try await Self.pump(variant.makePool(), watchesSinkResponse: true).run(&body, from: &from, to: to))"
       } catch {
         if case .sink(.timedOut) = error { end = "timed out" } else { end = "\(error)" }
       }
@@ -222,7 +222,7 @@ import TestSupport
         let to = sink.near.take().stream
         var body = BodyReader(.untilEnd)
         do throws(PumpError) {
-          _ = try await Self.pump(pipes, heedsSink: true).run(&body, from: &from, to: to)
+          _ = try await Self.pump(pipes, watchesSinkResponse: true).run(&body, from: &from, to: to)
           return "complete"
         } catch {
           if case .source(.stream(.stopped)) = error { return "stopped" }

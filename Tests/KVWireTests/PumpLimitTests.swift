@@ -12,10 +12,10 @@ import TestSupport
       let port = try ListeningPort()
       var generator = SeededGenerator(round: 0, 6000)
       let payload = Payload(byteCount: 24 << 20, &generator)
-      for heedsSink in [false, true] {
+      for watchesSinkResponse in [false, true] {
         let pipes = variant.makePool()
         var run = PumpRun(
-          pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: heedsSink, size: nil),
+          pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil),
           framing: .length(payload.byteCount))
         run.idleTimeout = .milliseconds(100)
         run.readAheadBytes = 2 << 20
@@ -35,12 +35,12 @@ import TestSupport
   }
 
   @Test(arguments: PumpVariant.allCases, [true, false])
-  func aSourceThatSendsNothingTimesOut(variant: PumpVariant, heedsSink: Bool) async throws {
+  func aSourceThatSendsNothingTimesOut(variant: PumpVariant, watchesSinkResponse: Bool) async throws {
     try await Wire.test {
       let port = try ListeningPort()
       let pipes = variant.makePool()
       var run = PumpRun(
-        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: heedsSink, size: nil), framing: .untilEnd)
+        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil), framing: .untilEnd)
       run.idleTimeout = .milliseconds(100)
       run.readAheadBytes = 4
       let (outcome, received) = try await run.run(port) { wire in

@@ -101,7 +101,7 @@ final class Disaster {
       known.member(of: world.hosts[victim].disk.id).map { !known.lost.contains($0) } ?? false
     }.map(String.init)
     guard !names.isEmpty else { return comeBack() }
-    do throws(LayoutOrder.Void) {
+    do throws(AdministratorCommand.Refusal) {
       let heard = host.planning?.hellos(at: world.now) ?? []
       carryOut(try .givingUp(names, of: known, heard: heard, own: hello), host)
       hasGivenUp = true

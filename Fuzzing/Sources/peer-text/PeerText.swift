@@ -31,11 +31,11 @@ private func checkFollowing(_ bytes: [UInt8]) {
       SlotsRequest(Array(request.text.utf8), prefix: []) == request, "a request for slots is read as it was written")
   }
   // No fuzzer finds its way through all digests of a group.
-  var start = SlotsAnswer()
+  var start = SlotsResponse()
   (start.groupDigests, start.slotDigests) = ([0], Array(repeating: nil, count: Slot.countPerGroup))
   let request = SlotsRequest(prefix: [], group: 0, places: [0])
-  guard let answer = try? SlotsAnswer(start.bytes.dropLast() + [1] + bytes, to: request) else { return }
-  require((try? SlotsAnswer(answer.bytes, to: request)) == answer, "slots are read as they were written")
+  guard let answer = try? SlotsResponse(start.bytes.dropLast() + [1] + bytes, to: request) else { return }
+  require((try? SlotsResponse(answer.bytes, to: request)) == answer, "slots are read as they were written")
 }
 
 private func checkWritten(_ page: ListPage) {
@@ -81,7 +81,7 @@ private func checkGathering(_ bytes: [UInt8]) {
   let first = lines.removeFirst()
   guard let limit = first.first.map({ Int($0) + 1 }) else { return }
   let end = Array(first.dropFirst())
-  var gathering = ListGathering(limit: limit)
+  var gathering = ListPageBuilder(limit: limit)
   for line in lines { gathering.insert(.group(line)) }
   if !end.isEmpty { gathering.end(before: end) }
   let page = gathering.page()
@@ -96,5 +96,5 @@ private func checkGathering(_ bytes: [UInt8]) {
 /// What the last group of a page has told of is not gone through again.
 private func behindLastGroup(of page: ListPage, _ next: [UInt8]?) -> [UInt8]? {
   guard let next, let group = page.entries.last?.name, next.starts(with: group) else { return next }
-  return ListGathering.firstName(behind: group)
+  return ListPageBuilder.firstName(behind: group)
 }

@@ -37,7 +37,7 @@ private struct Outcome {
     do throws(S3Error) {
       var decoder = try newDecoder()
       for start in stride(from: 0, to: body.count, by: pieceBytes) {
-        try decoder.take(Array(body[start..<min(start + pieceBytes, body.count)]), to: &file)
+        try decoder.decode(Array(body[start..<min(start + pieceBytes, body.count)]), to: &file)
       }
       try decoder.finish()
       self.decoder = decoder
@@ -59,6 +59,6 @@ private func checkPolicy(_ document: [UInt8]) throws(S3Error) {
   let policy = try S3PostPolicy(Array(Base64.encode(document).utf8))
   var (decoder, file) = (try newDecoder(), [UInt8]())
   let part = "--b\r\nContent-Disposition: form-data; name="
-  try decoder.take(Array("\(part)key\r\n\r\nk\r\n\(part)file\r\n\r\n".utf8), to: &file)
+  try decoder.decode(Array("\(part)key\r\n\r\nk\r\n\(part)file\r\n\r\n".utf8), to: &file)
   try policy.check(try S3Form(decoder, bucket: "bbb"), now: HTTPDate(secondsSince1970: 0))
 }

@@ -74,7 +74,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   /// Returns the next entry to write. If there is none, returns nil and marks the thread as asleep, so that the next
   /// `push` wakes it.
   private func next() -> Entry? {
-    let (entry, untoldCount) = state.withLock { state -> (Entry?, Int) in
+    let (entry, unreportedDropCount) = state.withLock { state -> (Entry?, Int) in
       // Report dropped entries as soon as the queue has space again.
       if state.unreportedDropCount > 0, state.entries.count < Self.entriesMax {
         defer { state.unreportedDropCount = 0 }
@@ -84,6 +84,6 @@ package final class LogQueue<Entry: Sendable>: Sendable {
       state.isAwake = entry != nil
       return (entry, 0)
     }
-    return untoldCount > 0 ? makeDropReport(untoldCount) : entry
+    return unreportedDropCount > 0 ? makeDropReport(unreportedDropCount) : entry
   }
 }

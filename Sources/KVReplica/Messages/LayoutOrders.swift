@@ -22,7 +22,7 @@ package struct LayoutCommands: Sendable {
       throw Failure(.badRequest, "LAYOUT: this host is not in the layout: ask one that is")
     }
     let order: AdministratorCommand
-    do throws(LayoutOrder.Void) {
+    do throws(AdministratorCommand.Refusal) {
       switch name {
       case .cancel: order = try .callingOff(layout)
       case .force:

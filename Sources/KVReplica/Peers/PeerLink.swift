@@ -37,7 +37,7 @@ package struct PeerLink: Sendable {
   }
 
   func checkNotSuspect() throws(ExchangeError) {
-    if let obstacle = peers.watch.obstacle(to: peer, isLook: isBackground) {
+    if let obstacle = peers.watch.obstacle(to: peer, isBackground: isBackground) {
       throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
   }

@@ -43,9 +43,9 @@ package final class PeerWatch: Sendable {
   ///
   /// A node that runs 0.1.0 gets no client requests, because it would decide alone, by its own list. Background
   /// requests detect when it has been upgraded.
-  func obstacle(to peer: Peer, isLook: Bool) -> String? {
+  func obstacle(to peer: Peer, isBackground: Bool) -> String? {
     state.withLock { state in
-      if !isLook, state.levels[peer.address]?.has(.layouts) == false { return Self.outdated([peer.name]) }
+      if !isBackground, state.levels[peer.address]?.has(.layouts) == false { return Self.outdated([peer.name]) }
       // Heartbeats detect when a host is back, so its disks need not each delay requests meanwhile.
       let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.standing : nil
       let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].request(at: .now)

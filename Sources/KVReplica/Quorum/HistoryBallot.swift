@@ -11,7 +11,7 @@ struct HistoryBallot {
   /// The reason why the change must start again.
   enum Interruption: Error {
     /// Too few owners agreed. `isTried` is true if some may have accepted the proposal.
-    case failed(above: Ballot, isTried: Bool, hasAside: Bool)
+    case failed(above: Ballot, isTried: Bool, hasAbstention: Bool)
     /// The key's owners have changed.
     case moved(isTried: Bool)
     /// The ballot was used for a preliminary write, such as completing a value that only some owners held.
@@ -72,8 +72,8 @@ struct HistoryBallot {
     let first = round.start(proposingAt: ballot, acceptingMarks: acceptsMarks)
     do throws(Interruption) { _ = try await run(&round, first, key, bytes, isProposing: true) } catch {
       switch error {
-      case .failed(let highest, _, let hasAside) where !isNew:
-        throw .failed(above: highest, isTried: false, hasAside: hasAside)
+      case .failed(let highest, _, let hasAbstention) where !isNew:
+        throw .failed(above: highest, isTried: false, hasAbstention: hasAbstention)
       case .moved where !isNew: throw .moved(isTried: false)
       default: throw error
       }
@@ -104,7 +104,7 @@ struct HistoryBallot {
       case .send(let request, let members): talk.send(request, to: members, bytes, isWrite: isProposing)
       case .supply(_, let member): effects += round.step(.unsupplied(member))
       case .wantBallot(let highest, _):
-        throw .failed(above: highest, isTried: round.mayBeWritten, hasAside: talk.hasAbstention)
+        throw .failed(above: highest, isTried: round.mayBeWritten, hasAbstention: talk.hasAbstention)
       case .finish(.moved): throw .moved(isTried: round.mayBeWritten)
       case .finish:
         if isProposing, case .finish(.chosen(let held?)) = effect { await talk.awaitSpread(of: held) }

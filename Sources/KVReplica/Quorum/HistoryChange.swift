@@ -38,7 +38,7 @@ struct HistoryChange {
   private var isRemoving: Bool { if case .lock? = command.change { false } else { command.isDeletion } }
 
   nonisolated(nonsending) mutating func run() async -> WriteReport {
-    var (highest, failedCount, spentCount, hasAside) = (Ballot.none, 0, 0, false)
+    var (highest, failedCount, spentCount, hasAbstention) = (Ballot.none, 0, 0, false)
     while failedCount < Round.attemptsMax, spentCount < Self.spentMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
@@ -52,7 +52,7 @@ struct HistoryChange {
       } catch {
         if error.isTried, !mayBeWritten { (mayBeWritten, triedBallot) = (true, ballot) }
         switch error {
-        case .failed(let above, _, let isAside): (highest, failedCount, hasAside) = (above, failedCount + 1, isAside)
+        case .failed(let above, _, let didAbstain): (highest, failedCount, hasAbstention) = (above, failedCount + 1, didAbstain)
         case .moved: return .moved(mayBeWritten: mayBeWritten)
         case .spent: spentCount += 1
         }
@@ -61,7 +61,7 @@ struct HistoryChange {
     if mayBeWritten { return .unknown }
     if await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
     // An owner that abstains may be able to vote in a moment.
-    return hasAside ? .moved(mayBeWritten: false) : .notWritten
+    return hasAbstention ? .moved(mayBeWritten: false) : .notWritten
   }
 
   nonisolated(nonsending) private mutating func attempt(_ registers: HistoryBallot) async throws(Interruption)

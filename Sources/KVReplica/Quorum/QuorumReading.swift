@@ -19,13 +19,13 @@ extension Coordinator {
     call.ask(
       ownLast, then: others, within: cluster.limits.connectTimeout
     ) { member, tell in self.ask(key, member, layout, cluster) { tell(($0, member)) } }
-    var (replyCount, hasAside) = (0, false)
+    var (replyCount, hasAbstention) = (0, false)
     while true {
       switch await call.next() {
       case .answer((.staleLayout, _)): throw StaleLayout()
       case .answer(let (reply, member)):
         replyCount += 1
-        if case .abstained = reply { hasAside = true }
+        if case .abstained = reply { hasAbstention = true }
         if let outcome = reading.record(reply, of: member) {
           if case .chosen(_, _, let behind) = outcome, let member = behind.first,
             cluster.topology.owns(key.slot)
@@ -33,7 +33,7 @@ extension Coordinator {
             missed.note(key, at: member)
           }
           // An owner that abstains may be able to vote in a moment.
-          if outcome == .unavailable, hasAside { throw StaleLayout() }
+          if outcome == .unavailable, hasAbstention { throw StaleLayout() }
           return outcome
         }
         if case .answer = reply, replyCount < asked.count { continue }

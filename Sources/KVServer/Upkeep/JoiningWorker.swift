@@ -142,7 +142,7 @@ struct JoiningWorker: Worker {
   /// Imports one value. Returns false if it must be retried.
   private func importValues(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
     let isDone = await keyLocks.withLock(of: key) { () async -> Bool in
-      let outcome = await JoiningRecord.$isTaking.withValue(true) {
+      let outcome = await JoiningRecord.$isImporting.withValue(true) {
         await intake.importValue(key, name, in: place, of: store)
       }
       do throws(SystemError) {

@@ -46,7 +46,7 @@ struct IndexComparison {
     }
     guard !Task.isCancelled else { return nil }
     let record = GroupRecord(comparedAtNanoseconds: began, packedAtNanoseconds: packedAt, misplaced: misplaced)
-    finish(record, in: map, doubtCount: known.invalidationCount)
+    finish(record, in: map, invalidationCount: known.invalidationCount)
     // `QuarantineWatch` reports a group that cannot be counted.
     try? indexer.count(shard: group)
     await rest()
@@ -118,10 +118,10 @@ struct IndexComparison {
   }
 
   /// Marks the group as usable for queries, unless it became suspect or the map was replaced during the comparison.
-  private func finish(_ record: GroupRecord, in map: IndexMap, doubtCount: Int) {
+  private func finish(_ record: GroupRecord, in map: IndexMap, invalidationCount: Int) {
     index.writing.withLock { _ in
       let isCurrent = index.state.withLock { state in
-        guard state.map === map, state.groups[group].invalidationCount == doubtCount else { return false }
+        guard state.map === map, state.groups[group].invalidationCount == invalidationCount else { return false }
         (state.groups[group].record, state.groups[group].isSuspect) = (record, false)
         state.groups[group].unreadable = unreadable
         return true

@@ -58,7 +58,7 @@ extension SourceStore {
       else {
         continue
       }
-      do throws(UnreadableAnswer) { try settings.add(kind, reply.text, reply.document) } catch {
+      do throws(UnreadableResponse) { try settings.add(kind, reply.text, reply.document) } catch {
         throw unreadable("its \(kind.displayName): \(error)", subject)
       }
     }

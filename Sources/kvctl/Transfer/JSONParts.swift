@@ -32,7 +32,7 @@ extension JSONReader {
   }
 
   /// Consumes a string and converts it with `parse`. `what` describes the expected string in the error.
-  mutating func takeString<Value>(_ what: String, _ parse: ([UInt8]) -> Value?) throws(JSONError) -> Value {
+  mutating func readString<Value>(_ what: String, _ parse: ([UInt8]) -> Value?) throws(JSONError) -> Value {
     guard let value = parse(Array(try readString().utf8)) else { throw expected(what) }
     return value
   }

@@ -93,7 +93,7 @@ struct SettingsResponse {
       case "tokens", "rules", "changes": rows = try reader.takeElements(Self.row)
       case "unreached": unreached = try reader.takeElements(Self.printableValue)
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
-      case "time": self.date = try reader.takeString("a time") { HTTPDate(timestamp: $0) }
+      case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()
       }
     }

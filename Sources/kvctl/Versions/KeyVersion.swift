@@ -56,11 +56,11 @@ extension KeyVersion {
     var (texts, setFlags) = ([String: String](), [WritableKeyPath<KeyVersion, Bool>]())
     try reader.takeMembers { member, reader throws(JSONError) in
       switch member {
-      case "key": key = try reader.takeString("a key") { try? Key(PercentCoding.decode($0.span)) }
-      case "version": name = try reader.takeString("the id of a version") { VersionName($0) }
-      case "time": time = try reader.takeString("a time") { Moment($0) }
-      case "replaced": replacedAt = try reader.takeString("a time") { Moment($0) }
-      case "until": until = try reader.takeString("a time") { Moment($0) }
+      case "key": key = try reader.readString("a key") { try? Key(PercentCoding.decode($0.span)) }
+      case "version": name = try reader.readString("the id of a version") { VersionName($0) }
+      case "time": time = try reader.readString("a time") { Moment($0) }
+      case "replaced": replacedAt = try reader.readString("a time") { Moment($0) }
+      case "until": until = try reader.readString("a time") { Moment($0) }
       case "size":
         guard case .integer(let count) = try reader.readValue(), count >= 0 else { throw reader.expected("a size") }
         size = count
@@ -88,7 +88,7 @@ struct KeyVersionPage: Equatable, Sendable {
     try reader.takeMembers { name, reader throws(JSONError) in
       switch name {
       case "versions": (versions, hasVersions) = (try reader.takeElements(KeyVersion.parse), true)
-      case "next": next = try reader.takeString("the start of a page", VersionCursor.init(token:))
+      case "next": next = try reader.readString("the start of a page", VersionCursor.init(token:))
       default: try reader.skipValue()
       }
     }
