@@ -85,13 +85,16 @@ package struct MergedListing: Sendable {
   private mutating func takeEntries(_ name: [UInt8]) -> [(member: Member, entry: ListEntry)] {
     var taken: [(member: Member, entry: ListEntry)] = []
     taken.reserveCapacity(layout.current.copies)
-    for part in parts.indices where parts[part].name == name { taken.append((parts[part].member, parts[part].popEntry())) }
+    for part in parts.indices where parts[part].name == name {
+      taken.append((parts[part].member, parts[part].popEntry()))
+    }
     return taken
   }
 
   /// Merges the members' entries for one name. Returns nil if there is nothing to list.
   private func finding(_ reported: [(member: Member, entry: ListEntry)]) -> Finding? {
-    if let entry = reported.first?.entry, reported.dropFirst().allSatisfy({ $0.entry == entry }), let key = try? Key(entry.name)
+    if let entry = reported.first?.entry, reported.dropFirst().allSatisfy({ $0.entry == entry }),
+      let key = try? Key(entry.name)
     {
       let view = layout.view(of: slot(key))
       if reported.count(where: { view.owners.contains($0.member) }) >= view.quorumCount { return .entry(entry) }

@@ -141,7 +141,9 @@ package enum HTTPDialect {
   /// programs, such as `utm_source=`. A PUT or DELETE with any is refused: it may ask for something that kvnode does not do.
   private static func check(_ query: HTTPQuery, _ request: ValueRequest) throws(Failure) {
     let isRead = request.operation.isRead
-    let other = query.parameters.first { !isRead || $0.value.isEmpty && HTTPTarget.reservedParameters.contains($0.name) }
+    let other = query.parameters.first {
+      !isRead || $0.value.isEmpty && HTTPTarget.reservedParameters.contains($0.name)
+    }
     guard let other else { return }
     let name = HTTPSyntaxError.quote(Array(other.name.utf8).span)
     throw Failure(

@@ -76,7 +76,8 @@ package struct KeyUpkeep: Sendable {
 
   /// Returns the earliest time at which the version may be removed; nil if it must stay. A current version is removed
   /// only if it is a delete marker and the key has nothing else.
-  private static func endMilliseconds(of version: TargetVersion, _ histories: KeyVersions, _ policy: SitePolicy) -> Int64?
+  private static func endMilliseconds(of version: TargetVersion, _ histories: KeyVersions, _ policy: SitePolicy)
+    -> Int64?
   {
     guard !version.lock.hasLegalHold, !version.isUndecided else { return nil }
     let isLoneMarker = version.fingerprint.isMarker && histories.target.count == 1 && histories.source.isEmpty

@@ -113,7 +113,9 @@ package struct SourcePage: Equatable, Sendable {
   private static func bytes(_ name: XMLElement, isEncoded: Bool) throws(UnreadableResponse) -> [UInt8] {
     guard isEncoded else { return Array(name.text.utf8) }
     let spaced = name.text.utf8.map { $0 == UInt8(ascii: "+") ? HTTPByte.space : $0 }
-    guard let bytes = try? PercentCoding.decode(spaced.span) else { throw UnreadableResponse("a key is wrongly encoded") }
+    guard let bytes = try? PercentCoding.decode(spaced.span) else {
+      throw UnreadableResponse("a key is wrongly encoded")
+    }
     return bytes
   }
 }

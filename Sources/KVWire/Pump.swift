@@ -69,7 +69,9 @@ package struct Pump {
       switch try next(of: &body, in: &source) {
       case .complete:
         try check(byteCount, isComplete: true)
-        if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .responded { return .sinkResponded }
+        if framesChunks, try await sendLastChunk(to: sink, isFirst: byteCount == 0) == .responded {
+          return .sinkResponded
+        }
         return .complete(byteCount: byteCount)
       case .wouldBlock:
         if let end = try await pause(for: &body, in: &source, sink) { return end }

@@ -74,7 +74,11 @@ extension Stream {
   /// would otherwise be lost.
   package borrowing func trySendCloseNotify() async {
     guard let session else { return }
-    if session.usesKernelTLS { _ = await sendCloseNotifyAfterPendingRecords(session) } else { _ = session.sendCloseNotify() }
+    if session.usesKernelTLS {
+      _ = await sendCloseNotifyAfterPendingRecords(session)
+    } else {
+      _ = session.sendCloseNotify()
+    }
   }
 
   /// Sends close_notify on a kernel TLS connection without losing pending output.

@@ -46,7 +46,8 @@ extension Stream {
   ) async throws(StreamError) {
     if session?.mayHaveBufferedInput == true || other.session?.mayHaveBufferedInput == true { return }
     let wakeup = await IOExecutor.current.wait(
-      for: socket.interest(session?.needsOppositeDirection == true ? .writable : .readable), or: other.socket.interest(.readable),
+      for: socket.interest(session?.needsOppositeDirection == true ? .writable : .readable),
+      or: other.socket.interest(.readable),
       until: optionalInputDeadline ?? deadline ?? .after(idleTimeout),
       urgency: urgency)
     if optionalInputDeadline == nil || wakeup != .timedOut { try wakeup.check() }

@@ -27,7 +27,9 @@ struct Kvctl: ParsableCommand {
       CommandGroup(name: "Version", subcommands: [Versions.self, Undelete.self, Undo.self]),
       CommandGroup(
         name: "Access and rule",
-        subcommands: [BucketCommand.self, TokenCommand.self, RuleCommand.self, HistoryCommand.self, CertificateCommand.self]),
+        subcommands: [
+          BucketCommand.self, TokenCommand.self, RuleCommand.self, HistoryCommand.self, CertificateCommand.self,
+        ]),
       CommandGroup(name: "Monitoring", subcommands: [Status.self, Where.self, Bench.self]),
       CommandGroup(
         name: "Host and disk",

@@ -335,8 +335,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(plan(layout, ["a": "abc", "b": "abc", "c": "abc"]).isProposer)
     #expect(plan(layout, ["b": "abc", "c": "abc"]).isProposer)
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc", in: layout) }
-    #expect(!LayoutPlan(known: layout, own: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
-    #expect(!LayoutPlan(known: layout, own: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
+    #expect(
+      !LayoutPlan(known: layout, own: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
+    #expect(
+      !LayoutPlan(known: layout, own: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
   }
 
   /// A whole change, step by step: never more groups move than may, none switches before its new owner has it, and at the
@@ -650,14 +652,18 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 @Suite struct LayoutOrderTests {
   @Test func aChangeIsCalledOffOnce() throws {
     let layout = Hosts.layout("ab")
-    #expect(throws: AdministratorCommand.Refusal("no change is under way")) { try AdministratorCommand.callingOff(layout) }
+    #expect(throws: AdministratorCommand.Refusal("no change is under way")) {
+      try AdministratorCommand.callingOff(layout)
+    }
     let changing = layout.changing(to: Hosts.list("abc"), proposal: ballot)
     let order = try AdministratorCommand.callingOff(changing)
     #expect(order == .callOff(Hosts.list("abc").desired))
     let back = try #require(order.following(changing, ballot))
     #expect(back.next == layout.current && back.refused == Hosts.list("abc").desired)
     #expect(order.following(back, ballot) == nil)
-    #expect(throws: AdministratorCommand.Refusal("the change is being gone back on already")) { try AdministratorCommand.callingOff(back) }
+    #expect(throws: AdministratorCommand.Refusal("the change is being gone back on already")) {
+      try AdministratorCommand.callingOff(back)
+    }
     // A change that began meanwhile is not meant.
     let other = layout.changing(to: Hosts.list("abd"), proposal: ballot)
     #expect(order.following(other, ballot) == nil)
@@ -750,7 +756,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private func change(_ layout: Layout, to wish: DesiredMembers) throws -> MemberList {
     let hellos = wish.names.map { name in
-      Hello(name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, desired: wish)
+      Hello(
+        name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, desired: wish)
     }
     let plan = LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
     return try #require(plan.following(layout, ballot)?.next)

@@ -55,7 +55,8 @@ import Testing
     #expect(first.sinceMilliseconds == 5)
     #expect(asked.granted(to: "root", after: first, atMilliseconds: 6) == first)
     #expect(
-      Following(source: "https://other").asSecondSite.granted(to: "root", after: first, atMilliseconds: 6).sinceMilliseconds
+      Following(source: "https://other").asSecondSite.granted(to: "root", after: first, atMilliseconds: 6)
+        .sinceMilliseconds
         == 6)
     var (settings, writer) = (SharedSettings(), ByteWriter())
     settings.set(.following(first), for: Array("photos/".utf8))

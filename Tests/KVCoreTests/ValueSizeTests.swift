@@ -8,7 +8,8 @@ import Testing
     var limits = Limits()
     limits.valueBytesMax = bytesMax
     let key = try Key(Array("k".utf8))
-    return ValueSizeCheck(of: ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated), limits: limits)
+    return ValueSizeCheck(
+      of: ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated), limits: limits)
   }
 
   private func failure(_ check: () throws(Failure) -> Void) -> Failure? {

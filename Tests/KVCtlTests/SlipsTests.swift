@@ -41,6 +41,8 @@ import Testing
     ("rule set --yes a/ --yes --keep 1d --keep 1d", []),
   ])
   func onlyARepeatThatIsDroppedGetsAWarning(line: String, warnings: [String]) {
-    #expect(RuleWarnings.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription) == warnings)
+    #expect(
+      RuleWarnings.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription)
+        == warnings)
   }
 }

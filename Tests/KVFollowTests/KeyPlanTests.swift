@@ -97,7 +97,8 @@ import Testing
       return rest.isEmpty ? nil : Array(rest.prefix(pageSize))
     }
     let readers = (
-      VersionListReader<SourceVersion, Never> { page(&source) }, VersionListReader<TargetVersion, Never> { page(&target) }
+      VersionListReader<SourceVersion, Never> { page(&source) },
+      VersionListReader<TargetVersion, Never> { page(&target) }
     )
     var found: [String] = []
     while let next = await KeyVersions.next(of: readers.0, and: readers.1) {

@@ -56,7 +56,8 @@ import Testing
     #expect(sent.allSatisfy { Set($0).count == $0.count && $0.count <= ReadRequest.countMax })
   }
 
-  @Test(arguments: [nil, []] as [[ReadResponse]?]) func allAreToldIfAnswersAreMissing(answers: [ReadResponse]?) async throws
+  @Test(arguments: [nil, []] as [[ReadResponse]?]) func allAreToldIfAnswersAreMissing(answers: [ReadResponse]?)
+    async throws
   {
     let (_, told) = try await run((0..<10).map { "key\($0)" }) { _ in answers }
     #expect(told == Array(repeating: nil, count: 10))

@@ -68,7 +68,9 @@ struct S3BucketPolicyTests {
       Self.reading, Self.allow("s3:GetObjectVersion", "bbb/*"), Self.deny(action, "bbb/*/secret/*"))
     for grants in [try grants(policy), try grants(policy, ofVersions: true)] {
       #expect(
-        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keys: Array("bbb/\($0)".utf8))) } == [true, false])
+        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keys: Array("bbb/\($0)".utf8))) } == [
+          true, false,
+        ])
     }
   }
 
@@ -124,7 +126,9 @@ struct S3BucketPolicyTests {
   }
 
   @Test func onlyTheActionsAboutVersionsOpenThem() throws {
-    let (need, versions) = (RequiredPermission(.read, keys: Array("bbb/a".utf8)), Self.allow("s3:GetObjectVersion", "bbb/*"))
+    let (need, versions) = (
+      RequiredPermission(.read, keys: Array("bbb/a".utf8)), Self.allow("s3:GetObjectVersion", "bbb/*")
+    )
     #expect(try !grants(policy(Self.reading), ofVersions: true).permit(need))
     #expect(try grants(policy(Self.reading, versions), ofVersions: true).permit(need))
     #expect(try policy(Self.reading, versions).withoutVersions.rules == policy(Self.reading).rules)

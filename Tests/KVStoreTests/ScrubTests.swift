@@ -262,7 +262,8 @@ import TestSupport
     close(lock)
     try await check.value
     #expect(
-      try await store.records.held(key) == AcceptedValue(ballot: later, registerValue: held.registerValue, hasBytes: false))
+      try await store.records.held(key)
+        == AcceptedValue(ballot: later, registerValue: held.registerValue, hasBytes: false))
   }
 
   /// A check beside a key that is stored anew all the time, now and then damaged: only what is damaged goes away.

@@ -154,7 +154,8 @@ import TestSupport
       var generator = SeededGenerator(round: 0, 5000)
       let payload = Payload(byteCount: 3 << 20, &generator)
       let run = PumpRun(
-        pump: Self.pump(variant.makePool(), watchesSinkResponse: false, framesChunks: false), framing: .length(payload.byteCount))
+        pump: Self.pump(variant.makePool(), watchesSinkResponse: false, framesChunks: false),
+        framing: .length(payload.byteCount))
       let (outcome, received) = try await run.run(port) { wire in
         try await wire.send(payload.bytes)
       } read: { wire in

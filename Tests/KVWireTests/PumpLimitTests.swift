@@ -40,7 +40,8 @@ import TestSupport
       let port = try ListeningPort()
       let pipes = variant.makePool()
       var run = PumpRun(
-        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil), framing: .untilEnd)
+        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil),
+        framing: .untilEnd)
       run.idleTimeout = .milliseconds(100)
       run.readAheadBytes = 4
       let (outcome, received) = try await run.run(port) { wire in
@@ -66,7 +67,8 @@ import TestSupport
         let pipes = variant.makePool()
         let request = ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated)
         let pump = Pump(
-          pipes: pipes, framesChunks: true, watchesSinkResponse: true, size: ValueSizeCheck(of: request, limits: Limits()))
+          pipes: pipes, framesChunks: true, watchesSinkResponse: true,
+          size: ValueSizeCheck(of: request, limits: Limits()))
         let (outcome, received) = try await PumpRun(pump: pump, framing: .untilEnd).run(port) { wire in
           try await wire.send(payload.bytes)
         } read: { wire in

@@ -128,8 +128,7 @@ struct Fetch {
   let asker: Host
   let done: () -> Void
 
-  init(_ world: World, _ key: Int, _ upload: BlobID, to target: Int, askedBy asker: Host, done: @escaping () -> Void)
-  {
+  init(_ world: World, _ key: Int, _ upload: BlobID, to target: Int, askedBy asker: Host, done: @escaping () -> Void) {
     self.world = world
     self.key = key
     self.upload = upload

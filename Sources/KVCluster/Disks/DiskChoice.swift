@@ -22,7 +22,9 @@ struct DiskChoice {
   /// Makes the choice, or throws the obstacle that prevents it. `layout` is nil before the first layout is decided.
   init(_ plan: LayoutPlan, _ desired: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
     (self.plan, self.desired, self.layout) = (plan, desired, layout)
-    let isAnyListed = plan.all.contains { ($0.diskNumber > 0 || !$0.leaving.isEmpty) && desired.names.contains($0.host) }
+    let isAnyListed = plan.all.contains {
+      ($0.diskNumber > 0 || !$0.leaving.isEmpty) && desired.names.contains($0.host)
+    }
     guard layout?.current.hasDisks == true || isAnyListed else { return }
     let earlier = plan.all.filter { $0.space == nil }.map(\.name).sorted()
     if earlier.contains(where: { layout?.current.hasDisks != true || desired.names.contains($0) }) {
@@ -31,7 +33,8 @@ struct DiskChoice {
       hindrance = text
       return
     }
-    let present = Dictionary(zip(layout?.current.desired.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in first
+    let present = Dictionary(zip(layout?.current.desired.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in
+      first
     }
     for name in desired.names { chosen.append(try reported(by: name, present[name])) }
     guard storingCount >= desired.copies else {
@@ -121,7 +124,9 @@ struct DiskChoice {
   /// Gives up one of the disks that have failed for `DiskGrace=`. Only one is given up at a time, because the others
   /// may recover before its values have moved.
   private mutating func giveUpOverdue(_ layout: Layout) {
-    guard layout.current.copies > 1, desired == layout.current.desired, chosen == layout.current.hostDisks else { return }
+    guard layout.current.copies > 1, desired == layout.current.desired, chosen == layout.current.hostDisks else {
+      return
+    }
     for member in layout.current.members where plan.isOverdue(member) {
       let before = chosen
       let isSafe = keepsMajorities(without: member, layout)
@@ -167,8 +172,11 @@ struct DiskChoice {
   /// Returns a message that names a disk that would be full after the change, or nil. The estimate is based on what the
   /// disks hold now.
   private func spaceShortage(_ layout: Layout) -> String? {
-    func loads(_ desiredList: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)] {
-      let names = zip(desiredList.names, hosts).flatMap { name, host in host.numbers.map { MemberName.of(name, disk: $0) } }
+    func loads(_ desiredList: DesiredMembers, _ hosts: [HostDisks]) -> [(name: String, space: DiskSpace, share: Double)]
+    {
+      let names = zip(desiredList.names, hosts).flatMap { name, host in
+        host.numbers.map { MemberName.of(name, disk: $0) }
+      }
       return zip(names, desiredList.shares(on: hosts)).compactMap { name, share in
         plan.hello(name)?.space.map { (name, $0, share) }
       }
@@ -185,8 +193,10 @@ struct DiskChoice {
     for (index, name) in desired.names.enumerated() {
       for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
     }
-    return loads(desired, rest).first { ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.freeBytes) }
-      .map { "\($0.name) has no free space for its values: delete values, grow the file system, or add a disk" }
+    return loads(desired, rest).first {
+      ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.freeBytes)
+    }
+    .map { "\($0.name) has no free space for its values: delete values, grow the file system, or add a disk" }
   }
 }
 

@@ -49,7 +49,8 @@ extension DesiredMembers {
     }
     guard hosts.count < copies else {
       let shares =
-        rule == .ranges ? hosts.map { _ in Double(copies) / Double(hosts.count) } : parts(rendezvousMembers(on: hosts) { $0 })
+        rule == .ranges
+        ? hosts.map { _ in Double(copies) / Double(hosts.count) } : parts(rendezvousMembers(on: hosts) { $0 })
       return zip(hosts, shares).flatMap { host, share in
         host.sizes.map { share * Double($0) / Double(host.totalMebibytes) }
       }

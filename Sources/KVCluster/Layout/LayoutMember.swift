@@ -51,7 +51,9 @@ package struct LayoutMember: Hashable, Sendable {
   /// Whether the member stores values. If not, it only votes on the layout.
   package var storesValues: Bool { size?.mebibytes != 0 }
 
-  var rendezvousMember: RendezvousMember { RendezvousMember(name: name, seed: draw.seed, weight: draw.weight, zone: zone) }
+  var rendezvousMember: RendezvousMember {
+    RendezvousMember(name: name, seed: draw.seed, weight: draw.weight, zone: zone)
+  }
 
   /// Returns a member for another disk of the same host.
   func sibling(_ number: Int, member: Member, disk: DiskID, _ size: Size?) -> LayoutMember {

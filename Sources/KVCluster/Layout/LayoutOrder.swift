@@ -25,7 +25,9 @@ package enum AdministratorCommand: Hashable, Sendable {
     guard layout.current.desired != layout.refused || layout.targetsLostMember else {
       throw Refusal("the change is being gone back on already")
     }
-    guard !layout.leavesLostMember else { throw Refusal("a host was given up that the list has to which this would go back") }
+    guard !layout.leavesLostMember else {
+      throw Refusal("a host was given up that the list has to which this would go back")
+    }
     guard next.desired != layout.current.desired else {
       let hint =
         layout.lists.contains(where: \.hasDisks) ? "; kvctl disk add and kvctl disk remove undo each other" : ""

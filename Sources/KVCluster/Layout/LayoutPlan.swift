@@ -32,7 +32,8 @@ package struct LayoutPlan: Sendable {
     self.own = own
     self.digest = digest
     // If two disks report the same name, prefer the one that is a member.
-    self.heartbeats = Dictionary(heartbeats.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) { first, second in
+    self.heartbeats = Dictionary(heartbeats.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) {
+      first, second in
       known?.member(of: second.disk) == nil ? first : second
     }
   }

@@ -37,13 +37,17 @@ extension LayoutPlan {
       }
       return LayoutProgress(founding: obstacle.text, cause: obstacle.cause)
     }
-    if known.next != nil, let reason = replacedDiskProblem(known) { return LayoutProgress(text: reason, cause: .changeBlocked) }
+    if known.next != nil, let reason = replacedDiskProblem(known) {
+      return LayoutProgress(text: reason, cause: .changeBlocked)
+    }
     guard let next = known.next else {
       if own.desired == known.refused {
         return LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked)
       }
       do throws(Obstacle) {
-        return try draft(of: own.desired, known).choice.hindrance.map { LayoutProgress(text: $0, cause: .changeBlocked) }
+        return try draft(of: own.desired, known).choice.hindrance.map {
+          LayoutProgress(text: $0, cause: .changeBlocked)
+        }
       } catch {
         let isAboutDisks = own.desired == known.current.desired && all.contains { $0.diskNumber > 0 }
         return LayoutProgress(

@@ -27,7 +27,8 @@ package struct MemberList: Sendable {
     let hosts = members.filter { $0.diskNumber == 0 }
     switch rule {
     case .ranges: placement = .ranges(Placement(nodeCount: hosts.count))
-    case .rendezvous: placement = .rendezvous(RendezvousPlacement(members: hosts.map(\.rendezvousMember), copies: copies))
+    case .rendezvous:
+      placement = .rendezvous(RendezvousPlacement(members: hosts.map(\.rendezvousMember), copies: copies))
     }
     disks = hosts.count < members.count ? DiskPlacement(members, copies: self.copies) : nil
     hasMajorityInOnePlace = findsMajorityInOnePlace

@@ -18,7 +18,8 @@ package struct Salvage: Equatable, Sendable {
     // A quorum that is missing only because owners have left is not salvaged; only the administrator can give them up.
     guard canVote || !unreadable.isEmpty else { return nil }
     let version = (canVote ? view.owners : view.voters).compactMap { states[$0]?.held }.max { $0.ballot < $1.ballot }
-    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.registerValue) } ?? false }.keys.sorted()
+    let holders = states.filter { _, state in version.map { state.hasBytes(of: $0.registerValue) } ?? false }.keys
+      .sorted()
     let isChosen = version != nil && view.isQuorum(of: view.owners) { states[$0]?.ballot == version?.ballot }
     // A mark that may not be chosen must not replace intact bytes.
     let isLost = states.values.allSatisfy { $0.held?.hasBytes != true }

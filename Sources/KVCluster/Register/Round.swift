@@ -111,7 +111,8 @@ package struct Round: Sendable {
 
   /// Handles a response if it belongs to the latest request. The response to a duplicated PREPARE proves nothing about
   /// the ACCEPT at the same ballot.
-  private mutating func handle(_ answer: RegisterResponse, to request: RegisterRequest, from member: Member) -> [Effect] {
+  private mutating func handle(_ answer: RegisterResponse, to request: RegisterRequest, from member: Member) -> [Effect]
+  {
     if case .outbid(let other, _) = answer { highest = max(highest, other) }
     guard view.hasVoter(member) else { return [] }
     switch (state, request) {
@@ -201,7 +202,8 @@ package struct Round: Sendable {
       return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)
     }
     if let current, isRepeat {
-      return recognise(current, as: write, current.registerValue.hasContent(of: write) ? isStored : isChosen, at: ballot)
+      return recognise(
+        current, as: write, current.registerValue.hasContent(of: write) ? isStored : isChosen, at: ballot)
     }
     let visible = current?.registerValue.kind == .value ? current?.registerValue : nil
     if purpose.condition(visible) {

@@ -36,7 +36,8 @@ package struct QuotaAccount: Sendable {
   /// Returns the usage including this host's writes that had not ended when the last count began.
   package func claimedUse(of size: PrefixQuota) -> QuotaUsage {
     let uncountedBytes = present.claimedBytes &- (last?.mark.endedBytes ?? 0)
-    return QuotaUsage(size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
+    return QuotaUsage(
+      size, usedBytes: (last?.bytes ?? 0) + uncountedBytes, isComplete: last?.count.gaps.isEmpty == true)
   }
 
   /// Returns whether a write may be admitted without a new count, although other hosts may have stored values since the

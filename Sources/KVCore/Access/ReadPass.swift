@@ -47,7 +47,8 @@ package struct ReadPass: Equatable, Sendable {
   package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
 
   /// The error message for a pass with an invalid signature. The message does not reveal which access keys exist.
-  package static let invalidSignatureMessage = "the pass is for another key, or its access key is revoked or not known here"
+  package static let invalidSignatureMessage =
+    "the pass is for another key, or its access key is revoked or not known here"
 
   /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether `code` is the
   /// signature of `text` for the pass's holder.

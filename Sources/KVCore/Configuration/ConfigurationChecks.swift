@@ -40,7 +40,9 @@ extension ConfigurationReader {
   /// Rejects `weight=0` where it cannot take effect, so that a host meant to store nothing never silently receives
   /// values.
   private mutating func checkRelays() {
-    guard let assignment = peerList.peersWithWeightOrZone.first(where: { $0.peer.weight == 0 })?.assignment else { return }
+    guard let assignment = peerList.peersWithWeightOrZone.first(where: { $0.peer.weight == 0 })?.assignment else {
+      return
+    }
     if configuration.cluster.placement != .rendezvous {
       errors.append(ConfigurationProblem(assignment, "expected Placement=rendezvous in [Cluster] beside weight=0"))
     } else if configuration.peers.allSatisfy({ $0.weight == 0 }) {
@@ -51,7 +53,8 @@ extension ConfigurationReader {
   /// Rejects more copies than there are storing hosts, since no disk holds two copies of a value. With `Disks=` the
   /// check is skipped, because only the running hosts know the number of disks.
   private mutating func checkCopies() {
-    guard let assignment = effectiveAssignments["Replicas"], !refused.contains("Replicas"), configuration.diskPatterns.isEmpty
+    guard let assignment = effectiveAssignments["Replicas"], !refused.contains("Replicas"),
+      configuration.diskPatterns.isEmpty
     else { return }
     let count = max(configuration.peers.count { $0.weight > 0 }, 1)
     guard configuration.cluster.copies > count else { return }
@@ -111,7 +114,8 @@ extension ConfigurationReader {
     let halves = [effectiveAssignments["Certificate"], effectiveAssignments["PrivateKey"]].compactMap(\.self)
     let tls = configuration.tls
     let others = [
-      tls.required != .no ? effectiveAssignments["Required"] : nil, tls.betweenNodes != .no ? effectiveAssignments["Peers"] : nil,
+      tls.required != .no ? effectiveAssignments["Required"] : nil,
+      tls.betweenNodes != .no ? effectiveAssignments["Peers"] : nil,
       tls.clientAuthoritiesFile != nil ? effectiveAssignments["ClientAuthorities"] : nil,
       tls.encryptsInKernel ? effectiveAssignments["KernelEncryption"] : nil, effectiveAssignments["SiteCertificates"],
     ].compactMap(\.self)
@@ -184,7 +188,9 @@ extension ConfigurationReader {
   /// Warns about peers whose connections or requests will be refused. Peers with DNS names are skipped, because names
   /// are not resolved here.
   private mutating func checkAccess() {
-    guard isNode, let assignment = effectiveAssignments["AllowedPeers"] ?? effectiveAssignments["AllowedClients"] else { return }
+    guard isNode, let assignment = effectiveAssignments["AllowedPeers"] ?? effectiveAssignments["AllowedClients"] else {
+      return
+    }
     let access = configuration.access
     let refusedPeers = configuration.peers.filter { peer in
       guard peer.name != configuration.nodeName, case .address(let address) = peer.address.host else { return false }

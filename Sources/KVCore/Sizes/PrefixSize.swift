@@ -63,6 +63,7 @@ extension SharedSettings {
       throw Failure(.forbidden, "\(subject): \(reason); nothing was done")
     }
     guard quotas.count > PrefixQuota.countMax else { return }
-    throw Failure(.badRequest, "\(subject): at most \(PrefixQuota.countMax) prefixes can have a quota; remove one first")
+    throw Failure(
+      .badRequest, "\(subject): at most \(PrefixQuota.countMax) prefixes can have a quota; remove one first")
   }
 }

@@ -32,7 +32,8 @@ extension VersionTerms {
   /// without the property that the word stands for.
   mutating func readOriginal(_ text: String) throws(HTTPSyntaxError) {
     let malformed = HTTPSyntaxError.bad(
-      "\(SourceMetadata.field): expected time=MILLISECONDS, and at most null, writer=, governance= or compliance=, and hold")
+      "\(SourceMetadata.field): expected time=MILLISECONDS, and at most null, writer=, governance= or compliance=, and hold"
+    )
     var (time, isNull) = (Int64?.none, false)
     for word in try HTTPQuery(HTTPFields.bytes(text)).parameters {
       switch (word.name, Int(decimalDigits: word.value).map(Int64.init)) {

@@ -92,7 +92,9 @@ extension VersionTerms {
     amends = try reader.bool()
     let (flag, hasOriginal) = try reader.flagAndMore()
     marksAbsent = flag
-    if hasOriginal { original = SourceMetadata(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool()) }
+    if hasOriginal {
+      original = SourceMetadata(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool())
+    }
   }
 
   /// Appends the terms to the head of a request to another node.

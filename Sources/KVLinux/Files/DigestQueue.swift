@@ -142,7 +142,9 @@ final class DigestQueue: Sendable {
         let job = piece.job
         (job.pending, job.failure) = (piece.offsets.upperBound..<job.pending.upperBound, piece.failure)
         if job.hasWork { state.ready.append(job) } else { deactivate(job, &state) }
-        if !job.blocksWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() { writers.append(writer) }
+        if !job.blocksWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() {
+          writers.append(writer)
+        }
       }
       let share = min(laneCount, (state.activeCount + workersMax - 1) / workersMax)
       let first = state.ready.prefix(share).map { Piece(job: $0, offsets: $0.pending.prefix(Self.pieceBytes)) }

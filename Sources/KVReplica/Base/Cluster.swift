@@ -85,7 +85,8 @@ package final class CurrentCluster: Sendable {
     stored.withLock { stored in
       let topology = stored.topology
       stored = Cluster(
-        stored.configuration, layout: topology.layout, disk: topology.ownDisk, known: topology.peers + topology.unlistedPeers,
+        stored.configuration, layout: topology.layout, disk: topology.ownDisk,
+        known: topology.peers + topology.unlistedPeers,
         isAlone: topology.isAlone, settings: settings)
     }
   }

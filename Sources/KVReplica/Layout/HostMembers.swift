@@ -80,7 +80,8 @@ package final class HostMembers: Sendable {
     let hostHeartbeat = heartbeat
     noteDisks(of: hostHeartbeat)
     guard !hostHeartbeat.disks.isEmpty else { return hostHeartbeat }
-    noteRestored(hostHeartbeat, hostHeartbeat.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
+    noteRestored(
+      hostHeartbeat, hostHeartbeat.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
     if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newest { passOn(newest) }
     return hostHeartbeat
   }
@@ -91,12 +92,16 @@ package final class HostMembers: Sendable {
     noteDisks(of: heartbeat)
     let own = all.map { (disk: $0.layouts.ownDisk, layouts: $0.layouts) }
     // A report with the id of a local disk comes from a clone, and must go to that disk's own layout store.
-    return heartbeat.all.map { hello in (own.first { $0.disk == hello.disk }?.layouts ?? layouts).recordReport(hello, by: way) }
+    return heartbeat.all.map { hello in
+      (own.first { $0.disk == hello.disk }?.layouts ?? layouts).recordReport(hello, by: way)
+    }
   }
 
   private func noteDisks(of heartbeat: HostHeartbeat) {
     guard current.value.topology.peer(named: heartbeat.host.name) != nil else { return }
-    state.withLock { $0.reported[heartbeat.host.name] = heartbeat.disks.isEmpty ? nil : Set(heartbeat.disks.map(\.name)) }
+    state.withLock {
+      $0.reported[heartbeat.host.name] = heartbeat.disks.isEmpty ? nil : Set(heartbeat.disks.map(\.name))
+    }
   }
 
   /// Withholds the votes of each disk in this host's heartbeat that a peer remembers in a later state, which means that

@@ -43,7 +43,8 @@ package struct LayoutStatus: Sendable {
         text:
           "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
           + "of its data directory?", cause: .changeBlocked)
-    case .restored: return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
+    case .restored:
+      return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
     case nil: break
     }
     if let outdatedHosts { return outdatedHosts }

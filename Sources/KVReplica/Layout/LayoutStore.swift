@@ -100,7 +100,8 @@ package final class LayoutStore: Sendable {
     if try !store.shelves.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
     isFresh = try !store.groupFiles.hasValues()
     reports = PeerReports(
-      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports)
+      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports
+    )
     state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove)))
     foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedAlone()))
     moves = MoveTracker(news: reports.news, logger: logger)

@@ -61,7 +61,9 @@ package final class PeerReports: Sendable {
     self.ownDisk = Mutex(ownDisk)
     shared = host?.shared ?? Shared()
     shared.state.withLock { state in
-      state.remembered.merge(remembered.map { ($0.disk, $0) }) { $1.progress.bootCount > $0.progress.bootCount ? $1 : $0 }
+      state.remembered.merge(remembered.map { ($0.disk, $0) }) {
+        $1.progress.bootCount > $0.progress.bootCount ? $1 : $0
+      }
     }
     ownRestore = Mutex(isWithheld ? DiskProgress.none : nil)
   }
@@ -74,7 +76,9 @@ package final class PeerReports: Sendable {
   package func receive(_ hello: Hello, isMember: Bool, by way: Origin = .answer) -> DiskProgress? {
     if hello.disk == ownDisk.withLock({ $0 }) {
       // A peer list may make a node contact itself.
-      if hello.process != process { twin.withLock { $0 = ReceivedReport(hello: hello, at: .now, isFound: way == .answer) } }
+      if hello.process != process {
+        twin.withLock { $0 = ReceivedReport(hello: hello, at: .now, isFound: way == .answer) }
+      }
       return nil
     }
     return record(hello, isMember: isMember, by: way)

@@ -158,7 +158,8 @@ struct LayoutProposer: Sendable {
     let hosts = Dictionary(grouping: sharing, by: \.host).sorted { $0.key < $1.key }.map(\.value).filter {
       $0.count > 1
     }
-    let mailboxes = Dictionary(uniqueKeysWithValues: hosts.joined().map { ($0.name, Mailbox<BatchedDiskResponse.Vote>()) })
+    let mailboxes = Dictionary(
+      uniqueKeysWithValues: hosts.joined().map { ($0.name, Mailbox<BatchedDiskResponse.Vote>()) })
     for disks in hosts {
       group.addTask(executorPreference: network) {
         let requests = disks.map { BatchedDiskRequest(vote, ofDisk: $0.diskNumber) }

@@ -4,7 +4,8 @@ import KVLinux
 
 extension LocalCalls {
   /// Collects the votes of several disks of this host. A disk that hangs delays the others only briefly.
-  nonisolated(nonsending) func votes(on requests: [BatchedDiskRequest], _ limits: Limits) async -> [BatchedDiskResponse] {
+  nonisolated(nonsending) func votes(on requests: [BatchedDiskRequest], _ limits: Limits) async -> [BatchedDiskResponse]
+  {
     let (began, found) = (Instant.now, Mailbox<(Int, BatchedDiskResponse)>())
     let patience = requests.first?.vote.timeout(limits) ?? .zero
     var awaitedCount = 0

@@ -81,9 +81,11 @@ package final class PeerRequestHandler: LocalMember {
   /// Handles a decoded message from a peer or from this node itself. Returns nil if this disk cannot answer it.
   nonisolated(nonsending) package func handle(_ request: PeerRequest) async -> PeerResponse? {
     switch request {
-    case .heartbeat(let heartbeat): return answer(to: request, from: heartbeat.host, remembered: receiveHeartbeat(heartbeat))
+    case .heartbeat(let heartbeat):
+      return answer(to: request, from: heartbeat.host, remembered: receiveHeartbeat(heartbeat))
     case .hello(let hello):
-      return answer(to: request, from: hello, remembered: receiveHeartbeat(HostHeartbeat(hello, level: .withPlainHello)))
+      return answer(
+        to: request, from: hello, remembered: receiveHeartbeat(HostHeartbeat(hello, level: .withPlainHello)))
     case .prepareLayout(let ballot):
       return await layouts.voter.prepare(ballot).map { .layout($0, layouts.hello.disk) }
     case .renewLayout(let request):

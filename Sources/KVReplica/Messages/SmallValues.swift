@@ -25,7 +25,9 @@ extension PeerRequestHandler {
 
   /// Returns the checksums and fields of this disk's copies of the keys, whether or not the copies are current.
   func fields(of keys: [Key]) async -> [SmallValueResponse] {
-    await acceptors.store.files.heads(of: keys).map { head in head.map { .value(SmallValue($0, [])) } ?? .fetchSeparately }
+    await acceptors.store.files.heads(of: keys).map { head in
+      head.map { .value(SmallValue($0, [])) } ?? .fetchSeparately
+    }
   }
 }
 

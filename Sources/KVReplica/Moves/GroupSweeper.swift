@@ -173,6 +173,7 @@ struct GroupSweeper: Worker {
   /// may have reached only this node. The other owners then hold the same bytes at an earlier ballot.
   private static func isTaken(_ held: AcceptedValue, by theirs: AcceptedValue) -> Bool {
     theirs.ballot >= held.ballot
-      || theirs.registerValue.blob == held.registerValue.blob && theirs.registerValue.checksum == held.registerValue.checksum
+      || theirs.registerValue.blob == held.registerValue.blob
+        && theirs.registerValue.checksum == held.registerValue.checksum
   }
 }

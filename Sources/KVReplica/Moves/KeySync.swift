@@ -49,8 +49,8 @@ struct KeySync: Sendable {
       if try await store.blobs.findBytes(of: held.registerValue, held.key) { return .present }
     } catch { return .failed(error) }
     guard held.registerValue.kind == .value else { return .present }
-    for holder in holders where await acceptors.fetch(held.registerValue, of: held.key, from: holder, cluster, pace: pace)
-    {
+    for holder in holders
+    where await acceptors.fetch(held.registerValue, of: held.key, from: holder, cluster, pace: pace) {
       return .fetched(from: holder)
     }
     return .missing
@@ -181,7 +181,9 @@ extension KeySync {
       case .moved: throw .staleLayout
       case .refused, .notWritten, .unknown:
         let byteCount = current.value.topology.ownMember.flatMap { result.unsupplied[$0] }
-        if attempt == Self.attemptsMax, let byteCount, let reason = await store.freeSpace.reasonForNoSpace(for: byteCount) {
+        if attempt == Self.attemptsMax, let byteCount,
+          let reason = await store.freeSpace.reasonForNoSpace(for: byteCount)
+        {
           throw .noSpace(reason)
         }
       }
@@ -195,5 +197,7 @@ extension KeySync {
 }
 
 extension HeldKey {
-  init(_ key: Key, _ held: AcceptedValue) { self.init(key: key, ballot: held.ballot, registerValue: held.registerValue) }
+  init(_ key: Key, _ held: AcceptedValue) {
+    self.init(key: key, ballot: held.ballot, registerValue: held.registerValue)
+  }
 }

@@ -62,8 +62,7 @@ final class VoteBatches: Sendable {
 
 extension PeerClient {
   /// Asks another owner which version of a key it holds.
-  func read(_ request: ReadRequest, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener)
-  {
+  func read(_ request: ReadRequest, of member: Member, _ cluster: Cluster, _ listener: @escaping VoteBatches.Listener) {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
     ask(.read(request), of: peer, in: votes.reads, cluster, listener)
   }
@@ -91,7 +90,8 @@ extension PeerClient {
   }
 
   /// Requests the votes of several disks of one host in one message. Returns nil if the host does not respond.
-  func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]? {
+  func votes(on requests: [BatchedDiskRequest], at host: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]?
+  {
     let began = Instant.now
     let reply = await reply(to: .disks(requests), of: host, cluster)
     if case .notUnderstood = reply { return requests.map { _ in .late } }
@@ -124,7 +124,9 @@ extension PeerClient {
   }
 
   /// Requests a batch of votes from one disk. The batch must contain either only reads or no reads.
-  private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster) async -> [BatchedDiskResponse.Vote]? {
+  private func votes(on votes: [BatchedDiskRequest.Vote], ofOne disk: Peer, _ cluster: Cluster) async
+    -> [BatchedDiskResponse.Vote]?
+  {
     if votes.count == 1 { return [BatchedDiskResponse.Vote(await ask(votes[0].unbatched, of: disk, cluster))] }
     let reads = votes.compactMap { if case .read(let request) = $0 { request } else { nil } }
     let others = votes.compactMap { if case .register(let request) = $0 { request } else { nil } }

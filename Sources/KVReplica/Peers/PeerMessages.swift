@@ -89,10 +89,13 @@ extension PeerClient {
 
   /// Delegates a write to another node. The write is sent only after the node has confirmed that it is listening,
   /// because a hung node might execute it much later, when it resumes.
-  nonisolated(nonsending) package func delegate(_ order: WriteCommand, by version: UInt64, of peer: Peer, _ cluster: Cluster)
+  nonisolated(nonsending) package func delegate(
+    _ order: WriteCommand, by version: UInt64, of peer: Peer, _ cluster: Cluster
+  )
     async -> CommandReply
   {
-    let link = PeerLink(peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isBackground: true)
+    let link = PeerLink(
+      peers: self, peer: peer, limits: cluster.limits, subject: "PUT \(order.key)", isBackground: true)
     // The owners may have to fetch a value that is not included in the message.
     let isFetched = order.content == nil && order.registerValue.kind == .value
     let timeout = isFetched ? nil : cluster.limits.connectTimeout * 2
@@ -129,7 +132,9 @@ extension PeerClient {
 
   /// Sends the head, and returns a connection on which the peer waits for the body. Returns nil if the peer does not
   /// respond with 100.
-  nonisolated(nonsending) private func connectExpectingContinue(_ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster) async
+  nonisolated(nonsending) private func connectExpectingContinue(
+    _ head: HTTPRequestHead, _ link: PeerLink, _ cluster: Cluster
+  ) async
     -> PeerConnection?
   {
     do throws(ExchangeError) {

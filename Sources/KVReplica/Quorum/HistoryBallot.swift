@@ -58,7 +58,8 @@ struct HistoryBallot {
     case .finish(.chosen(let held)):
       return (held.map { Found(registerValue: $0.registerValue, holder: round.holder) }, round.foundBallot)
     case .send(.accept(_, let registerValue), _):
-      try await accept(registerValue, for: key, Found(registerValue: registerValue, holder: round.holder).bytes, isNew: false)
+      try await accept(
+        registerValue, for: key, Found(registerValue: registerValue, holder: round.holder).bytes, isNew: false)
       throw .spent
     default: preconditionFailure("promises lead to nothing else")
     }

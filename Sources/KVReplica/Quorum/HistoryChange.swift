@@ -52,7 +52,8 @@ struct HistoryChange {
       } catch {
         if error.isTried, !mayBeWritten { (mayBeWritten, triedBallot) = (true, ballot) }
         switch error {
-        case .failed(let above, _, let didAbstain): (highest, failedCount, hasAbstention) = (above, failedCount + 1, didAbstain)
+        case .failed(let above, _, let didAbstain):
+          (highest, failedCount, hasAbstention) = (above, failedCount + 1, didAbstain)
         case .moved: return .moved(mayBeWritten: mayBeWritten)
         case .spent: spentCount += 1
         }

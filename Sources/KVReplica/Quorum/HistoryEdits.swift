@@ -89,7 +89,8 @@ extension HistoryChange {
     if mayBeWritten, lock != record.lock { return .unknown }
     record.lock = lock
     if target.key != key { try await fence(current, registers) }
-    try await registers.accept(target.found.registerValue.with(record), for: target.key, target.found.bytes, isNew: true)
+    try await registers.accept(
+      target.found.registerValue.with(record), for: target.key, target.found.bytes, isNew: true)
     return .versioned(record, isNew: true)
   }
 

@@ -29,7 +29,8 @@ struct QuorumCall<Answer: Sendable> {
 
   /// Sends the request to `members` now, and to `others` after `stragglerTimeout` or when `askOthers` is called.
   mutating func ask(
-    _ members: [Member], then others: [Member] = [], after patience: Duration = stragglerTimeout, within timeout: Duration,
+    _ members: [Member], then others: [Member] = [], after patience: Duration = stragglerTimeout,
+    within timeout: Duration,
     _ request: @escaping Sender
   ) {
     self.others = others.isEmpty ? nil : (others, timeout, request)

@@ -55,7 +55,8 @@ extension Acceptors {
   }
 
   /// Asks the source to verify its copy. If the request is lost, the source's next scrub finds the damage.
-  private func reportDamage(of registerValue: RegisterValue, _ key: Key, over link: PeerLink, _ cluster: Cluster) async {
+  private func reportDamage(of registerValue: RegisterValue, _ key: Key, over link: PeerLink, _ cluster: Cluster) async
+  {
     let request = ValueRequest(.verify, blob: registerValue.blob, of: key)
     _ = try? await link.text(
       PeerProtocol.head(request, to: link.peer, mark: cluster.topology.relayMark), bytesMax: 0)

@@ -19,7 +19,8 @@ package struct Writes: Sendable {
     package let change: VersionChange?
 
     package init(
-      key: Key, registerValue: RegisterValue, content: SmallContent?, preconditions: Preconditions, change: VersionChange?
+      key: Key, registerValue: RegisterValue, content: SmallContent?, preconditions: Preconditions,
+      change: VersionChange?
     ) {
       (self.key, self.registerValue, self.content, self.preconditions) = (key, registerValue, content, preconditions)
       self.change = change

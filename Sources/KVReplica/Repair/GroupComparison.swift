@@ -81,14 +81,17 @@ struct GroupComparison: Sendable {
   /// report them.
   private typealias PartnerDigests = [Member: (version: UInt64, numbers: [UInt64])]
 
-  private func number(of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ reported: inout PartnerDigests) async
+  private func number(
+    of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ reported: inout PartnerDigests
+  ) async
     -> UInt64?
   {
     if reported[partner] == nil {
       let answer = await ask(.sharedDigests(version: layout.version, of: partner, with: own), partner)
       reported[partner] = if case .sharedDigests(let numbers)? = answer { (layout.version, numbers) } else { (0, []) }
     }
-    guard let (version, numbers) = reported[partner], layout.groups[group].epoch <= version, group < numbers.count else {
+    guard let (version, numbers) = reported[partner], layout.groups[group].epoch <= version, group < numbers.count
+    else {
       return nil
     }
     return numbers[group]
@@ -136,7 +139,8 @@ struct GroupComparison: Sendable {
         summary.isCutShort = true
         return
       }
-      summary.left += await repairKeys(await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
+      summary.left += await repairKeys(
+        await repair.coordinator.store.groupFiles.keys(of: group, laggingBehind: page), layout)
       guard !isLast, let last = page.last else { return }
       // A page that does not advance violates the protocol, and would be requested forever.
       guard behind.map({ $0.bytes.lexicographicallyPrecedes(last.key.bytes) }) ?? true else { return }

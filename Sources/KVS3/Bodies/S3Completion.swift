@@ -59,7 +59,8 @@ package struct S3Completion: Equatable, Sendable {
 
 extension S3Completion.Part {
   fileprivate init(_ element: XMLElement) throws(S3Error) {
-    guard let number = element["PartNumber"].flatMap({ Int(decimalDigits: $0.trimmedText) }), let tag = element["ETag"] else {
+    guard let number = element["PartNumber"].flatMap({ Int(decimalDigits: $0.trimmedText) }), let tag = element["ETag"]
+    else {
       throw S3Error(.malformedXML, "a part without PartNumber or ETag")
     }
     self.number = number
@@ -73,7 +74,9 @@ extension S3Checksum {
   /// algorithms.
   fileprivate init?(in element: XMLElement) throws(S3Error) {
     let prefix = "Checksum"
-    let stated = element.children.filter { $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.trimmedText.isEmpty }
+    let stated = element.children.filter {
+      $0.name.hasPrefix(prefix) && $0.name != "ChecksumType" && !$0.trimmedText.isEmpty
+    }
     guard let first = stated.first else { return nil }
     guard stated.count == 1 else { throw S3Error(.invalidRequest, "a \(element.name) has more than one checksum") }
     self.init(try Algorithm(first.name, after: prefix, in: element.name), text: first.trimmedText)

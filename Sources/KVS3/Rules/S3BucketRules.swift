@@ -24,7 +24,9 @@ package struct S3BucketRules: Sendable {
     contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.size == nil
   }
 
-  package func removeAll(from settings: inout SharedSettings) { settings.replaceRules(where: isRemovedWithBucket, by: []) }
+  package func removeAll(from settings: inout SharedSettings) {
+    settings.replaceRules(where: isRemovedWithBucket, by: [])
+  }
 
   /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
   package func openings(in settings: SharedSettings) -> [PublicAccess] {

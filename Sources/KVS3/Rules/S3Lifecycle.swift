@@ -95,7 +95,9 @@ package struct S3Lifecycle: Equatable, Sendable {
   private static func moment(_ expiration: XMLElement) throws(S3Error) -> Expiry.Moment? {
     try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions"])
     let days = try expiration.number("Days", in: days)
-    guard let text = try expiration.leaf("Date")?.trimmedText else { return days.map { .after(seconds: $0 * daySeconds) } }
+    guard let text = try expiration.leaf("Date")?.trimmedText else {
+      return days.map { .after(seconds: $0 * daySeconds) }
+    }
     guard days == nil else { throw S3Error(.malformedXML, "an Expiration has both Days and Date") }
     guard let date = HTTPDate(iso8601: text),
       (0..<HTTPDate.seconds(year: 10_000, month: 1, day: 1)) ~= date.secondsSince1970,

@@ -79,7 +79,8 @@ struct CanonicalRequest {
   }
 
   private static func paths(_ target: HTTPTarget) -> [[UInt8]] {
-    guard !PercentCoding.needsNoEncoding(target.path.span), let decoded = try? PercentCoding.decode(target.path.span) else {
+    guard !PercentCoding.needsNoEncoding(target.path.span), let decoded = try? PercentCoding.decode(target.path.span)
+    else {
       return [target.path]
     }
     let segments = decoded.split(separator: HTTPByte.slash, omittingEmptySubsequences: false)

@@ -66,7 +66,8 @@ struct AdminConnection: Sendable {
       if head.method == "POST" {
         let caller = AccessControl.caller(Credential(head.fields), over: stream, current.value.access)
         return (
-          try await serveCommand(head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
+          try await serveCommand(
+            head, by: caller.author(at: stream.peer?.address, current.value), isOwnHost: isOwnHost), true
         )
       }
       return (await page(head), head.method != "HEAD")

@@ -44,7 +44,9 @@ struct DiskReports: Sendable {
   /// of the disks.
   func add(to host: inout NodeStatus, _ own: OwnStatus, _ ownProblems: [Problem]) -> [Problem] {
     var problems: [Problem] = []
-    if !countsDataDirectory { (host.freeBytes, host.totalBytes, host.remainingCapacityBytes, host.fullInDays) = (0, 0, nil, nil) }
+    if !countsDataDirectory {
+      (host.freeBytes, host.totalBytes, host.remainingCapacityBytes, host.fullInDays) = (0, 0, nil, nil)
+    }
     for disk in disks {
       var (status, found) = (disk.status, [Problem]())
       if status.number == 0 { status.update(host, ownProblems, own.store) }

@@ -55,7 +55,8 @@ struct OwnStatus: Sendable {
     status.repair = repair.text
     status.fullInDays = growth.value.days(untilUsed: store.reserve.availableBytes(in: space))
     if space.totalBytes > 0 {
-      status.remainingCapacityBytes = share.valueBytes(filling: store.reserve.availableBytes(in: space), cluster.topology)
+      status.remainingCapacityBytes = share.valueBytes(
+        filling: store.reserve.availableBytes(in: space), cluster.topology)
     }
     (status.backupAgeSeconds, status.backupTarget) = (backups.ageSeconds, backups.target)
     status.isManaged = cluster.configuration.isManaged

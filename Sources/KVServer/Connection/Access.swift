@@ -55,7 +55,9 @@ final class AccessControl: Sendable {
       passKeys(of: token, cluster).contains { areEqualInConstantTime(HMACSHA256.code(text, key: $0), code) }
     }
     if let flaw { return .unknown(reason: flaw) }
-    let grants = token.grants.permit(RequiredPermission(.read, keys: pass.key)) ? Grants([Grant([.read], prefix: pass.key)]) : .none
+    let grants =
+      token.grants.permit(RequiredPermission(.read, keys: pass.key))
+      ? Grants([Grant([.read], prefix: pass.key)]) : .none
     return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
   }
 
@@ -154,7 +156,8 @@ final class AccessControl: Sendable {
   /// Throws unless the client has all the permissions in `needs`. If `needs` is empty, the client must have an access
   /// key or at least some anonymous permission.
   nonisolated(nonsending) func check(
-    _ needs: [RequiredPermission], _ subject: @autoclosure () -> String, from caller: Caller, at client: borrowing Client,
+    _ needs: [RequiredPermission], _ subject: @autoclosure () -> String, from caller: Caller,
+    at client: borrowing Client,
     _ cluster: Cluster
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
@@ -261,7 +264,8 @@ final class AccessControl: Sendable {
 
   /// Returns the refusal if the caller lacks the permission in `need`. It reveals nothing about the stored values.
   static func refusal(
-    of need: RequiredPermission, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants, _ access: Access
+    of need: RequiredPermission, _ subject: @autoclosure () -> String, _ caller: Caller, _ anonymous: Grants,
+    _ access: Access
   ) -> Failure? {
     // The message names `write`, because no client needs to be told about the lesser `create` permission.
     let permission = need.permission == .create ? .write : need.permission

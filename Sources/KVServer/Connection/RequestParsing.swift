@@ -7,7 +7,8 @@ import KVWire
 /// Parses the request at the start of the unread bytes. Returns nil while the request's head is incomplete.
 func parseRequestHead(
   _ stream: inout Stream, _ life: inout ConnectionState, _ body: inout BodyReader, _ s3: S3Settings?,
-  _ crossOrigin: CrossOrigin, _ responseOptions: inout Client.ResponseOptions, _ shown: inout Client.PresentedCredentials?
+  _ crossOrigin: CrossOrigin, _ responseOptions: inout Client.ResponseOptions,
+  _ shown: inout Client.PresentedCredentials?
 ) -> Client.Arrival? {
   guard skipEmptyLines(&stream, &life) else { return nil }
   guard let lineEnd = stream.unread.firstIndex(of: UInt8(ascii: "\n")) else {

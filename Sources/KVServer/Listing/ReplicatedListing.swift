@@ -67,7 +67,9 @@ struct ReplicatedListing: Sendable {
 
   /// Requests the owners' pages, and returns the outcomes by name.
   private func parts(_ request: ListRequest) async -> [String: Part] {
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.stragglerTimeout) {
+    let gathering = PartsGathering(
+      peers: listing.peers, network: listing.network, stragglerTimeout: Self.stragglerTimeout
+    ) {
       await part(request, of: $0)
     }
     return await gathering.parts(of: hosts, isWhole: isWhole)

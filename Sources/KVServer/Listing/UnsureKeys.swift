@@ -89,7 +89,9 @@ extension ReplicatedListing {
 
   /// Requests from `holders` the listing entry of a value that was chosen after the owners' pages were read, because
   /// the register does not contain the Content-Type. Returns nil if no holder lists the value.
-  private func fetchEntry(_ key: Key, _ registerValue: KVCluster.RegisterValue, by holders: [Member]) async -> ListedValue? {
+  private func fetchEntry(_ key: Key, _ registerValue: KVCluster.RegisterValue, by holders: [Member]) async
+    -> ListedValue?
+  {
     var request = ListRequest(prefix: key.bytes)
     request.limit = 1
     for holder in holders {

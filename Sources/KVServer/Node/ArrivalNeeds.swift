@@ -27,7 +27,9 @@ extension Client.Arrival {
   func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
     // A new or emptied host has no rules yet, and must not write until it has the rules that keep versions.
     let isFetching = exchange.isStarting && exchange.hasNews
-    guard cluster.usesSettings || cluster.access.checksPermissions && exchange.isStarting || isFetching else { return false }
+    guard cluster.usesSettings || cluster.access.checksPermissions && exchange.isStarting || isFetching else {
+      return false
+    }
     switch self {
     case .s3, .request(.settings): return true
     case .request(let request) where request.relayed == nil: return request.need != nil

@@ -206,7 +206,8 @@ struct NodeParts: Sendable {
       health: health,
       lastCheck: lastCheck, notices: notices, status: info.own,
       droppedLogLines: droppedLogLines, certificate: certificate)
-    let take: @Sendable (AdminCommand) async throws(Failure) -> String = { [current, replica, disks] order throws(Failure) in
+    let take: @Sendable (AdminCommand) async throws(Failure) -> String = {
+      [current, replica, disks] order throws(Failure) in
       switch order {
       case .disk(let order): return try await disks.submit(order)
       case .layout(let name, let lost):

@@ -67,7 +67,9 @@ extension ValueService {
 
   /// Refuses a long upload before its first byte if its condition fails already.
   func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
-    try mappingFailures { () throws(Failure) in try ValueSizeCheck(of: request, limits: current.value.limits).checkStated() }
+    try mappingFailures { () throws(Failure) in
+      try ValueSizeCheck(of: request, limits: current.value.limits).checkStated()
+    }
     if request.changesHistory(local.versionRules()) { try request.checkFitsVersions(in: local.store) }
     guard !request.preconditions.isEmpty else { return }
     let present = try await knownState(of: request.key).value

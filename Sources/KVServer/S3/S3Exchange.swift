@@ -108,7 +108,8 @@ final class S3Exchange: Sendable {
   /// values.
   var needs: [RequiredPermission] {
     if isOfFollower { return needsOfAction + [RequiredPermission(.manage, keys: key.bytes)] }
-    return request.key != nil && head.statesLock ? needsOfAction + [RequiredPermission(.write, keys: key.bytes)] : needsOfAction
+    return request.key != nil && head.statesLock
+      ? needsOfAction + [RequiredPermission(.write, keys: key.bytes)] : needsOfAction
   }
 
   private var needsOfAction: [RequiredPermission] {
@@ -119,7 +120,8 @@ final class S3Exchange: Sendable {
       case .permission(let permission): [RequiredPermission(permission, keys: keys)]
       case .deleteOrPurge: [RequiredPermission(version == nil ? .delete : .purge, keys: keys)]
       case .listAndStatus: [RequiredPermission(.list, keys: keys), RequiredPermission(.status)]
-      case .listUnlessPublic: rules.openings(in: cluster.settings).isEmpty ? [RequiredPermission(.list, keys: keys)] : []
+      case .listUnlessPublic:
+        rules.openings(in: cluster.settings).isEmpty ? [RequiredPermission(.list, keys: keys)] : []
       case .anyKey, .checkedByHandler: []
       }
     guard let copy = operands.source else { return needs }

@@ -62,7 +62,8 @@ final class S3Gateway: Sendable {
   }
 
   /// Authorizes the request, and returns it with any condition that the caller's permissions impose.
-  nonisolated(nonsending) func authorize(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError)
+  nonisolated(nonsending) func authorize(_ exchange: S3Exchange, at client: borrowing Client)
+    async throws(ExchangeError)
     -> S3Exchange
   {
     let needs =
@@ -93,7 +94,8 @@ final class S3Gateway: Sendable {
 
   /// Throws unless the addressed version is public. The current version of a public object is also public by its ID.
   /// Other versions are public only if a rule allows it and they are visible through S3.
-  private func checkVersionsArePublic(_ needs: [RequiredPermission], _ exchange: S3Exchange) async throws(ExchangeError) {
+  private func checkVersionsArePublic(_ needs: [RequiredPermission], _ exchange: S3Exchange) async throws(ExchangeError)
+  {
     let areVersionsOpen = needs.allSatisfy(exchange.cluster.access.publicGrantsOfVersions.permit)
     var (name, key) = (exchange.version, exchange.key)
     if let source = exchange.request.action.operands.source {
@@ -267,7 +269,9 @@ extension RequestLabels {
 
 extension AccessControl {
   /// Refuses what only a public rule would allow.
-  func checkWithoutRules(_ needs: [RequiredPermission], _ exchange: S3Exchange, at client: borrowing Client) throws(ExchangeError) {
+  func checkWithoutRules(_ needs: [RequiredPermission], _ exchange: S3Exchange, at client: borrowing Client)
+    throws(ExchangeError)
+  {
     if let failure = refusalOfName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
     let configured = exchange.cluster.configuration.access
     guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }

@@ -76,7 +76,8 @@ struct SettingsRecord: Sendable {
     try edit(&settings)
     let cluster = values.current.value
     let author = author ?? AdministrativeChange.Author(tokenName: nil, address: nil, host: cluster.topology.hostName)
-    let isConfined = cluster.access.tokens.token(named: author.tokenName)?.grants.permit(RequiredPermission(.manage)) == false
+    let isConfined =
+      cluster.access.tokens.token(named: author.tokenName)?.grants.permit(RequiredPermission(.manage)) == false
     try settings.checkCapacity(after: version.settings, isConfined: isConfined, subject)
     let stamp =
       switch era {

@@ -116,7 +116,8 @@ final class QuotaClaim: Sendable {
   private var presentSizes: [PrefixQuota] {
     let all = current.value.sizes
     return sizes.map { size in
-      all.first { $0.prefix == size.prefix } ?? PrefixQuota(prefix: size.prefix, bytes: PrefixQuota.byteCounts.upperBound)
+      all.first { $0.prefix == size.prefix }
+        ?? PrefixQuota(prefix: size.prefix, bytes: PrefixQuota.byteCounts.upperBound)
     }
   }
 }

@@ -24,7 +24,8 @@ extension Intake {
       var staged = try store.writer.stage(key, byteCount: nil, epoch: ownership.epoch)
       staged.storedAtNanoseconds = value.storedAtNanoseconds
       guard try await copy(value, of: key, to: &staged) else { return false }
-      return (try? await singleFiles.local.commit(&staged, value.head.fields, condition, request, ownership.epoch)) != nil
+      return (try? await singleFiles.local.commit(&staged, value.head.fields, condition, request, ownership.epoch))
+        != nil
     } catch {
       return false
     }
@@ -42,7 +43,9 @@ extension Intake {
     var turn = TimeSlice()
     while staged.byteCount < byteCount {
       let offsets = staged.byteCount..<byteCount
-      let count = try staged.copyPiece(from: value.file, by: reader, offsets, sharedTo: sharedTo) { checksum.update($0) }
+      let count = try staged.copyPiece(from: value.file, by: reader, offsets, sharedTo: sharedTo) {
+        checksum.update($0)
+      }
       guard count > 0 else { return false }
       await turn.moved(count)
       if !isAwaited(key) { await pace.moved(count) }

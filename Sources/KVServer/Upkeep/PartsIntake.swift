@@ -35,7 +35,9 @@ extension Intake {
         return .obstructed("\(error)")
       }
       guard let (place, name) = found else { continue }
-      if case .obstructed(let reason) = await importValue(part, name, in: place, of: store) { return .obstructed(reason) }
+      if case .obstructed(let reason) = await importValue(part, name, in: place, of: store) {
+        return .obstructed(reason)
+      }
     }
     do throws(ExchangeError) { return try await values.head(part) == nil ? .refused(.lacksPart) : nil } catch {
       guard error.kind == .storeFailed else { throw error }

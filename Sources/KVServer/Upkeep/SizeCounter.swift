@@ -69,7 +69,8 @@ struct QuotaCounter: Worker {
     let storing = layout.storingMembers
     // A disk and its replacement have the same name.
     let named = Dictionary(grouping: layout.members.filter { storing.contains($0.member) }, by: \.name)
-    let gathering = PartsGathering<Answers>(peers: peers, network: network, stragglerTimeout: Self.stragglerTimeout) { name in
+    let gathering = PartsGathering<Answers>(peers: peers, network: network, stragglerTimeout: Self.stragglerTimeout) {
+      name in
       await answer(about: prefixes, of: named[name]?.map(\.member) ?? [], layout, cluster)
     }
     func merged(_ parts: [String: Result<Answers, ExchangeError>]) -> Answers {

@@ -100,7 +100,8 @@ extension LocalValues {
     if let stray = composition.parts.first(where: { $0.key.slot != request.key.slot }) {
       throw .refused(Failure(.badRequest, "\(request.subject): '\(stray.key)' lies at another slot"))
     }
-    try mappingFailures { () throws(Failure) in try ValueSizeCheck(of: request, limits: limits).check(composition.byteCount)
+    try mappingFailures { () throws(Failure) in
+      try ValueSizeCheck(of: request, limits: limits).check(composition.byteCount)
     }
     return composition
   }

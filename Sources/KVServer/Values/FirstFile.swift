@@ -46,7 +46,8 @@ extension LocalValues {
   func takeFirstFile(
     _ received: ReceivedValue, of request: ValueRequest, partBytes: Int?
   ) async throws(ExchangeError) -> FirstFile {
-    guard let file = try? await store.blobs.openAndUnlinkUpload(received.registerValue.blob, of: request.key), let partBytes
+    guard let file = try? await store.blobs.openAndUnlinkUpload(received.registerValue.blob, of: request.key),
+      let partBytes
     else {
       throw .refused(
         Failure(

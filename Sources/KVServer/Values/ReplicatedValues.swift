@@ -185,7 +185,8 @@ struct ReplicatedValues: Sendable {
     do throws(ExchangeError) {
       try await checkOwnersSpaceIfNotMember(request, byteCount: registerValue.valueBytes, offered: push?.owners ?? [])
       written = try await write(registerValue, content, request) { cluster in
-        guard content == nil, var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster)
+        guard content == nil,
+          var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster)
         else { return }
         var progress = InterimProgress(every: cluster.limits.idleTimeout / 3)
         // The value is stored even if the client has disconnected, as with any other PUT.
@@ -207,13 +208,16 @@ struct ReplicatedValues: Sendable {
     }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
-      request.key, checksum: registerValue.checksum, created: created, digests: received.digests, version: written.record)
+      request.key, checksum: registerValue.checksum, created: created, digests: received.digests,
+      version: written.record)
     return Answer(response, receivedBytes: registerValue.valueBytes)
   }
 
   /// Checks the owners' free space if this disk has left the layout, since its own free space is then irrelevant. A
   /// round could not distinguish a full owner from a silent one.
-  nonisolated(nonsending) private func checkOwnersSpaceIfNotMember(_ request: ValueRequest, byteCount: Int, offered: [Peer])
+  nonisolated(nonsending) private func checkOwnersSpaceIfNotMember(
+    _ request: ValueRequest, byteCount: Int, offered: [Peer]
+  )
     async throws(ExchangeError)
   {
     let cluster = current.value

@@ -67,7 +67,8 @@ extension ValueService {
       return parts
     }
     let isWhole = { layout.hasMajorities(without: storing.subtracting(byMember($0).keys)) }
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slotsPatience) {
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slotsPatience)
+    {
       name in
       await Result(of: { () async throws(ExchangeError) in try await self.part(request, of: name, cluster) })
     }

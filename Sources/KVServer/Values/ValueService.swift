@@ -164,7 +164,9 @@ final class ValueService: Sendable {
     _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
   ) async throws(ExchangeError) -> Cluster {
     let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
-    if isRetry, local.store.isHeld, await !local.awaitFirstLayout() { throw .refused(.firstLayoutPending(request.subject)) }
+    if isRetry, local.store.isHeld, await !local.awaitFirstLayout() {
+      throw .refused(.firstLayoutPending(request.subject))
+    }
     if joining.mayHave(request) { try await importPreJoinValue(request) }
     // The checks above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster

@@ -47,7 +47,9 @@ extension StagedValue {
       try await writer.changes.makeDurable(change, in: place)
       // A value with a given storage time may come from `joining/`, where its durable original is removed next. Sync it
       // even with `Durability=relaxed`.
-      if storedAtNanoseconds != nil, !files.syncs.isEnabled { try files.syncs.syncFileSystem(of: files.dataDirectory.values) }
+      if storedAtNanoseconds != nil, !files.syncs.isEnabled {
+        try files.syncs.syncFileSystem(of: files.dataDirectory.values)
+      }
       return commit
     }
   }

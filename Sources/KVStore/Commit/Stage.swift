@@ -200,6 +200,8 @@ package struct StagedValue: ~Copyable {
 
   /// Ensures that the bytes and attributes are durable no later than the file's final name.
   func syncContent() async throws(StoreError) {
-    do throws(SystemError) { try await files.syncs.syncBeforeRename(shared.file) } catch { throw StoreError(writing: error) }
+    do throws(SystemError) { try await files.syncs.syncBeforeRename(shared.file) } catch {
+      throw StoreError(writing: error)
+    }
   }
 }

@@ -100,7 +100,9 @@ package final class ValueWriter: Sendable {
 
   /// Returns the attribute of the value in `place` if a request with the same token stored it and the file has its full
   /// length. Returns nil otherwise.
-  func attributeOfEarlierAttempt(_ request: RequestToken?, in place: borrowing ValueFiles.Place) throws(StoreError) -> ValueAttribute? {
+  func attributeOfEarlierAttempt(_ request: RequestToken?, in place: borrowing ValueFiles.Place) throws(StoreError)
+    -> ValueAttribute?
+  {
     guard let request else { return nil }
     do throws(SystemError) {
       guard let file = try place.directory.openFile(place.path.fileName),

@@ -57,7 +57,8 @@ final class IndexMap: Sendable {
     return indexed
   }
 
-  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue? {
+  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue?
+  {
     let name = IndexEntry.name(key)
     return try Self.listed(look.value(of: name, in: listing), name)
   }

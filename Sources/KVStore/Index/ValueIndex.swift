@@ -67,7 +67,9 @@ package final class ValueIndex: Sendable {
     /// Resets the state of groups, so that they count as missing from the index.
     mutating func forget(_ numbers: some Sequence<Int>) {
       if listedGroupCount == groups.count { incompleteSince = .now }
-      for number in numbers { groups[number] = Group(isRearranged: true, invalidationCount: groups[number].invalidationCount + 1) }
+      for number in numbers {
+        groups[number] = Group(isRearranged: true, invalidationCount: groups[number].invalidationCount + 1)
+      }
     }
   }
 

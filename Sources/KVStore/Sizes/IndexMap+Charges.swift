@@ -37,7 +37,9 @@ extension IndexMap {
 
   func charge(ofUpload key: Key) throws(SystemError) -> Charge? {
     let name = IndexEntry.name(key.bytes)
-    return try map.withReadTransaction { look throws(SystemError) in try Self.decode(look.value(of: name, in: charges), name) }
+    return try map.withReadTransaction { look throws(SystemError) in
+      try Self.decode(look.value(of: name, in: charges), name)
+    }
   }
 
   /// Returns up to `limit` listing entries after the name `start` that may count towards a prefix's quota.

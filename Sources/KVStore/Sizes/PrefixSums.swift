@@ -20,7 +20,9 @@ package struct PrefixSums: Sendable {
     index.writing.withLock { _ in
       index.change { map throws(SystemError) in
         // The charges of uploads were not maintained while there were no sums, so discard them.
-        if !map.hasSums { try map.map.withWriteTransaction { change throws(SystemError) in try change.empty(map.charges) } }
+        if !map.hasSums {
+          try map.map.withWriteTransaction { change throws(SystemError) in try change.empty(map.charges) }
+        }
         map.sums.withLock { sums in
           sums = Dictionary(prefixes.map { ($0, sums[$0] ?? PrefixSum()) }) { first, _ in first }
         }

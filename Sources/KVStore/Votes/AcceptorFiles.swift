@@ -47,7 +47,8 @@ package final class AcceptorFiles: Sendable {
       defer { _ = try? dataDirectory.staging.removeFile(name) }
       _ = try freeSpace.freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
-    case (.place, .value) where held.hasBytes: return try await recordBallot(attribute, of: key, over: before, for: reason)
+    case (.place, .value) where held.hasBytes:
+      return try await recordBallot(attribute, of: key, over: before, for: reason)
     case (.place, .value):
       let markedName = blobs.quarantinedName(of: held.registerValue, key) ?? Quarantine.noRoomName
       return try await putMark(attribute, of: key, naming: markedName, over: before, for: reason)

@@ -185,7 +185,9 @@ package final class KeyRecords: Sendable {
 
   /// Computes the attribute that a PUT would have written for a file, and stores it durably unless the disk is
   /// read-only.
-  private func writeMissingAttribute(_ file: borrowing File, _ status: File.Status) async throws(StoreError) -> AcceptedValue {
+  private func writeMissingAttribute(_ file: borrowing File, _ status: File.Status) async throws(StoreError)
+    -> AcceptedValue
+  {
     let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
     let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
     let (upload, ballot) = versions(ofUnrecorded: status)

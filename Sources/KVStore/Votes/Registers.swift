@@ -42,7 +42,8 @@ package final class Registers: Sendable {
       guard answer == .lacksBytes, let registerValue = request.registerValue else { return answer }
       // A damaged value must not block writes of its key, if the key has versions.
       if mayLackBytes,
-        registerValue.versionRecord != nil ? true : await acceptor.freeSpace.reasonForNoSpace(for: registerValue.valueBytes) != nil
+        registerValue.versionRecord != nil
+          ? true : await acceptor.freeSpace.reasonForNoSpace(for: registerValue.valueBytes) != nil
       {
         return await answerUnderLock(request, key, nil, isCurrent, mayLackBytes: true)
       }
@@ -63,8 +64,7 @@ package final class Registers: Sendable {
   /// Records the version that a `Salvage` has selected: with its staged bytes, or as a mark if they are lost. False if that fails.
   ///
   /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group moves.
-  package func salvage(_ version: AcceptedValue, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool
-  {
+  package func salvage(_ version: AcceptedValue, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool {
     await files.perform {
       await keyLocks.withLock(of: key) {
         (try? await self.acceptor.putSalvaged(version, of: key, for: .owners(isCurrent: isCurrent))) == true
@@ -203,7 +203,8 @@ package final class Registers: Sendable {
         try await files.pendingSyncs.wait(for: key)
         noticeFailedSync()
         // The bytes may already be staged, if a client has sent them to this node.
-        let isStaged = try acceptor.blobs.isStaged(request.registerValue, key, trustingTwin: !request.isRepair(of: held))
+        let isStaged = try acceptor.blobs.isStaged(
+          request.registerValue, key, trustingTwin: !request.isRepair(of: held))
         let content = isStaged ? nil : content
         let effects = votes.step(
           request, key, group: group, held, isStaged: isStaged || content != nil, mayLackBytes: mayLackBytes)

@@ -40,7 +40,8 @@ struct HostRestore {
       peers: saved.peers.filter { !move.peers.contains($0) }, origins: manifest.origins,
       authorities: saved.tls.betweenNodes == .no ? nil : saved.tls.peerAuthoritiesFile.flatMap { settings[$0] },
       limits: saved.limits)
-    for path in settings.missingFiles(for: configuration) where path.hasPrefix("/") && Process.resolvedPath(path) == nil {
+    for path in settings.missingFiles(for: configuration) where path.hasPrefix("/") && Process.resolvedPath(path) == nil
+    {
       throw CommandError(.failure, "the configuration needs \(path), which is not in the backup; put it there first")
     }
     (self.settings, targets) = (settings, try RestoreTargets(manifest, configuration))
@@ -65,10 +66,12 @@ struct HostRestore {
     try census.verify(against: store, recorded, in: place)
     let line =
       "would replace the store in \(path) with \(Quantity.values(census.liveCount)), \(Quantity.bytes(store.distinctBytes))"
-    let bare = "\(census.withoutAttributesCount) of its \(Counted(census.tally.valueCount, "file")) in \(StoreName.values)/"
+    let bare =
+      "\(census.withoutAttributesCount) of its \(Counted(census.tally.valueCount, "file")) in \(StoreName.values)/"
     guard census.hasLostAttributes(recorded: recorded) else {
       return [line]
-        + (census.withoutAttributesCount > 0 && recorded == nil ? ["warning: \(place) has no attributes on \(bare)"] : [])
+        + (census.withoutAttributesCount > 0 && recorded == nil
+          ? ["warning: \(place) has no attributes on \(bare)"] : [])
     }
     guard acceptsLostAttributes else {
       throw CommandError(
@@ -82,7 +85,10 @@ struct HostRestore {
         "--without-attributes needs empty disks, and \(used) has values; if you do not need them, run kvctl reset there"
       )
     }
-    return [line, "warning: \(place) has lost attributes" + (census.withoutAttributesCount > 0 ? ", and has none on \(bare)" : "")]
+    return [
+      line,
+      "warning: \(place) has lost attributes" + (census.withoutAttributesCount > 0 ? ", and has none on \(bare)" : ""),
+    ]
   }
 
   /// Replaces the stores and the configuration with those of the backup. From the first change to the last, the node

@@ -89,6 +89,7 @@ struct StoreCensus {
   /// by 0.10.0, the loss is inferred: normally only values that an administrator placed in a store by hand have no
   /// attributes.
   func hasLostAttributes(recorded: BackupInventory.Digests?) -> Bool {
-    recorded.map { $0.attributes != digests.attributes } ?? (2 * withoutAttributesCount > tally.valueCount && !hasMarkedIdentifier)
+    recorded.map { $0.attributes != digests.attributes }
+      ?? (2 * withoutAttributesCount > tally.valueCount && !hasMarkedIdentifier)
   }
 }

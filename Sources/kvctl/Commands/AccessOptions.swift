@@ -107,14 +107,17 @@ struct TransportOptions: ParsableArguments {
   var key: String?
 
   /// Returns the connection options. TLS is also used if the configuration says that nodes require it.
-  func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError) -> Endpoint.ConnectionOptions {
+  func load(_ configuration: Configuration, _ nodes: [NodeAddress] = []) throws(CommandError)
+    -> Endpoint.ConnectionOptions
+  {
     let file = authorities ?? Process.environment(Self.authoritiesVariable)
     let rootToken = try rootToken(configuration, nodes)
     var connectionOptions = Endpoint.ConnectionOptions(token: rootToken == nil ? try tokenOption.load() : rootToken)
     connectionOptions.isTokenFound = rootToken != nil
     connectionOptions.needsRoot = !hasCredentials && RootToken.isUnreadable(configuration)
     // A user who names one node with https:// does not want the access key sent to the others in clear text.
-    let isAsked = nodes.contains { $0.isEncrypted == true } || connectionOptions.isTokenFound && RootToken.needsTLS(configuration)
+    let isAsked =
+      nodes.contains { $0.isEncrypted == true } || connectionOptions.isTokenFound && RootToken.needsTLS(configuration)
     let shown = try shownCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return connectionOptions }
     // A self-signed certificate is its own authority.
@@ -123,7 +126,8 @@ struct TransportOptions: ParsableArguments {
       connectionOptions.authorityAdvice = "its authority is not in \(file): name another file with --ca"
     } else if let configured {
       do throws(SystemError) { _ = try File(path: configured) } catch {
-        connectionOptions.authorityAdvice = "\(configured) cannot be read (\(error.reason)): \(connectionOptions.authorityAdvice)"
+        connectionOptions.authorityAdvice =
+          "\(configured) cannot be read (\(error.reason)): \(connectionOptions.authorityAdvice)"
       }
     }
     do throws(TLSError) {
@@ -137,7 +141,9 @@ struct TransportOptions: ParsableArguments {
   }
 
   /// Whether the user has specified an access key or a client certificate.
-  var hasCredentials: Bool { tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil }
+  var hasCredentials: Bool {
+    tokenOption.isSet || (certificate ?? Process.environment(Self.certificateVariable)) != nil
+  }
 
   /// Returns root's access key if it may be sent to these nodes and the user has specified no other credential.
   func rootToken(_ configuration: Configuration, _ nodes: [NodeAddress]) throws(CommandError) -> String? {

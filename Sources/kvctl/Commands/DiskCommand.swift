@@ -63,7 +63,9 @@ struct DiskCommand: ParsableCommand {
     @Argument(help: ArgumentHelp(diskHelp), completion: .directory) var disk: String
     @OptionGroup var options: CommandOptions
 
-    func run() throws { try exitingOnError { () throws(CommandError) in try options.sendCommand("remove", disk: disk) } }
+    func run() throws {
+      try exitingOnError { () throws(CommandError) in try options.sendCommand("remove", disk: disk) }
+    }
   }
 
   /// `kvctl disk replace`.
@@ -87,7 +89,8 @@ struct DiskCommand: ParsableCommand {
     }
 
     func run() throws {
-      try exitingOnError { () throws(CommandError) in try options.sendCommand("replace", disk: disk, path: path ?? disk) }
+      try exitingOnError { () throws(CommandError) in try options.sendCommand("replace", disk: disk, path: path ?? disk)
+      }
     }
   }
 

@@ -104,7 +104,9 @@ struct InitCommand: ParsableCommand {
   private func takeOver(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
     let pair = try authority.map { path throws(CommandError) in try PairFiles(directory: path).read(PairFiles.authority)
     }
-    if let pair { _ = try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) } }
+    if let pair {
+      _ = try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) }
+    }
     let takeOver = try TakeOver(options, authority: pair, in: directory)
     guard sshOptions.isOn || takeOver.steps[0].count == 1 else {
       throw CommandError(.usage, "--take-over changes all hosts in several steps, so it needs --ssh")

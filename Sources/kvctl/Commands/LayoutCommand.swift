@@ -56,7 +56,8 @@ struct LayoutCommand: ParsableCommand {
         let isJSON = json.isOn
         try Runtime.run { () async throws(CommandError) in
           let desired = DesiredMembers(planned)
-          var forecast = MoveForecast(from: try await LayoutClient.layout(nodes).layout, to: desired, digest: MD5.digest)
+          var forecast = MoveForecast(
+            from: try await LayoutClient.layout(nodes).layout, to: desired, digest: MD5.digest)
           let listing = KeyListing(ListRequest(prefix: []), nodes)
           while let page = try await listing.next() {
             for value in page.values {
@@ -102,7 +103,8 @@ struct LayoutCommand: ParsableCommand {
         let configuration = try configurationOption.load()
         let connectionOptions = try transportOptions.load(configuration)
         try Runtime.run { () async throws(CommandError) in
-          try StandardOutput().write("\(try await LayoutClient.sendCommand("cancel", [], connectionOptions, configuration))\n")
+          try StandardOutput().write(
+            "\(try await LayoutClient.sendCommand("cancel", [], connectionOptions, configuration))\n")
         }
       }
     }
@@ -142,7 +144,8 @@ struct LayoutCommand: ParsableCommand {
         let connectionOptions = try transportOptions.load(configuration)
         let lost = lost
         try Runtime.run { () async throws(CommandError) in
-          let (report, layout) = try await LayoutClient.layout(Nodes(ownOnly: configuration, connectionOptions: connectionOptions))
+          let (report, layout) = try await LayoutClient.layout(
+            Nodes(ownOnly: configuration, connectionOptions: connectionOptions))
           let gone = layout.lost.union(
             lost.flatMap(report.members(meantBy:)).map(\.member))
           guard report.isRestored || !layout.canContinueWithout(gone) else {
@@ -157,7 +160,8 @@ struct LayoutCommand: ParsableCommand {
         }
         guard yes || Self.isConfirmed(lost) else { throw CommandError(.failure, "LAYOUT: nothing was done") }
         try Runtime.run { () async throws(CommandError) in
-          let text = try await LayoutClient.sendCommand("force", lost.map { ("lost", $0) }, connectionOptions, configuration)
+          let text = try await LayoutClient.sendCommand(
+            "force", lost.map { ("lost", $0) }, connectionOptions, configuration)
           try StandardOutput().write("\(text)\n")
         }
       }

@@ -57,7 +57,8 @@ struct SourceOptions: ParsableArguments {
       if address.isEncrypted { connectionOptions.tls = try TLSContext(connectingTo: sourceAuthorities) }
     } catch { throw CommandError(.configuration, "\(error)") }
     return SourceStore(
-      address: address, endpoint: Endpoint(address.address, connectionOptions), credentials: try keyFile.map(credentials),
+      address: address, endpoint: Endpoint(address.address, connectionOptions),
+      credentials: try keyFile.map(credentials),
       retries: Retries(retriesMax: retries), skipsDenied: skipDenied)
   }
 

@@ -60,7 +60,8 @@ struct Where: ParsableCommand {
     let disks: [(name: String, status: DiskStatus?)]
 
     init(_ file: String, of owner: KeyOwner, _ nodes: Nodes) async {
-      let hosts = owner.disks.isEmpty ? [] : await ClusterStatusClient(nodes: nodes).report().entries.compactMap(\.status)
+      let hosts =
+        owner.disks.isEmpty ? [] : await ClusterStatusClient(nodes: nodes).report().entries.compactMap(\.status)
       disks = owner.disks.map { name in
         (
           name,
@@ -93,8 +94,9 @@ struct Where: ParsableCommand {
     return place
   }
 
-  private static func text(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?) -> String
-  {
+  private static func text(
+    _ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?
+  ) -> String {
     var lines = ["key    \(key)", "slot   \(key.slot.number)", "owner  \(owner.description)"]
     lines += owner.others.map { "copy   \($0.description)" } + ["path   \(files.first)"]
     lines += files.disks.map { disk in
@@ -123,8 +125,9 @@ struct Where: ParsableCommand {
     return object
   }
 
-  private static func json(_ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?) -> String
-  {
+  private static func json(
+    _ key: Key, _ owner: KeyOwner, _ files: Files, _ map: PartMap?, _ places: [StrandedSearchResult]?
+  ) -> String {
     var object = JSONObject()
     object.add("key", key.encodedText)
     object.add("slot", key.slot.number)

@@ -32,7 +32,8 @@ struct BucketImport {
       let remedy =
         "once that is mended, run the same command again; or give up by kvctl unfollow \(ShellWord(context.name))"
       throw CommandError(
-        error.status, "\(error.message)\n\(context.name) is incomplete, and other clients cannot write there: \(remedy)")
+        error.status, "\(error.message)\n\(context.name) is incomplete, and other clients cannot write there: \(remedy)"
+      )
     }
   }
 

@@ -89,6 +89,7 @@ struct BucketPlan: Sendable {
       )
     }
     lines += settings.losses.map { "not kept: \($0)" }
-    return "\(context.name) at \(context.source.address) has \(survey.sourceText)\n" + lines.map { "  \($0)\n" }.joined()
+    return "\(context.name) at \(context.source.address) has \(survey.sourceText)\n"
+      + lines.map { "  \($0)\n" }.joined()
   }
 }

@@ -90,7 +90,8 @@ struct ClusterSites: SlotSites {
       bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), isOfVersions: isOfVersions)
     // The listing continues with longer keys, which are not needed, so keep the page small.
     request.limit = isOfVersions ? 200 : 1
-    return try await VersionListReader(nextPage: SourceListing(request, context.source, connections).next).readVersions(key)
+    return try await VersionListReader(nextPage: SourceListing(request, context.source, connections).next).readVersions(
+      key)
   }
 
   /// Returns whether the source confirms that it has no such key. Uses GET, because a HEAD response cannot distinguish
@@ -134,7 +135,8 @@ struct ClusterSites: SlotSites {
     try context.deletionGuard?.noteDeletion()
     let head = HTTPRequestHead(
       method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: marker, over: present))
-    let (connection, answer) = try await connections.ask(context.nodes.candidates(for: key), subject: "DEL \(key)", head)
+    let (connection, answer) = try await connections.ask(
+      context.nodes.candidates(for: key), subject: "DEL \(key)", head)
     guard try await wasApplied(answer, "DELETE", over: connection) else { return nil }
     tally.update { if marker.id == nil { $0.deletedCount += 1 } else { $0.copied.add(marker.fingerprint) } }
     return Expectation(after: answer.fields, nil)
@@ -162,7 +164,8 @@ struct ClusterSites: SlotSites {
   }
 
   /// Reads the response to a write. Returns false if the write's precondition failed.
-  func wasApplied(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection) async throws(CommandError)
+  func wasApplied(_ answer: HTTPResponseHead, _ method: String, over connection: NodeConnection)
+    async throws(CommandError)
     -> Bool
   {
     guard (200...299).contains(answer.status) || answer.status == 412 else {

@@ -70,7 +70,8 @@ final class Follower {
     let isRefreshed = nextRefresh.map { Instant.now >= $0 } ?? true
     if isRefreshed { try reload() }
     let (start, began) = (Moment.now, Instant.now)
-    let rules = try await PrefixRules.read(context.nodes, by: hasBegun ? .listRules : .readReport(prefix: context.prefix))
+    let rules = try await PrefixRules.read(
+      context.nodes, by: hasBegun ? .listRules : .readReport(prefix: context.prefix))
     guard let rule = rules.followed[context.prefix], let since = rule.since,
       rule.source == context.source.address.description
     else { return nil }
@@ -134,7 +135,8 @@ final class Follower {
   /// Runs a pass, and throws unless this cluster then has everything that the source had at the start. Returns whether
   /// the source provides digests.
   private func pass() async throws(CommandError) -> Bool {
-    let digests = try await impatientSource.slots(SlotsRequest(prefix: context.prefix), of: context.listing, connections)
+    let digests = try await impatientSource.slots(
+      SlotsRequest(prefix: context.prefix), of: context.listing, connections)
     context.policy?.seesDetails = digests != nil
     let work = KeyWork(context, .copy, named: named)
     if let digests {

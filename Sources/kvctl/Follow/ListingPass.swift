@@ -30,8 +30,10 @@ struct ListingPass: Sendable {
   private func list(into queue: JobQueue<Job>) async throws(CommandError) {
     let sites = work.sites(over: ConnectionCache(context.nodes))
     let source = VersionListReader(nextPage: SourceListing(context.listing, context.source, sites.connections).next)
-    let target = VersionListing([VersionListRequest(prefix: context.prefix)], context.nodes, retries: context.source.retries)
-      .reader
+    let target = VersionListing(
+      [VersionListRequest(prefix: context.prefix)], context.nodes, retries: context.source.retries
+    )
+    .reader
     let (hasVersions, verifies) = (context.listing.isOfVersions || context.policy != nil, work.mode == .verify)
     var furthestKey: [UInt8] = []
     while !work.report.hasEnded, let histories = try await KeyVersions.next(of: source, and: target) {

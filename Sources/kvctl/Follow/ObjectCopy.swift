@@ -50,8 +50,9 @@ struct ObjectCopy {
       try await send(over: connection, checksum, proof)
       answer = try await connection.receiveHead()
     }
-    do throws(CommandError) { guard try await sites.wasApplied(answer, "PUT", over: connection) else { return nil } } catch
-    {
+    do throws(CommandError) {
+      guard try await sites.wasApplied(answer, "PUT", over: connection) else { return nil }
+    } catch {
       throw error.cause == .node(.wrongDigest) ? mismatch : error
     }
     _ = try Upload.verified(answer, sent: checksum.value, key, at: connection.endpoint)

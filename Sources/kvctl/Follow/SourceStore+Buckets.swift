@@ -54,7 +54,8 @@ extension SourceStore {
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
     for kind in kinds {
       let target = HTTPTarget(s3: path, [kind.rawValue: []])
-      guard let reply = try await setting(target, "its \(kind.displayName)", of: subject, losses: &settings, connections)
+      guard
+        let reply = try await setting(target, "its \(kind.displayName)", of: subject, losses: &settings, connections)
       else {
         continue
       }
@@ -87,7 +88,9 @@ extension SourceStore {
   {
     let (target, lossCount) = (HTTPTarget(s3: path, ["publicAccessBlock": []]), settings.losses.count)
     let block = try await setting(target, "its PublicAccessBlock", of: subject, losses: &settings, connections)
-    guard block?.document?["RestrictPublicBuckets"]?.trimmedText == "true" || settings.losses.count > lossCount else { return }
+    guard block?.document?["RestrictPublicBuckets"]?.trimmedText == "true" || settings.losses.count > lossCount else {
+      return
+    }
     settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 

@@ -102,7 +102,8 @@ struct SourceStore: Sendable {
 
   /// Returns the error that is reported for an unexpected response.
   func failure(_ reply: Reply, _ subject: String) -> CommandError {
-    let words = [reply.code, reply.document?["Message"]?.trimmedText, reply.document?["Endpoint"]?.trimmedText].compactMap(\.self)
+    let words = [reply.code, reply.document?["Message"]?.trimmedText, reply.document?["Endpoint"]?.trimmedText]
+      .compactMap(\.self)
       .joined(separator: ": ")
     let reason =
       words.isEmpty ? HTTPStatus.reasonPhrase(reply.head.status) : PrintableText.sanitize(words.utf8.prefix(300))
@@ -127,7 +128,8 @@ struct SourceStore: Sendable {
       throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
     }
     let reply = try await ask("GET", target, connections, subject: subject)
-    guard reply.head.status == 400, let region = reply.document?["Region"]?.trimmedText, (try? NodeName.parse(region)) != nil
+    guard reply.head.status == 400, let region = reply.document?["Region"]?.trimmedText,
+      (try? NodeName.parse(region)) != nil
     else { return }
     credentials?.region = region
   }

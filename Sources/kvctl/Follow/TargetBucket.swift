@@ -51,7 +51,8 @@ struct TargetBucket: Sendable {
 
   func slots(_ request: SlotsRequest, _ connections: ConnectionCache) async throws(CommandError) -> SlotsResponse {
     let subject = "SLOTS \(context.name)"
-    let head = HTTPRequestHead(method: "GET", target: context.listing.target(of: request), fields: BucketClient.s3Fields)
+    let head = HTTPRequestHead(
+      method: "GET", target: context.listing.target(of: request), fields: BucketClient.s3Fields)
     return try await connections.with(context.nodes.candidates, subject: subject) {
       connection async throws(CommandError) in
       let bytes = try await BucketClient.ask(head, over: connection, bytesMax: SlotsResponse.bytesMax)
@@ -70,7 +71,9 @@ struct TargetBucket: Sendable {
   /// Sets the rule that lets only the follower or the import write below the prefix.
   func beginFollowing() async throws(CommandError) {
     let rule = Following(source: context.source.address.description)
-    let effects: [PrefixRule.Effect]? = context.policy.map { [.keep(seconds: $0.keepSeconds), .following(rule.asSecondSite)] }
+    let effects: [PrefixRule.Effect]? = context.policy.map {
+      [.keep(seconds: $0.keepSeconds), .following(rule.asSecondSite)]
+    }
     try await change(.setRules(prefix: context.prefix, effects ?? [.following(rule)]))
   }
 

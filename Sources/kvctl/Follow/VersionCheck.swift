@@ -40,7 +40,8 @@ struct VersionCheck {
     guard let tags = try await download.tags(), let head = try await sites.head(of: key, target.name),
       let kept = try? ValueFields(head)
     else { return nil }
-    guard (try? ValueFields(S3Answer.storedFields(of: download.fields))).map(Self.metadata) == Self.metadata(kept) else {
+    guard (try? ValueFields(S3Answer.storedFields(of: download.fields))).map(Self.metadata) == Self.metadata(kept)
+    else {
       return false
     }
     // Tags that the access key may not read are indistinguishable from no tags.

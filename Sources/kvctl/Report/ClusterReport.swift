@@ -113,7 +113,8 @@ struct ClusterReport: Equatable, Sendable {
 
   /// The free space for values, as a sentence for the user.
   var freeSpaceText: String? {
-    let rooms = entries.compactMap { entry in entry.status?.remainingCapacityBytes.map { (name: entry.name, bytes: $0) } }
+    let rooms = entries.compactMap { entry in entry.status?.remainingCapacityBytes.map { (name: entry.name, bytes: $0) }
+    }
     guard let least = rooms.min(by: { $0.bytes < $1.bytes }) else { return nil }
     let limit =
       rooms.count > 1

@@ -80,8 +80,11 @@ enum LayoutText {
   /// Lists each host's desired members, if the hosts disagree with each other or with the layout.
   private static func desiredMembersText(_ report: LayoutReport) -> String {
     let desiredLists = Dictionary(
-      grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.desired)
-    if desiredLists.count == 1, let layout = report.layout, desiredLists.keys.first == (layout.next ?? layout.current).desired {
+      grouping: report.hosts.filter { $0.ageSeconds < freshSeconds && MemberName.disk(of: $0.name) == 0 }, by: \.desired
+    )
+    if desiredLists.count == 1, let layout = report.layout,
+      desiredLists.keys.first == (layout.next ?? layout.current).desired
+    {
       return ""
     }
     let lines = desiredLists.map { desired, hosts in

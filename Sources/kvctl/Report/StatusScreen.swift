@@ -43,7 +43,8 @@ struct StatusScreen {
     let moves = ([survival ?? ""] + report.progress + figures + [report.freeSpaceText ?? ""]).flatMap {
       Self.wrapped($0, width)
     }
-    return (isWell ? Self.wrapped(healthyHeadline, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble + moves + [""]
+    return (isWell ? Self.wrapped(healthyHeadline, width) : []) + Self.wrapped(jointEffect ?? "", width) + trouble
+      + moves + [""]
       + table
   }
 

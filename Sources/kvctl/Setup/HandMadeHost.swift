@@ -120,7 +120,9 @@ struct HandMadeHost {
     let isOfHosts = old?.isIssued(by: files[.authority]) == true
     var sites = SiteList(files[.sites])
     if let file = current.tls.sitesFile {
-      for chain in try HostCertificate.translatingTLSError({ () throws(TLSError) in try CertificateChain.all(inFile: file) }) {
+      for chain in try HostCertificate.translatingTLSError({ () throws(TLSError) in
+        try CertificateChain.all(inFile: file)
+      }) {
         try sites.add(chain, atSeconds: now)
       }
     }

@@ -127,7 +127,9 @@ enum HostCertificate {
     return pair.certificate + pair.key
   }
 
-  static func translatingTLSError<Result: ~Copyable>(_ make: () throws(TLSError) -> Result) throws(CommandError) -> Result {
+  static func translatingTLSError<Result: ~Copyable>(_ make: () throws(TLSError) -> Result) throws(CommandError)
+    -> Result
+  {
     try translatingError({ CommandError(.failure, "\($0)") }, make)
   }
 }

@@ -124,7 +124,8 @@ struct Installation {
     let configuration = try directory.configuration(with: written)
     var changed = written
     if let newCertificateHosts {
-      changed[.certificate] = try HostCertificate.issue(for: configuration, newCertificateHosts, days: bundle.days, by: files)
+      changed[.certificate] = try HostCertificate.issue(
+        for: configuration, newCertificateHosts, days: bundle.days, by: files)
     }
     let offer = Offer(of: files)
     if Offer(sealed: present[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }

@@ -113,13 +113,16 @@ final class RemoteShell: Sendable {
           + "\(login.launcher.isEmpty ? "" : "without sudo ")ssh-keygen -R \(ShellWord(login.address)), and log in there once"
       )
     }
-    if child.status == sshFailure { return CommandError(.unreachable, "ssh \(login.name) failed: \(child.errorSummary)") }
+    if child.status == sshFailure {
+      return CommandError(.unreachable, "ssh \(login.name) failed: \(child.errorSummary)")
+    }
     if child.status == notFound || child.lacksKvctl {
       return CommandError(.failure, "kvctl is not there; install the packages kvnode and kvctl (\(child.errorSummary))")
     }
     let advice =
       child.lacksPassword ? "run this at a terminal, where sudo can ask" : "--ssh-user names another user"
-    return CommandError(.failure, "ssh \(login.name) ended without an answer from kvctl: \(child.errorSummary); \(advice)")
+    return CommandError(
+      .failure, "ssh \(login.name) ended without an answer from kvctl: \(child.errorSummary); \(advice)")
   }
 }
 

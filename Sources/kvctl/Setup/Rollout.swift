@@ -75,7 +75,9 @@ final class Rollout {
   }
 
   /// A line for each host that was left out.
-  var absentHostMessages: [String] { absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." } }
+  var absentHostMessages: [String] {
+    absent.map { "\($0) is down: it catches up by itself, within minutes after it is back." }
+  }
 
   /// Performs a dry run of one delivery, and records the host as absent if it is down. A host counts as down only if
   /// its node does not respond either; otherwise ssh is at fault, and the error is thrown.

@@ -45,7 +45,8 @@ enum SetupSettings {
 
   /// Returns the authority and root's access key for a closed cluster, reusing those of an earlier run and generating
   /// the missing ones.
-  static func secrets(completing present: [HostFile: [UInt8]], cluster: String) throws(CommandError) -> [HostFile: [UInt8]]
+  static func secrets(completing present: [HostFile: [UInt8]], cluster: String) throws(CommandError) -> [HostFile:
+    [UInt8]]
   {
     var files = present.filter { HostFile.shared.contains($0.key) }
     // Once the list of hosts exists, other hosts may already trust the existing authority.

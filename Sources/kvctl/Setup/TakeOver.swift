@@ -36,7 +36,9 @@ struct TakeOver {
   let movesValues: Bool
 
   /// Plans the steps. If `authority` is nil, a new one is generated.
-  init(_ desired: Founding.Options, authority: CertificateAuthority.Pair?, in directory: HostDirectory) throws(CommandError) {
+  init(_ desired: Founding.Options, authority: CertificateAuthority.Pair?, in directory: HostDirectory)
+    throws(CommandError)
+  {
     let (found, current) = (try directory.read(), try directory.configuration())
     let peers = try Self.peers(desired, current)
     let present = found[.identifier] == nil ? [:] : found
@@ -44,7 +46,8 @@ struct TakeOver {
     let list =
       present[.list].flatMap { $0.revision > 0 ? ClusterList($0) : nil }
       ?? ClusterList(peers: peers, copies: current.cluster.copies, placement: current.cluster.placement)
-    var files = desired.isOpen ? [:] : try Self.secrets(desired, authority, present, rootToken: found[.rootToken], cluster)
+    var files =
+      desired.isOpen ? [:] : try Self.secrets(desired, authority, present, rootToken: found[.rootToken], cluster)
     files[.list] = list.bytes
     // The clients of such a cluster have no access keys, so they must be reconfigured in any case.
     let getsUsualAccess = !desired.disks.isEmpty && !desired.isOpen && !current.access.hasTokens
@@ -64,7 +67,8 @@ struct TakeOver {
       }
     }
     (ownName, movesValues) = (own, growth != nil)
-    let forClients = desired.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
+    let forClients =
+      desired.isOpen ? ["Nothing changes."] : Self.consequences(current, keepsAuthority: authority != nil)
     let forMonitors = getsUsualAccess ? ["The admin port needs an access key too, and the hosts serve the page."] : []
     consequences =
       ["\(growth?.summary ?? "No value moves"), and the hosts serve meanwhile. For clients:"]
@@ -101,7 +105,8 @@ struct TakeOver {
   /// Returns the authority, root's access key and the additional certificate names, reusing those of an earlier run if
   /// there are any.
   private static func secrets(
-    _ desired: Founding.Options, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]], rootToken: [UInt8]?,
+    _ desired: Founding.Options, _ authority: CertificateAuthority.Pair?, _ present: [HostFile: [UInt8]],
+    rootToken: [UInt8]?,
     _ cluster: String
   ) throws(CommandError) -> [HostFile: [UInt8]] {
     let earlier = present[.authorityKey].map {

@@ -77,9 +77,12 @@ struct BucketClient: Sendable {
     let answer = try await connection.ask(head, body)
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: bytesMax)
     guard !(200..<300).contains(answer.status) else { return text }
-    let reason = (try? XMLDocument.parse(text))?["Message"].map(Self.printableText) ?? HTTPStatus.reasonPhrase(answer.status)
+    let reason =
+      (try? XMLDocument.parse(text))?["Message"].map(Self.printableText) ?? HTTPStatus.reasonPhrase(answer.status)
     throw CommandError(httpStatus: answer.status, "\(connection.subject): \(reason)")
   }
 
-  private static func printableText(_ element: XMLElement?) -> String { PrintableText.sanitize((element?.text ?? "").utf8) }
+  private static func printableText(_ element: XMLElement?) -> String {
+    PrintableText.sanitize((element?.text ?? "").utf8)
+  }
 }

@@ -165,7 +165,8 @@ struct ClusterStatusResponse {
     do throws(NodeStatusError) {
       return Host(name: name, state: .success(try NodeStatus(parsing: object.bytes)))
     } catch {
-      return Host(name: name, state: .failure(Unavailability(reason: "\(name) has a malformed status: \(error.reason)")))
+      return Host(
+        name: name, state: .failure(Unavailability(reason: "\(name) has a malformed status: \(error.reason)")))
     }
   }
 }

@@ -52,7 +52,8 @@ final class KeyListing {
   /// Creates a listing that fails at the first incomplete page. If `allowsIncomplete` is true, incomplete pages are accepted,
   /// and the caller must call `checkComplete` at the end.
   init(
-    _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max, allowsIncomplete: Bool = false
+    _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max,
+    allowsIncomplete: Bool = false
   ) {
     self.allowsIncomplete = allowsIncomplete
     self.request = request

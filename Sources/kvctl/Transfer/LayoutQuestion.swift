@@ -39,7 +39,8 @@ enum LayoutClient {
 
   /// Sends a command to the admin port of this host's node, and returns the first line of the response.
   static func sendCommand(
-    _ name: String, about topic: String = "layout", _ parameters: [(String, String)], _ connectionOptions: Endpoint.ConnectionOptions,
+    _ name: String, about topic: String = "layout", _ parameters: [(String, String)],
+    _ connectionOptions: Endpoint.ConnectionOptions,
     _ configuration: Configuration
   ) async throws(CommandError) -> String {
     let query = parameters.map { "\($0)=" + String(decoding: PercentCoding.encode(Array($1.utf8)), as: UTF8.self) }
@@ -58,11 +59,14 @@ enum LayoutClient {
 
   /// Returns the endpoint of the admin port. Any local user can listen on that port while the node is stopped, so an
   /// access key that kvctl found by itself is sent only to a node that presents this host's certificate.
-  private static func adminPort(_ configuration: Configuration, _ connectionOptions: Endpoint.ConnectionOptions) -> Endpoint {
+  private static func adminPort(_ configuration: Configuration, _ connectionOptions: Endpoint.ConnectionOptions)
+    -> Endpoint
+  {
     let address = adminAddress(configuration)
     guard configuration.access.adminRequiresTokens else { return Endpoint(address) }
     guard connectionOptions.isTokenFound else {
-      return Endpoint(address, Endpoint.ConnectionOptions(token: connectionOptions.token, needsRoot: connectionOptions.needsRoot))
+      return Endpoint(
+        address, Endpoint.ConnectionOptions(token: connectionOptions.token, needsRoot: connectionOptions.needsRoot))
     }
     var endpoint = Endpoint(address, connectionOptions)
     if !configuration.peers.isEmpty {

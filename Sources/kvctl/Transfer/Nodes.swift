@@ -13,7 +13,10 @@ struct Nodes: Sendable {
   /// The connection options for all nodes. A named node's URL scheme can turn encryption off for that node.
   let connectionOptions: Endpoint.ConnectionOptions
 
-  init(_ configuration: Configuration, named addresses: [NodeAddress], connectionOptions: Endpoint.ConnectionOptions = .init()) {
+  init(
+    _ configuration: Configuration, named addresses: [NodeAddress],
+    connectionOptions: Endpoint.ConnectionOptions = .init()
+  ) {
     (self.configuration, self.connectionOptions) = (configuration, connectionOptions)
     named = addresses.map { Endpoint($0.address, connectionOptions.encrypting($0.isEncrypted)) }
   }
@@ -164,7 +167,9 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   /// The host that the node's certificate must name, if that differs from the node's address.
   var certifiedHost: PeerAddress.Host?
 
-  init(_ peer: Peer, _ connectionOptions: ConnectionOptions = .init()) { (name, address, self.connectionOptions) = (peer.name, peer.address, connectionOptions) }
+  init(_ peer: Peer, _ connectionOptions: ConnectionOptions = .init()) {
+    (name, address, self.connectionOptions) = (peer.name, peer.address, connectionOptions)
+  }
 
   init(_ address: PeerAddress, _ connectionOptions: ConnectionOptions = .init()) {
     (name, self.address, self.connectionOptions) = (nil, address, connectionOptions)

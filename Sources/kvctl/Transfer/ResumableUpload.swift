@@ -127,7 +127,8 @@ final class ResumableUpload {
       }
     }
     let reported = if let state { state } else { try await begin(over: connection) }
-    guard let count = reported.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), count <= status.byteCount else {
+    guard let count = reported.fields[Field.offset].flatMap({ Int(decimalDigits: $0) }), count <= status.byteCount
+    else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) does not tell how far the upload is")
     }
     if isNoted { wasComplete = reported.fields[Field.complete] == "?1" }

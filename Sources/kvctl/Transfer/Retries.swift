@@ -39,7 +39,9 @@ struct Retries: Equatable, Sendable {
         else { throw error }
         let pause = Self.pause(afterFailure: failures, chance: .random(in: 0...1))
         failures += 1
-        if reportsFailures { Process.writeError("kvctl: \(error.message); trying again (\(failures) of \(retriesMax))\n") }
+        if reportsFailures {
+          Process.writeError("kvctl: \(error.message); trying again (\(failures) of \(retriesMax))\n")
+        }
         _ = await IOExecutor.current.wait(until: .after(pause))
       }
     }

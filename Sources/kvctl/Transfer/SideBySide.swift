@@ -47,7 +47,8 @@ final class ParallelUpload<Part: Sendable>: Sendable {
     at host: Endpoint, _ limits: Limits, _ subject: String, moved: (Int) -> Void
   ) async throws(CommandError) {
     // This request also detects a hung host before it can hold up a part.
-    let name = try await LayoutClient.report(NodeConnection.open([host], limits.withShortTimeout, subject: subject)).node
+    let name = try await LayoutClient.report(NodeConnection.open([host], limits.withShortTimeout, subject: subject))
+      .node
     let connection = try await NodeConnection.open([host], limits, subject: subject)
     while connection.isReusable, let part = claimPart(for: name) {
       var byteCount = 0

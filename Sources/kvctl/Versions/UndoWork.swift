@@ -38,7 +38,8 @@ final class UndoWork: Sendable {
   private let hasListed = Atomic(false)
 
   init(
-    _ order: Context, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil, linesMax: Int = .max
+    _ order: Context, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil,
+    linesMax: Int = .max
   ) {
     (self.context, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
     self.remembersPlan = remembersPlan
@@ -115,7 +116,8 @@ final class UndoWork: Sendable {
     case (.number(let number)?, _): head.fields.append(VersionTerms.expectedField, number.description)
     case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.matchField)
     case (.null?, nil):
-      throw CommandError(.failure, "\(context.label) \(step.key): its value has neither an id nor a checksum, and stays")
+      throw CommandError(
+        .failure, "\(context.label) \(step.key): its value has neither an id nor a checksum, and stays")
     }
     return try await ask(about: step.key, connections) { [head] (connection) async throws(CommandError) in
       let answer = try await connection.ask(head)

@@ -43,7 +43,8 @@ import Testing
     let questions = votes.enumerated().map { BatchedDiskRequest($1, ofDisk: 20 * $0) }
     try check(PeerRequest.disks(questions), write: \.bytes) { try PeerRequest($0) }
     let layoutVotes = zip([LayoutResponse.done, .done, .outbid(ballot)], fixture.hellos.values.map(\.disk).sorted())
-    let answers = [.absent, .late, .key(.register(.done, Member(3)))] + layoutVotes.map(BatchedDiskResponse.Vote.layout)
+    let answers =
+      [.absent, .late, .key(.register(.done, Member(3)))] + layoutVotes.map(BatchedDiskResponse.Vote.layout)
     try check(PeerResponse.disks(answers.map { BatchedDiskResponse($0, after: .milliseconds(3)) }), write: \.bytes) {
       try PeerResponse($0)
     }
@@ -61,7 +62,9 @@ import Testing
     for question in [PeerRequest.heartbeat(greeting), .sharedDigests(version: 3, of: Member(1), with: Member(2))] {
       try check(question, write: \.bytes) { try PeerRequest($0) }
     }
-    for answer in [PeerResponse.heartbeat(greeting, nil, [nil, greeting.host.progress]), .sharedDigests(Array(0..<256))] {
+    for answer in [
+      PeerResponse.heartbeat(greeting, nil, [nil, greeting.host.progress]), .sharedDigests(Array(0..<256)),
+    ] {
       try check(answer, write: \.bytes) { try PeerResponse($0) }
     }
   }

@@ -173,6 +173,7 @@ extension S3Exchange {
   func has(_ acl: S3BucketACL) -> Bool {
     let present = rules.acl(in: cluster.settings)
     return acl == present
-      || acl == .publicRead && present == .private && configuredGrants.permit(RequiredPermission(.list, keys: rules.prefix))
+      || acl == .publicRead && present == .private
+        && configuredGrants.permit(RequiredPermission(.list, keys: rules.prefix))
   }
 }

@@ -151,7 +151,8 @@ struct S3Buckets: Sendable {
       try await checkMayManage(exchange, at: client)
     }
     // Remove the rules first: if the node is killed in between, a new bucket with this name inherits nothing.
-    if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.isRemovedWithBucket) {
+    if exchange.versioning != nil || exchange.cluster.settings.rules.contains(where: exchange.rules.isRemovedWithBucket)
+    {
       try await checkMayManage(exchange, at: client)
       try await removeRules(exchange)
     }

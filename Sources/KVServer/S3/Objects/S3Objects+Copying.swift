@@ -25,7 +25,11 @@ extension S3Objects {
       let source = version.head
       let conditions = try await S3Condition(exchange.head).fields(for: exchange.key, values)
       var kept: HTTPFields = [:]
-      if copy.replacesMetadata { kept = S3Answer.storedFields(of: exchange.head) } else { source.fields.append(to: &kept) }
+      if copy.replacesMetadata {
+        kept = S3Answer.storedFields(of: exchange.head)
+      } else {
+        source.fields.append(to: &kept)
+      }
       let known = S3Object(source)
       let tags = copy.replacesTags ? stated : known.properties.tags
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {

@@ -70,7 +70,8 @@ final class CachedValues: Sendable {
     return try await answer(request, from: value, consistency, isHit: request.relayed == nil, [], cluster)
   }
 
-  private func lookUp(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError) -> Lookup
+  private func lookUp(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError)
+    -> Lookup
   {
     // A hanging disk must not delay a request that can be relayed.
     guard health.verdict == .healthy, store.cache.isLoaded, let layout = cluster.topology.layout else {
@@ -80,7 +81,9 @@ final class CachedValues: Sendable {
       case .chosen(let held, let holders, _)? = try? await coordinator.read(request.key, layout, cluster)
     else { return .miss(nil) }
     store.cache.keepOnly(held?.registerValue, of: request.key)
-    guard let registerValue = held?.registerValue, registerValue.valueBytes >= ValueCache.valueBytesMin, !holders.isEmpty else {
+    guard let registerValue = held?.registerValue, registerValue.valueBytes >= ValueCache.valueBytesMin,
+      !holders.isEmpty
+    else {
       return .miss(nil)
     }
     let mayFetch =

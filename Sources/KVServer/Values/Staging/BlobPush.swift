@@ -152,7 +152,9 @@ final class BlobPush: Sendable {
     connection.answerTimeout = cluster.limits.connectTimeout
     var options = RequestOptions()
     let action = request.options.isComposed ? BlobRequest.Action.compose : .stage(request.staging ?? .init())
-    (options.peerOperation, options.requiredFreeBytes) = (.blob(BlobRequest(action, blob)), request.options.requiredFreeBytes)
+    (options.peerOperation, options.requiredFreeBytes) = (
+      .blob(BlobRequest(action, blob)), request.options.requiredFreeBytes
+    )
     (options.fields, options.wantedDigests) = (request.options.fields, request.options.wantedDigests)
     var asked = ValueRequest(.put, request.key)
     (asked.body, asked.valueBytes, asked.options) = (request.body, request.valueBytes, options)
