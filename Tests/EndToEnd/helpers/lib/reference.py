@@ -108,14 +108,14 @@ def words(product: Product) -> Iterator[str]:
 def protocol(product: Product) -> Iterator[str]:
     """The members of the status in their order, the types of questions, and the headers."""
     page = product.page("docs/http.md")
-    members = found(r'object\.add\("(\w+)"', product.source("KVCore/NodeStatus.swift"))
+    members = found(r'object\.add\("(\w+)"', product.source("KVCore/Status/NodeStatus.swift"))
     table = page.split("### Status\n")[1].split("`GET /?history`")[0]
     described = found(r"`(\w+)`", " ".join(found(r"^\| (`[^|]+)\|", table)))
     if described != members:
         yield f"the status has {' '.join(members)}, but http.md {' '.join(described)}"
     page = product.page("docs/internals/peer-protocol.md")
-    for kind in "question", "answer":
-        source = product.source(f"KVCluster/Node{kind.title()}Coding.swift").split("\nextension ")[1]
+    for kind in "request", "response":
+        source = product.source(f"KVCluster/Messages/Peer{kind.title()}+Coding.swift").split("\nextension ")[1]
         rows = page.split(f"| {kind} | byte |")[1].split("\n\n")[0]
         yield from lacking(f"the table of {kind}s", " ".join(found(r"^\|[^|]+\| (\d+) \|", rows)), found(r"case (\d+):", source))
     pages = "".join(path.read_text() for path in (product.repository / "docs").rglob("*.md"))
