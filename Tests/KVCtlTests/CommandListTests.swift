@@ -12,6 +12,17 @@ import Testing
     #expect(Kvctl.parsedDescription(of: ["token"] + arguments) == "\(command)")
   }
 
+  /// ArgumentParser derives a command's name from its type unless it is stated, so renaming a type can break scripts.
+  @Test func releasedCommandNamesStillExist() {
+    let released = """
+      put get cat sync cp mv del stat ls du versions undelete undo purge where status init join host reset layout disk \
+      bucket token rule history cert check adopt follow unfollow follower compress backup verify-backup restore \
+      snapshot bench
+      """
+    let names = Kvctl.configuration.subcommands.flatMap { [$0._commandName] + $0.configuration.aliases }
+    #expect(released.split(separator: " ").filter { !names.contains(String($0)) } == [])
+  }
+
   @Test func everyCommandBelongsToAGroup() {
     #expect(Kvctl.configuration.ungroupedSubcommands.isEmpty)
   }

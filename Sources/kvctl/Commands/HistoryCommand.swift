@@ -4,6 +4,7 @@ import KVCore
 /// `kvctl history`.
 struct HistoryCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
+    commandName: "history",
     abstract: "Show the latest changes of access keys and rules, and who made them.",
     discussion:
       "The cluster keeps up to \(SettingsHistory.entriesMax) changes. Every host's journal records all changes.")
