@@ -63,7 +63,7 @@ struct Kvctl: ParsableCommand {
     }
     do {
       var command = try parseAsRoot(arguments)
-      RuleWarnings.warn(RuleWarnings.ofRepeats(in: arguments, meaning: parsedDescription))
+      ArgumentWarnings.warn(ArgumentWarnings.ofRepeats(in: arguments, meaning: parsedDescription))
       try command.run()
       Process.exit(0)
     } catch {

@@ -8,16 +8,16 @@ import Testing
     "/photos/", "photos/*", "./photos/", "photos", "s3://photos/", " photos/", "photos//", "/photos/*.jpg",
   ])
   func aPrefixThatLooksLikeASlipGetsItsLikelyForm(prefix: String) {
-    #expect(RuleWarnings.of(prefix: Array(prefix.utf8))?.hasSuffix("did you mean photos/?") == true)
+    #expect(ArgumentWarnings.of(prefix: Array(prefix.utf8))?.hasSuffix("did you mean photos/?") == true)
   }
 
   @Test(arguments: ["*", "/", "./", " "])
   func noPrefixStandsForAllKeys(prefix: String) {
-    #expect(RuleWarnings.of(prefix: Array(prefix.utf8))?.contains("name each bucket") == true)
+    #expect(ArgumentWarnings.of(prefix: Array(prefix.utf8))?.contains("name each bucket") == true)
   }
 
   @Test(arguments: ["photos/", "photos/2026-", ".cache/", "my photos/a/"])
-  func aUsualPrefixGetsNoWarning(prefix: String) { #expect(RuleWarnings.of(prefix: Array(prefix.utf8)) == nil) }
+  func aUsualPrefixGetsNoWarning(prefix: String) { #expect(ArgumentWarnings.of(prefix: Array(prefix.utf8)) == nil) }
 
   @Test(arguments: [
     ("7", "--expire 7 is 7 seconds; for days write 7d"),
@@ -26,7 +26,7 @@ import Testing
     ("7d", nil), ("6min", nil), ("1h 30m", nil),
   ])
   func aSpanThatMayMeanSomethingElseIsSpelledOut(span: String, warning: String?) {
-    #expect(RuleWarnings.of(span: span, option: "--expire") == warning)
+    #expect(ArgumentWarnings.of(span: span, option: "--expire") == warning)
   }
 
   @Test func digitsWithABlankBetweenThemAreRefused() throws {
@@ -42,7 +42,7 @@ import Testing
   ])
   func onlyARepeatThatIsDroppedGetsAWarning(line: String, warnings: [String]) {
     #expect(
-      RuleWarnings.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription)
+      ArgumentWarnings.ofRepeats(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription)
         == warnings)
   }
 }

@@ -82,7 +82,7 @@ struct Adopt: ParsableCommand {
         let adoption = try translatingError({ (error: StoreOpenError) in CommandError(inStore: error) }) {
           () throws(StoreOpenError) in try Adoption(dataDirectory: path)
         }
-        RuleWarnings.warn([
+        ArgumentWarnings.warn([
           work.expiryWarning(adoption, dataDirectory: dataDirectoryOption.dataDirectory ?? configuration.dataDirectory)
         ])
         try await work.run(adoption, isJSON: isJSON)

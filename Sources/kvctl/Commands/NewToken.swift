@@ -77,7 +77,7 @@ struct NewToken: ParsableCommand {
       let text = try secretFile.map(Self.secret) ?? Token.newText
       let token = try token(text)
       let decoded = token.grants.prefixes
-      RuleWarnings.warn(decoded.map { RuleWarnings.of(prefix: $0) })
+      ArgumentWarnings.warn(decoded.map { ArgumentWarnings.of(prefix: $0) })
       if let path {
         try TokensFile(path: path).add(token)
       } else {

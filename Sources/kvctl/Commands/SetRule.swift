@@ -31,9 +31,9 @@ struct SetRule: ParsableCommand {
       let (prefix, effects, nodes) = (try prefix.parse(), try options.effects(), try nodeOptions.load())
       let (asks, dryRun, showsProgress) = (!yes && !dryRun, dryRun, !progress.isOff)
       let (rules, shown) = (effects.map { PrefixRule(prefix: prefix, $0) }, PrintableText.escape(prefix))
-      RuleWarnings.warn([
-        RuleWarnings.of(prefix: prefix), RuleWarnings.of(span: options.expire, option: "--expire"),
-        RuleWarnings.of(span: options.keep, option: "--keep"),
+      ArgumentWarnings.warn([
+        ArgumentWarnings.of(prefix: prefix), ArgumentWarnings.of(span: options.expire, option: "--expire"),
+        ArgumentWarnings.of(span: options.keep, option: "--keep"),
       ])
       try Runtime.run { () async throws(CommandError) in
         await PrefixCoverage(prefix, nodes).report()

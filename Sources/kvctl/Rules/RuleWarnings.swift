@@ -4,7 +4,7 @@ import KVLinux
 
 /// Warnings about arguments that are valid but probably mistakes. The arguments are never corrected, because scripts
 /// rely on their meanings.
-enum RuleWarnings {
+enum ArgumentWarnings {
   static func warn(_ warnings: [String?]) {
     for case let warning? in warnings { Process.writeError("kvctl: warning: \(warning)\n") }
   }

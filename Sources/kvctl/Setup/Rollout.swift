@@ -87,7 +87,7 @@ final class Rollout {
         try member?.isRunning(delivery.peer) == false
       else { throw error }
       absent.append(delivery.peer.name)
-      RuleWarnings.warn(error.message.split(separator: "\n").map(String.init))
+      ArgumentWarnings.warn(error.message.split(separator: "\n").map(String.init))
       return []
     }
   }
