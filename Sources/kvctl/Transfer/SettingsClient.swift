@@ -61,8 +61,8 @@ struct SettingsClient: Sendable {
     let connection = try await NodeConnection.open(nodes.candidates, limits, subject: request.name)
     let answer = try await connection.ask(head, body)
     guard answer.status == 200 else {
-      let error = try await connection.failure(answer, method: head.method)
-      guard answer.status == 400, !error.message.hasPrefix(request.name) else { throw error }
+      let response = try await connection.receiveError(answer, method: head.method)
+      guard response.showsLack(ofRequest: request.name) else { throw connection.failure(response) }
       throw CommandError(.failure, "\(request.name): \(connection.endpoint) runs an earlier release; upgrade it")
     }
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.answerBytesMax)
