@@ -231,7 +231,7 @@ package struct Pump {
 package enum PumpError: Error {
   /// The body could not be read to its end.
   case source(BodyError)
-  /// What was read could not be sent.
+  /// Bytes that were read from the source could not be sent to the sink.
   case sink(StreamError)
   /// The body's size differs from the declared size or exceeds the limit.
   case refused(Failure)

@@ -64,7 +64,7 @@ struct SpeedSeries: Sendable {
 
   var isLasting: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.lastingMin } == true }
 
-  /// The cost with which other hosts are compared. It includes the last period, because if this host's own link becomes
+  /// The response time (per MiB for large values) with which other hosts are compared. It is the greater of the average and the last period's, because if this host's own link becomes
   /// slow, the averages of all hosts are too low for a while.
   var baseline: Double? { usualCost.map { max($0, lastCost ?? 0) } }
 

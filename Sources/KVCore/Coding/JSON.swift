@@ -122,7 +122,7 @@ package struct FlatJSONObject: Equatable, Sendable {
 package struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The offset of the byte that is wrong.
   package let offset: Int
-  /// What should have been there.
+  /// A description of the expected input.
   package let expected: String
 
   package var description: String { "byte \(offset): expected \(expected)" }

@@ -4,7 +4,7 @@ package struct ConfigurationProblem: Sendable, Equatable, CustomStringConvertibl
   package let file: String?
   /// The line, counted from 1; `nil` where no line is to blame.
   package let line: Int?
-  /// What is wrong, in one line.
+  /// A one-line description of the problem.
   package let message: String
 
   package init(file: String?, line: Int?, message: String) {
@@ -76,7 +76,7 @@ struct ConfigurationProblemList {
 /// The parsers of this folder throw it without knowing which file, line and key the text came from;
 /// the caller that knows adds them, see `ConfigurationProblem`.
 package struct SettingError: Error, Equatable, CustomStringConvertible {
-  /// What was expected instead, as the end of a sentence: "a size such as 128M".
+  /// The expected value, as the end of a sentence: "a size such as 128M".
   package let expected: String
 
   package init(expected: String) {

@@ -13,7 +13,7 @@ struct ConfigurationReader {
   /// The sections in which lines were ignored because of `caseSensitive`.
   private(set) var sectionsInOtherCase: Set<String> = []
   var peerList = PeerListReader()
-  /// What `Listen=` was set to; `nil` while it has its default.
+  /// The value of `Listen=`; `nil` while it has its default.
   var listen: [(address: ListenAddress, assignment: Assignment)]?
   /// The assignment that decided each key of the fixed sections; none for a key at its default.
   var effectiveAssignments: [String: Assignment] = [:]

@@ -80,7 +80,7 @@ package indirect enum ListEntry: Equatable, Sendable {
     }
   }
 
-  /// What the entry adds to a page, in bytes.
+  /// The number of bytes that the entry adds to a page.
   var textBytes: Int {
     switch self {
     case .value(let value): value.key.count + (value.contentType ?? "").utf8.count + (value.tag ?? "").utf8.count + 128

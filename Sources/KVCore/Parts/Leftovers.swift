@@ -4,7 +4,7 @@ package struct LeftoversRequest: Equatable, Sendable {
   /// The name of the request's query parameter.
   package static let parameter = "leftovers"
 
-  /// What the keys of the uploads begin with.
+  /// The key prefix that selects the uploads.
   package let prefix: [UInt8]
   /// Whether the space is to be freed.
   package let frees: Bool

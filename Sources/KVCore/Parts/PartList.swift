@@ -21,7 +21,7 @@ package struct UploadHandle: Hashable, Sendable, CustomStringConvertible {
 
 /// The name of a part. Its key is placed by MD5 like any other, so every release finds the part on the same hosts.
 package struct PartName: Hashable, Sendable {
-  /// What the keys of all parts begin with.
+  /// The key prefix of all parts.
   package static let prefix = Key.reservedPrefix + Array("part/".utf8)
   /// The name of the field in which a part records the percent-encoded key of its value.
   package static let keyField = "\(ValueFields.ownPrefix)Key"

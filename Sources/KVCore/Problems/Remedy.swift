@@ -1,14 +1,14 @@
-/// What an administrator should do about a problem: advice in words, and the complete commands that carry it out.
+/// The remedy for a problem: advice in words, and the complete commands that carry it out.
 package struct Remedy: Equatable, Sendable {
   /// A command line that can be typed as it stands, and the hosts on which to type it.
   package struct Command: Equatable, Sendable {
     /// Where a command must be run.
     package enum Place: Equatable, Sendable {
-      /// As root on each of these hosts.
+      /// The command runs as root on each of these hosts.
       case hosts([String])
-      /// As root on one host of the administrator's choice.
+      /// The command runs as root on one host of the administrator's choice.
       case anyHost
-      /// As root on all hosts.
+      /// The command runs as root on all hosts.
       case everyHost
       /// In the shell that has printed the remedy.
       case here

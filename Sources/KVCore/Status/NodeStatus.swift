@@ -70,9 +70,9 @@ package struct NodeStatus: Equatable, Sendable {
   package var attention: String?
   /// Whether everything in `attention` is only a note that requires no action.
   package var isOnlyNoted = false
-  /// What the node requires of clients on other machines; nil for an earlier release that does not report it.
+  /// The node's requirements for clients on other machines; nil for an earlier release that does not report it.
   package var access: AccessRule?
-  /// What the rules allow clients without an access key, if clients otherwise need one.
+  /// The access that the rules grant to clients without an access key, if clients otherwise need one.
   package var publicAccess: String?
   /// A description of the prefixes that have used 90 % of their quotas.
   package var nearlyFull: String?
@@ -267,6 +267,6 @@ package struct NodeStatus: Equatable, Sendable {
 
 /// The reason why a response is not a valid status.
 package struct NodeStatusError: Error, Equatable {
-  /// What is missing or wrong.
+  /// A description of the missing or invalid member.
   package let reason: String
 }

@@ -31,7 +31,7 @@ package final class StagingArea: Sendable {
   }
 
   func unlink(_ blob: BlobID, of key: Key) {
-    // What cannot be removed now is removed when its lease ends (`WaitingUploads`).
+    // A file that cannot be removed now is removed when its lease ends (`WaitingUploads`).
     _ = try? dataDirectory.staging.removeFile(StoreName.blob(blob, of: key))
     _ = try? dataDirectory.staging.removeFile(FieldsUpload.name(blob, of: key))
   }

@@ -35,8 +35,8 @@ final class DeletionGuard: Sendable {
     ]
   }
 
-  /// Updates the source's value count from a completed pass. The plan's figures are kept until a pass that started
-  /// after the plan has completed.
+  /// Updates the source's value count from a completed pass. Passes that began before the administrator confirmed the
+  /// import are ignored, so the counts from that confirmation stay in force until a later pass completes.
   func note(valueCount: Int, completeUpTo time: Moment?) {
     guard let time, time >= confirmedAt else { return }
     state.withLock { ($0.valueCount, $0.confirmedCount) = (valueCount > 0 ? valueCount : $0.valueCount, 0) }
