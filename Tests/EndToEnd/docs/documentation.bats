@@ -84,7 +84,7 @@ untested() { /usr/bin/python3 "$HELPERS/lib/examples.py" untested "$BATS_TEST_TM
 @test "kvctl has every subcommand and option that the documents name" {
   local mentioned subcommand option help wrong=
   while read -r mentioned; do
-    read -ra subcommand <<<"$(grep -oP '^kvctl\K( [a-z]+)+(?= |$)' <<<"$mentioned")"
+    read -ra subcommand <<<"$(grep -oP '^kvctl\K( [a-z][a-z-]*)+(?= |$)' <<<"$mentioned")"
     help=$("${KVNODE%/*}/kvctl" help "${subcommand[@]}") || wrong+="$mentioned"$'\n'
     for option in $(grep -oP ' \K--?[a-z-]+' <<<"$mentioned"); do
       if ! grep -qP -- "^ .*$option\b" <<<"$help"; then wrong+="$mentioned: no $option"$'\n'; fi
