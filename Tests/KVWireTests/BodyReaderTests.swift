@@ -129,7 +129,7 @@ import TestSupport
         let cut = Int.random(in: 0..<body.count, using: &generator)
         let result = try await Self.read(
           WirePair(port), Array(body[..<cut]), framing: isChunked ? .chunked : .length(payload.byteCount), &generator)
-        #expect(result.reading.error == "brokenOff", "round \(round)")
+        #expect(result.reading.error == "truncated", "round \(round)")
         #expect(!result.reader.isComplete)
         #expect(payload.matches(result.reading.body[...], at: 0), "round \(round)")
       }
