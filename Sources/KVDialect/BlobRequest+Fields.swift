@@ -32,7 +32,7 @@ extension BlobRequest {
   /// Returns nil if the request is about its key's value rather than a blob.
   fileprivate init?(_ fields: HTTPFields, of request: ValueRequest, isComposed: Bool) throws(Failure) {
     guard let text = fields[PeerProtocol.uploadField] else { return nil }
-    guard request.relayed != nil, let id = BlobID(text) else {
+    guard request.relayMark != nil, let id = BlobID(text) else {
       throw Failure(.badRequest, "\(request.subject): \(PeerProtocol.uploadField) is for nodes that move a value")
     }
     switch request.operation {

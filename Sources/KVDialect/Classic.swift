@@ -33,16 +33,16 @@ package enum ClassicDialect {
     case .value, .deleted: []
     case .notModified, .rangeNotSatisfiable, .json, .message, .text, .document, .methods, .written:
       preconditionFailure("the classic dialect has no way to ask for this")
-    case .failure(let failure): Array("\(failureOpening)\(failure.message)\n".utf8)
+    case .failure(let failure): Array("\(errorPrefix)\(failure.message)\n".utf8)
     }
   }
 
   /// Returns the reason in an error line, given without its LF, or nil for any other line.
   package static func failureReason(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
-    line.starts(with: failureOpening.utf8) ? line.dropFirst(failureOpening.utf8.count) : nil
+    line.starts(with: errorPrefix.utf8) ? line.dropFirst(errorPrefix.utf8.count) : nil
   }
 
-  private static let failureOpening = "ERROR: "
+  private static let errorPrefix = "ERROR: "
 }
 
 /// The one line that opens a request in the classic dialect: `PUT key [length]`, `GET key` or `DEL key`.

@@ -12,7 +12,7 @@ package final class CrossOrigin: Sendable {
   private static let isolationFields: HTTPFields = [sandbox.name: sandbox.value, "X-Content-Type-Options": "nosniff"]
   /// The response headers that scripts may read. `*` covers a value's own fields, which may have any name. Browsers
   /// honour it only for requests without cookies, and older browsers need the explicit names.
-  private static let exposed =
+  private static let exposedHeaderNames =
     "ETag, Content-Range, Accept-Ranges, Content-Encoding, Content-Disposition, Retry-After, Repr-Digest, *"
 
   private let settings: HTTPSettings
@@ -65,14 +65,14 @@ package final class CrossOrigin: Sendable {
   }
 
   /// Returns whether the request's origin is in `AllowedOrigins=`, which allows it everything.
-  private func isListed(_ head: HTTPRequestHead) -> Bool {
+  private func hasListedOrigin(_ head: HTTPRequestHead) -> Bool {
     guard let origin = head.fields["Origin"] else { return false }
     return listedOrigins.contains("*") || listedOrigins.contains(origin.lowercased())
   }
 
   /// Returns the origin rules that govern a request, or nil if `AllowedOrigins=` governs it.
   private func decidingRules(_ head: HTTPRequestHead, isS3: Bool) -> [AllowedOrigins]? {
-    guard let found = rules?.rules(for: head, isS3: isS3), !found.isEmpty, !isListed(head) else { return nil }
+    guard let found = rules?.rules(for: head, isS3: isS3), !found.isEmpty, !hasListedOrigin(head) else { return nil }
     return found
   }
 
@@ -99,11 +99,11 @@ package final class CrossOrigin: Sendable {
   private func fieldsForScripts(_ head: HTTPRequestHead, isS3: Bool) -> HTTPFields {
     guard !listedOrigins.isEmpty else { return [:] }
     guard let origin = head.fields["Origin"] else { return ["Vary": "Origin"] }
-    guard isListed(head) else { return ["Vary": "Origin"] }
+    guard hasListedOrigin(head) else { return ["Vary": "Origin"] }
     let takesCredentials = head.isSignedURL(isS3: isS3) && listedOrigins.contains(origin.lowercased())
     var fields = HTTPFields(allowing: origin, isAny: listedOrigins.contains("*"), takesCredentials: takesCredentials)
     fields.append("Vary", "Origin")
-    fields.append("Access-Control-Expose-Headers", Self.exposed)
+    fields.append("Access-Control-Expose-Headers", Self.exposedHeaderNames)
     guard head.isPreflight else { return fields }
     // S3 and resumable uploads also use POST and PATCH.
     fields.append("Access-Control-Allow-Methods", "\(HTTPDialect.methods), POST, PATCH")
@@ -126,7 +126,7 @@ package final class CrossOrigin: Sendable {
   /// Rejects a modifying request from a site that is not allowed. Browsers send no preflight for requests that an HTML
   /// form could make, and S3 has such requests. A form upload is checked again once its key is known.
   package func checkOrigin(_ head: HTTPRequestHead, formKey: Key? = nil) throws(Failure) {
-    guard isForeignChange(head) else { return }
+    guard isWriteFromUnlistedOrigin(head) else { return }
     let found = formKey.map { rules?.rules(for: .init(keys: $0.bytes)) } ?? rules?.rules(for: head, isS3: true)
     guard found?.first(allowing: head) == nil else { return }
     throw refusal(head)
@@ -135,21 +135,21 @@ package final class CrossOrigin: Sendable {
   /// Rejects a modifying request in plain HTTP whose preflight was allowed only because its key is the name of a
   /// bucket.
   package func checkPlainOrigin(_ head: HTTPRequestHead) throws(Failure) {
-    guard let rules, isForeignChange(head), rules.rules(for: head, isS3: true).first(allowing: head) != nil,
+    guard let rules, isWriteFromUnlistedOrigin(head), rules.rules(for: head, isS3: true).first(allowing: head) != nil,
       rules.rules(for: head, isS3: false).first(allowing: head) == nil
     else { return }
     throw refusal(head)
   }
 
   /// Returns whether this is a modifying request from another site that `AllowedOrigins=` does not list.
-  private func isForeignChange(_ head: HTTPRequestHead) -> Bool {
+  private func isWriteFromUnlistedOrigin(_ head: HTTPRequestHead) -> Bool {
     guard !["GET", "HEAD", "OPTIONS"].contains(head.method), let origin = head.fields["Origin"]?.lowercased() else {
       return false
     }
     let isOwn = head.fields["Host"].map {
       withoutDefaultPort(origin) == withoutDefaultPort("\(origin.prefix { $0 != ":" })://\($0.lowercased())")
     }
-    return isOwn != true && !isListed(head)
+    return isOwn != true && !hasListedOrigin(head)
   }
 
   private func refusal(_ head: HTTPRequestHead) -> Failure {
@@ -162,7 +162,7 @@ package final class CrossOrigin: Sendable {
     let name = Self.name(of: host)
     if Self.isAddressOrLocalhost(host) { return nil }
     let isOfDomain = domain.map { name == $0 || name.hasSuffix(".\($0)") } ?? false
-    guard !settings.allowedHosts.contains(name), !isOfNode(name), !isOfDomain else { return nil }
+    guard !settings.allowedHosts.contains(name), !isNodeHostName(name), !isOfDomain else { return nil }
     let quoted = HTTPSyntaxError.quote(Array(host.utf8).span)
     let remedy = "show a key, or add the name there or with kvctl cert renew --name"
     return Failure(.forbidden, "the host \(quoted) is not one of this node's (AllowedHosts=): \(remedy)")
@@ -171,12 +171,12 @@ package final class CrossOrigin: Sendable {
   /// Returns a failure if a peer request was sent to a bucket's host name. Stored scripts run under such names, and
   /// must not pose as nodes.
   package func refusalOfBucketHost(_ head: HTTPRequestHead) -> Failure? {
-    guard domain.flatMap(head.bucketInHost) != nil, let host = head.fields["Host"], !isOfNode(Self.name(of: host))
+    guard domain.flatMap(head.bucketInHost) != nil, let host = head.fields["Host"], !isNodeHostName(Self.name(of: host))
     else { return nil }
     return Failure(.forbidden, "nodes do not ask under the host name of a bucket")
   }
 
-  private func isOfNode(_ name: String) -> Bool {
+  private func isNodeHostName(_ name: String) -> Bool {
     name == nodeName.lowercased()
       || peers.contains { peer in
         if case .name(let peerName) = peer.address.host, peerName.lowercased() == name { return true }

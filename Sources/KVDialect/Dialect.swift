@@ -37,7 +37,7 @@ extension ListRequest {
     guard prefix.count <= Key.bytesMax, from.count <= Key.bytesMax else {
       throw Failure(.badRequest, "LIST: no key is longer than \(Key.bytesMax) bytes")
     }
-    relayed = try PeerProtocol.mark(head.fields)
+    relayMark = try PeerProtocol.mark(head.fields)
     if format == .json, EarlierClient.isSender(head.fields) { format = .keysAlone }
   }
 
@@ -67,12 +67,12 @@ extension ListRequest {
     case "partial":
       isPartial = try Self.parseBoolean(parameter.name, text)
     case "stranded":
-      isStranded = try Self.parseBoolean(parameter.name, text)
+      listsStrandedValues = try Self.parseBoolean(parameter.name, text)
     case "scope":
       guard ["cluster", "node"].contains(text) else {
         throw Failure(.badRequest, "scope= is neither cluster nor node")
       }
-      isOwnOnly = text == "node"
+      listsLocalValuesOnly = text == "node"
     default:
       let name = HTTPSyntaxError.quote(Array(parameter.name.utf8).span)
       throw Failure(.badRequest, "LIST: the query \(name) has no meaning here")
@@ -101,8 +101,8 @@ extension ListRequest {
     if !delimiter.isEmpty { query += "&delimiter=\(String(decoding: PercentCoding.encode(delimiter), as: UTF8.self))" }
     if format != .json { query += "&format=\(format.rawValue)" }
     if isPartial { query += "&partial=yes" }
-    if isStranded { query += "&stranded=yes" }
-    if isOwnOnly { query += "&scope=node" }
+    if listsStrandedValues { query += "&stranded=yes" }
+    if listsLocalValuesOnly { query += "&scope=node" }
     return HTTPRequestHead(method: "GET", target: HTTPTarget(key: prefix, query: Array(query.utf8)))
   }
 }
@@ -134,7 +134,7 @@ extension NodeRequest {
 
   /// Returns whether the request is answered with the web page if it accepts HTML.
   static func isForPage(_ head: HTTPRequestHead) -> Bool {
-    (head.method == "GET" || head.method == "HEAD") && head.target.hasOnlyTracking
+    (head.method == "GET" || head.method == "HEAD") && head.target.hasOnlyTrackingParameters
       && (try? head.target.keyBytes()).map { $0.isEmpty || $0.last == HTTPByte.slash } == true
   }
 

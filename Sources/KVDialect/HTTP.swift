@@ -23,7 +23,7 @@ package enum HTTPDialect {
   package static func request(
     _ head: HTTPRequestHead, now: HTTPDate, servesPage: Bool = false
   ) throws(Failure) -> Request {
-    try rejectForeignFields(head.fields)
+    try rejectUnsupportedFields(head.fields)
     if let upload = try ResumableRequest(head, now: now) { return .upload(upload) }
     if servesPage, let page = NodeRequest(page: head) {
       return try checkingBody(.node(page, relayed: try PeerProtocol.mark(head.fields)), head)
@@ -65,7 +65,7 @@ package enum HTTPDialect {
       // Enforces Upload-Length, because a partial body in chunks would otherwise be stored as the whole value.
       request.valueBytes = head.fields[ResumableRequest.Field.length].flatMap { Int(decimalDigits: $0) }
     }
-    request.relayed = try PeerProtocol.mark(head.fields)
+    request.relayMark = try PeerProtocol.mark(head.fields)
     // Assigns options only if they are present: most requests have none, and the setter's check for that is slow.
     if let asked = try PeerOperation(head.fields, of: request) { request.options.peerOperation = asked }
     if operation == .get, let range = head.fields["Range"] { request.options.range = range }
@@ -95,14 +95,14 @@ package enum HTTPDialect {
     switch (request.hasBody, body) {
     case (true, .none): throw Failure(.lengthRequired, "\(request.subject): neither Content-Length nor chunked")
     case (true, _), (_, .none), (_, .length(0)), (_, .chunked): return
-    default: throw .needlessBody(of: request)
+    default: throw .unexpectedBody(of: request)
     }
   }
 
   static func readVersionTerms(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
-    let terms = try VersionTerms(fields, isRelayed: request.relayed != nil)
-    if terms != VersionTerms() { request.options.versionTerms = terms }
-    if let original = terms.original { request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000 }
+    let terms = try VersioningOptions(fields, isRelayed: request.relayMark != nil)
+    if terms != VersioningOptions() { request.options.versionTerms = terms }
+    if let original = terms.sourceMetadata { request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000 }
   }
 
   static func readStorageOptions(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
@@ -116,13 +116,13 @@ package enum HTTPDialect {
     options.digests = try StatedDigest.parse(fields)
     options.idempotencyKey = try IdempotencyKey(fields)
     options.storedAtNanoseconds = try PeerProtocol.number(PeerProtocol.storedAtField, fields).map(Int64.init)
-    options.requiredFreeBytes = try PeerProtocol.number(PeerProtocol.roomField, fields)
+    options.requiredFreeBytes = try PeerProtocol.number(PeerProtocol.requiredFreeSpaceField, fields)
     request.options = options
   }
 
   /// Rejects header fields that clients of other stores send and that would be misinterpreted here: the request would
   /// affect the whole value, or the body's framing would be stored as data.
-  private static func rejectForeignFields(_ fields: HTTPFields) throws(Failure) {
+  private static func rejectUnsupportedFields(_ fields: HTTPFields) throws(Failure) {
     if let reason = fields.uncheckedTrailer { throw Failure(.notImplemented, reason) }
     if fields.contains(prefix: "x-amz-") {
       for name in ["x-amz-copy-source", "x-amz-decoded-content-length"] where fields.contains(name) {

@@ -51,7 +51,7 @@ extension HTTPDialect {
     case .notModified(let value):
       var fields: HTTPFields = [:]
       value.appendVersion(now: now, to: &fields)
-      value.fields.appendOthers(to: &fields)
+      value.fields.appendAllExceptContentType(to: &fields)
       value.fields.appendStandardCacheControl(to: &fields)
       return (HTTPResponseHead(status: 304, fields: fields), [])
     case .rangeNotSatisfiable(let byteCount):

@@ -7,13 +7,13 @@ extension HTTPTarget {
     encodedParameters.contains { parameter in
       let name = String(decoding: parameter.prefix { $0 != UInt8(ascii: "=") }, as: UTF8.self)
       return Self.reservedParameters.contains(name) || name == ReadPass.parameter || name.contains("%")
-        || VersionRequest.isAsked(by: parameter)
+        || VersionRequest.isRequested(by: parameter)
     }
   }
 
   /// Whether the query has only tracking parameters that other sites add to links, such as `utm_source=mail`.
   /// Parameters with one-character names, such as `v=` and `_=`, indicate a request for a value.
-  var hasOnlyTracking: Bool {
+  var hasOnlyTrackingParameters: Bool {
     !hasKnownParameter && encodedParameters.allSatisfy { $0.dropFirst(2).contains(UInt8(ascii: "=")) }
   }
 }
@@ -73,7 +73,7 @@ extension HTTPFields {
   }
 
   /// Whether the fields of a plain PUT say that its body is not the whole value.
-  var describePiece: Bool {
+  var indicatesPartialBody: Bool {
     guard contains(prefix: "upload-") else { return false }
     let (whole, content) = (self["Upload-Length"], self["Content-Length"])
     return all("Upload-Offset").contains { $0 != "0" } || whole != nil && content != nil && whole != content

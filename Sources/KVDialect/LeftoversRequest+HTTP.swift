@@ -25,12 +25,12 @@ extension LeftoversRequest {
         throw Failure(.badRequest, "LEFTOVERS: the query takes below=PREFIX and idle=SECONDS; nothing was done")
       }
     }
-    self.init(below: prefix, frees: frees, idleSeconds: idleSeconds)
+    self.init(below: prefix, freesSpace: frees, idleSeconds: idleSeconds)
   }
 
   /// The request head that a client sends, without header fields.
   package var head: HTTPRequestHead {
     let query = Array("\(Self.parameter)&idle=\(idleSeconds)&below=".utf8) + PercentCoding.encode(component: prefix)
-    return HTTPRequestHead(method: frees ? "DELETE" : "GET", target: HTTPTarget(key: [], query: query))
+    return HTTPRequestHead(method: freesSpace ? "DELETE" : "GET", target: HTTPTarget(key: [], query: query))
   }
 }

@@ -20,7 +20,7 @@ package enum PeerProtocol {
   /// The original storage time of a value that a node brings into the cluster, in nanoseconds since 1970.
   package static let storedAtField = "Kvnode-Stored-At"
   /// The free space in bytes that the owner must have in order to accept a PUT.
-  package static let roomField = "Kvnode-Room"
+  package static let requiredFreeSpaceField = "Kvnode-Room"
   /// The effect of a failed write: `none` or `unknown`.
   package static let outcomeField = "Kvnode-Outcome"
   /// The `Failure.Code` of an error response.
@@ -102,13 +102,13 @@ package enum PeerProtocol {
       if let valueBytes = request.valueBytes { fields.append(valueBytesField, "\(valueBytes)") }
     }
     appendStorageOptions(request.options, to: &fields)
-    if let roomBytes = request.options.requiredFreeBytes { fields.append(roomField, "\(roomBytes)") }
+    if let roomBytes = request.options.requiredFreeBytes { fields.append(requiredFreeSpaceField, "\(roomBytes)") }
     fields.append("Expect", "100-continue")
   }
 
   static func appendStorageOptions(_ options: RequestOptions, to fields: inout HTTPFields) {
     if let contentType = options.fields.contentType { fields.append("Content-Type", contentType) }
-    options.fields.appendOthers(to: &fields)
+    options.fields.appendAllExceptContentType(to: &fields)
     StatedDigest.append(options.digests, to: &fields)
     StatedDigest.append(wanted: options.wantedDigests, to: &fields)
     if let key = options.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
@@ -126,7 +126,7 @@ package enum PeerProtocol {
   }
 
   /// Returns whether the beginning of a head, which may be too long to parse, has the mark of a relaying node.
-  package static func isMarked(_ head: ArraySlice<UInt8>) -> Bool {
+  package static func hasRelayMark(_ head: ArraySlice<UInt8>) -> Bool {
     let line = Array("\r\n\(nodeField.lowercased()):".utf8)
     let bytes = head.prefix(HTTPHeadLimits.headBytesMax).map(HTTPByte.lowercased)
     return bytes.indices.contains { bytes[$0] == line[0] && bytes[$0...].starts(with: line) }

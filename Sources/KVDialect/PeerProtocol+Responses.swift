@@ -8,7 +8,7 @@ extension PeerProtocol {
   package static func response(
     _ head: HTTPResponseHead, to request: ValueRequest
   ) throws(HTTPSyntaxError) -> Response? {
-    try checkAsked(head.status, request)
+    try rejectUnrequestedStatus(head.status, request)
     switch (request.operation, head.status) {
     case (.put, 200), (.put, 201), (.put, 204):
       let created = head.status == 200 ? nil : head.status == 201
@@ -36,7 +36,7 @@ extension PeerProtocol {
 
   /// Rejects a range response or a 304 that the request did not ask for, because the caller would mistake it for the
   /// whole value.
-  private static func checkAsked(_ status: Int, _ request: ValueRequest) throws(HTTPSyntaxError) {
+  private static func rejectUnrequestedStatus(_ status: Int, _ request: ValueRequest) throws(HTTPSyntaxError) {
     let isAsked =
       switch status {
       case 206, 416: request.options.range != nil

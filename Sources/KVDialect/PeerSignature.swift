@@ -11,7 +11,7 @@ package struct PeerSignature: Equatable, Sendable {
   /// The digest of the message's body (RFC 9530), if one was sent.
   package let bodyDigest: String?
   /// The HMAC-SHA-256 (RFC 2104) that the sender computed over the signed text.
-  package let code: [UInt8]
+  package let authenticationCode: [UInt8]
   private let claims: [UInt8]
 
   /// Reads the signature from a head. Returns nil if it is absent or malformed.
@@ -22,7 +22,7 @@ package struct PeerSignature: Equatable, Sendable {
     guard words.count == 2, words[0].utf8.count == 2 * Self.nonceByteCount,
       let code = Hexadecimal.bytes(Array(words[1].utf8)[...])
     else { return nil }
-    (claims, self.code) = (Self.claims(head, nonce: words[0]), code)
+    (claims, self.authenticationCode) = (Self.claims(head, nonce: words[0]), code)
     bodyDigest = head.fields[Self.digestField]
   }
 

@@ -22,21 +22,21 @@ extension ResumableRequest {
     guard try PeerProtocol.mark(head.fields) == nil else { throw refusal("nodes do not relay resumable uploads") }
     interopVersion = head.fields[Field.interopVersion].flatMap { Int(decimalDigits: $0) }
       .flatMap { Self.interopVersions.contains($0) ? $0 : nil }
-    if operation == .put { try readContent(head) } else if isEarlyVersion { try checkStatesNothing(head.fields) }
+    if operation == .put { try readContent(head) } else if usesEarlyDraft { try rejectUploadStateFields(head.fields) }
     if isCreation { try checkCreation(head.fields) }
   }
 
   /// Rejects uploads in other protocols, because one piece would otherwise be stored as the whole value.
   private static func checkProtocol(_ head: HTTPRequestHead) throws(Failure) {
     if let reason = head.fields.unsupportedProtocolReason { throw Failure(.badRequest, reason) }
-    if head.method == "PUT", !head.fields.contains(Field.complete), head.fields.describePiece {
+    if head.method == "PUT", !head.fields.contains(Field.complete), head.fields.indicatesPartialBody {
       throw Failure(.badRequest, "a piece of a value needs a resumable upload (\(Field.complete)); nothing was done")
     }
     guard head.method != "PUT", head.fields.contains("Tus-Resumable") else { return }
     throw Failure(.badRequest, "tus 1.0 is not supported: choose the client's protocol ietf-draft-05; nothing was done")
   }
 
-  private func checkStatesNothing(_ fields: HTTPFields) throws(Failure) {
+  private func rejectUploadStateFields(_ fields: HTTPFields) throws(Failure) {
     let names = [Field.offset, Field.complete] + (operation == .head && interopVersion == 6 ? [Field.length] : [])
     if let name = names.first(where: { fields.contains($0) }) { throw refusal("\(name) has no meaning here") }
   }
@@ -80,7 +80,7 @@ extension ResumableRequest {
   }
 
   private mutating func readContent(_ head: HTTPRequestHead) throws(Failure) {
-    guard let isLast = try parseBoolean(Field.complete, head.fields) ?? (isEarlyVersion ? false : nil) else {
+    guard let isLast = try parseBoolean(Field.complete, head.fields) ?? (usesEarlyDraft ? false : nil) else {
       throw refusal("\(Field.complete) is missing")
     }
     (self.isLast, contentBytes) = (isLast, Self.contentBytes(head))
@@ -139,7 +139,7 @@ extension ResumableRequest {
 /// Stores an upload's PUT in the upload's record, and restores it from there.
 extension ValueRequest {
   /// The request's metadata, digests and preconditions, as header lines.
-  package var terms: [UInt8] {
+  package var creationHeaderLines: [UInt8] {
     var fields: HTTPFields = [:]
     PeerProtocol.appendStorageOptions(options, to: &fields)
     preconditions.append(to: &fields)
@@ -147,10 +147,10 @@ extension ValueRequest {
   }
 
   /// Creates a PUT without a body from the format of `terms`.
-  package init(_ key: Key, terms: [UInt8], now: HTTPDate) throws(Failure) {
+  package init(_ key: Key, creationHeaderLines: [UInt8], now: HTTPDate) throws(Failure) {
     self.init(.put, key)
     do throws(HTTPSyntaxError) {
-      let fields = try HTTPFields.parse(section: terms)
+      let fields = try HTTPFields.parse(section: creationHeaderLines)
       preconditions = try Preconditions(fields, now: now)
       try HTTPDialect.readStorageOptions(fields, &self)
     } catch {
@@ -164,12 +164,12 @@ extension ValueRequest {
 extension UploadRecord {
   private static let tokenField = "Kvnode-Token-Name"
 
-  package mutating func bind(toToken name: String) { terms += ([Self.tokenField: name] as HTTPFields).lines }
+  package mutating func bind(toToken name: String) { creationHeaderLines += ([Self.tokenField: name] as HTTPFields).lines }
 
   /// Returns whether a client with the named access key may use the upload. Any client may use an upload that an
   /// anonymous client or an earlier release began.
   package func admits(token name: String?) -> Bool {
-    guard let fields = try? HTTPFields.parse(section: terms) else { return false }
+    guard let fields = try? HTTPFields.parse(section: creationHeaderLines) else { return false }
     return fields[Self.tokenField].map { $0 == name } ?? true
   }
 }

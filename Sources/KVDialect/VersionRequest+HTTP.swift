@@ -5,7 +5,7 @@ import KVHTTP
 extension VersionRequest {
   /// Returns whether a query parameter of a GET asks about versions. `version=` counts only with a valid ID, because
   /// links often have `version=3` for other programs.
-  static func isAsked(by parameter: ArraySlice<UInt8>) -> Bool {
+  static func isRequested(by parameter: ArraySlice<UInt8>) -> Bool {
     let name = "version=".utf8
     return parameter.equals("versions") || parameter.equals("versions=yes")
       || parameter.starts(with: name) && VersionName(parameter.dropFirst(name.count)) != nil
@@ -32,7 +32,7 @@ extension VersionRequest {
         throw Failure(.badRequest, "\(request.subject): a version is removed without conditions; nothing was done")
       }
       self = .remove(
-        request.key, try Self.name(in: parameters[0], about: request.subject), isOfFollower: request.isOfFollower)
+        request.key, try Self.name(in: parameters[0], about: request.subject), isOfFollower: request.isFromFollower)
     case .put? where parameters.map(\.name) == ["restore"]:
       var request = ValueRequest(.put, try HTTPDialect.key(head.target))
       let subject = "RESTORE \(request.key)"
@@ -62,45 +62,45 @@ extension VersionRequest {
       case .remove(_, let name, _): ("DELETE", "version=\(name)")
       case .restore(_, let name): ("PUT", "restore=\(name)")
       }
-    return HTTPRequestHead(method: method, target: HTTPTarget(key: keys, query: Array(query.utf8)))
+    return HTTPRequestHead(method: method, target: HTTPTarget(key: keyOrPrefix, query: Array(query.utf8)))
   }
 }
 
 extension VersionListRequest {
   fileprivate init(_ head: HTTPRequestHead, _ query: HTTPQuery) throws(Failure) {
-    do throws(HTTPSyntaxError) { self.init(prefix: try head.target.keyBytes(), isOfOneKey: true) } catch {
+    do throws(HTTPSyntaxError) { self.init(prefix: try head.target.keyBytes(), listsExactKeyOnly: true) } catch {
       throw Failure(error)
     }
     for parameter in query.parameters {
       switch parameter.name {
       case "versions": break
-      case "list": isOfOneKey = false
+      case "list": listsExactKeyOnly = false
       case "start":
-        guard let place = VersionCursor(token: parameter.value) else { throw Self.bad("start= is not a page's next") }
+        guard let place = VersionCursor(token: parameter.value) else { throw Self.badRequestFailure("start= is not a page's next") }
         from = place
       case "limit":
         guard let count = Int(decimalDigits: parameter.value), (1...Self.entriesMax).contains(count) else {
-          throw Self.bad("limit= is not a number from 1 to \(Self.entriesMax)")
+          throw Self.badRequestFailure("limit= is not a number from 1 to \(Self.entriesMax)")
         }
         limit = count
       case "delimiter":
         guard (1...ListRequest.delimiterBytesMax).contains(parameter.value.count) else {
-          throw Self.bad("delimiter= is not 1 to \(ListRequest.delimiterBytesMax) bytes")
+          throw Self.badRequestFailure("delimiter= is not 1 to \(ListRequest.delimiterBytesMax) bytes")
         }
         delimiter = parameter.value
-      default: throw Self.bad("the query \(HTTPSyntaxError.quote(Array(parameter.name.utf8).span)) has no meaning here")
+      default: throw Self.badRequestFailure("the query \(HTTPSyntaxError.quote(Array(parameter.name.utf8).span)) has no meaning here")
       }
     }
-    guard prefix.count <= Key.bytesMax else { throw Self.bad("no key is longer than \(Key.bytesMax) bytes") }
-    if isOfOneKey, prefix.isEmpty { throw Self.bad("name a key, or ask for all with ?list&versions") }
+    guard prefix.count <= Key.bytesMax else { throw Self.badRequestFailure("no key is longer than \(Key.bytesMax) bytes") }
+    if listsExactKeyOnly, prefix.isEmpty { throw Self.badRequestFailure("name a key, or ask for all with ?list&versions") }
   }
 
-  private static func bad(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }
+  private static func badRequestFailure(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }
 
   /// The query string. It uses `versions=yes`, because a bare `?versions` after a key without a slash would be S3's
   /// listing of a bucket.
   fileprivate var query: String {
-    var query = "\(isOfOneKey ? "" : "list&")versions=yes&limit=\(limit)"
+    var query = "\(listsExactKeyOnly ? "" : "list&")versions=yes&limit=\(limit)"
     if from != .start(of: []) { query += "&start=\(from.token)" }
     if !delimiter.isEmpty {
       query += "&delimiter=\(String(decoding: PercentCoding.encode(component: delimiter), as: UTF8.self))"

@@ -63,27 +63,27 @@ package struct BucketSettings: Sendable {
       case .policy: break
       }
     } catch {
-      guard !kind.isAboutVersions else { throw UnreadableResponse(Self.shown(error.message)) }
-      lose("its \(kind.displayName): \(error.message)")
+      guard !kind.isAboutVersions else { throw UnreadableResponse(Self.sanitized(error.message)) }
+      recordNotCopied("its \(kind.displayName): \(error.message)")
     }
   }
 
   /// Records a setting that is never copied as a loss, if it is in use. `name` is its name in S3 queries.
-  package mutating func noteOther(_ name: String, _ root: XMLElement) {
+  package mutating func recordUnsupportedSetting(_ name: String, _ root: XMLElement) {
     switch name {
     case "acl":
       let grantees = root["AccessControlList"]?.all("Grant").compactMap { $0["Grantee"]?["URI"]?.trimmedText } ?? []
       if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) {
-        lose("its public ACL (kvctl rule set PREFIX --public)")
+        recordNotCopied("its public ACL (kvctl rule set PREFIX --public)")
       }
-    default: if root.name.hasSuffix("Configuration"), !root.children.isEmpty { lose("its \(name): kvnode has none") }
+    default: if root.name.hasSuffix("Configuration"), !root.children.isEmpty { recordNotCopied("its \(name): kvnode has none") }
     }
   }
 
   /// Drops the policy, because it has or may have no effect at the source.
-  package mutating func losePolicy(because reason: String) {
+  package mutating func dropPolicy(because reason: String) {
     settings[.policy] = nil
-    lose("its policy, \(reason)")
+    recordNotCopied("its policy, \(reason)")
   }
 
   /// Removes the default retention, but keeps Object Lock enabled.
@@ -94,12 +94,12 @@ package struct BucketSettings: Sendable {
   }
 
   /// Records a setting that is not copied.
-  package mutating func lose(_ what: String) { losses.append(Self.shown(what)) }
+  package mutating func recordNotCopied(_ what: String) { losses.append(Self.sanitized(what)) }
 
   private mutating func addVersioning(_ root: XMLElement) throws(S3Error) {
     var plain = root
     plain.children = root.all("Status").filter { !$0.trimmedText.isEmpty }
-    if root["ExcludedPrefixes"] != nil { lose("the prefixes that its versioning excludes: here they get versions too") }
+    if root["ExcludedPrefixes"] != nil { recordNotCopied("the prefixes that its versioning excludes: here they get versions too") }
     versioning = try S3VersioningChange(versioning: plain).applied(to: nil)
     guard let versioning else { return }
     set(.versioning, XMLWriter.document(plain), effects: [versioning.isEnabled ? "enabled" : "suspended"])
@@ -119,13 +119,13 @@ package struct BucketSettings: Sendable {
       let (name, actionCount) = (rule["ID"]?.text ?? "", rule.children.count)
       rule.children.removeAll { $0.name.hasSuffix("Transition") }
       let hasTransitions = rule.children.count < actionCount
-      if hasTransitions { lose("the transitions of the lifecycle rule '\(name)': kvnode has no tiers") }
+      if hasTransitions { recordNotCopied("the transitions of the lifecycle rule '\(name)': kvnode has no tiers") }
       do throws(S3Error) {
         _ = try S3Lifecycle(XMLElement(name: root.name, children: [rule]), for: bucket)
         possible.append(rule)
       } catch {
         let hasOtherAction = rule.children.contains { !["ID", "Status", "Filter", "Prefix"].contains($0.name) }
-        if hasOtherAction || !hasTransitions { lose("the lifecycle rule '\(name)': \(error.message)") }
+        if hasOtherAction || !hasTransitions { recordNotCopied("the lifecycle rule '\(name)': \(error.message)") }
       }
     }
     let document = XMLElement(name: root.name, children: possible)
@@ -145,10 +145,10 @@ package struct BucketSettings: Sendable {
   }
 
   private mutating func set(_ kind: Kind, _ document: [UInt8], effects: [String]) {
-    settings[kind] = effects.isEmpty ? nil : Setting(document: document, effects: effects.map(Self.shown))
+    settings[kind] = effects.isEmpty ? nil : Setting(document: document, effects: effects.map(Self.sanitized))
   }
 
-  private static func shown(_ text: String) -> String { PrintableText.sanitize(text.utf8) }
+  private static func sanitized(_ text: String) -> String { PrintableText.sanitize(text.utf8) }
 
   /// Returns the kinds to set at the target, and those that differ but are left alone. A bucket that is in use gets
   /// only the settings that its versions need, because its administrator may have removed an expiry or public access on

@@ -1,6 +1,6 @@
 /// Detects a mass deletion: the source deletes a tenth of its keys within an hour. The follower must then keep old
 /// versions beyond the keep time, in case no administrator has checked by then.
-package struct DeletionWatch: Equatable, Sendable {
+package struct MassDeletionDetector: Equatable, Sendable {
   private static let countMin = 100
   /// Fewer than `countMin` deletions count only if they empty a source that had at least this many values, because lock
   /// files come and go.

@@ -10,7 +10,7 @@ package protocol SlotSites: Sites {
 
 /// Finds and updates the keys of one group that differ between two clusters. Only the slots whose digests are not
 /// recorded in `SlotNotes` are listed.
-package struct GroupVisit<Stores: SlotSites> {
+package struct GroupReconciliation<Stores: SlotSites> {
   /// Brings a key up to date, and returns whether that has succeeded. If the histories are nil, the function must list
   /// the key itself.
   package typealias Work = (_ key: [UInt8], KeyVersions?) async throws(Stores.Failure) -> Bool
@@ -28,24 +28,24 @@ package struct GroupVisit<Stores: SlotSites> {
 
   private let group: Int
   private let listing: SourceListRequest
-  private let notes: SlotNotes
+  private let notes: SlotDigestCache
   private let sites: Stores
 
-  package init(of group: Int, below listing: SourceListRequest, _ notes: SlotNotes, _ sites: Stores) {
+  package init(of group: Int, below listing: SourceListRequest, _ notes: SlotDigestCache, _ sites: Stores) {
     (self.group, self.listing, self.notes, self.sites) = (group, listing, notes, sites)
   }
 
   package func run(_ work: Work) async throws(Stores.Failure) {
     let (target, source) = (try await sites.targetSlots(request([])), try await sites.sourceSlots(request([])))
-    var places = notes.places(of: group, source: source, target: target, atMilliseconds: sites.nowMilliseconds)[...]
+    var places = notes.slotPositionsToCompare(of: group, source: source, target: target, atMilliseconds: sites.nowMilliseconds)[...]
     while !places.isEmpty {
-      try await visit(Array(places.prefix(SlotsRequest.placesMax)), work)
-      places = places.dropFirst(SlotsRequest.placesMax)
+      try await visit(Array(places.prefix(SlotsRequest.slotIndicesMax)), work)
+      places = places.dropFirst(SlotsRequest.slotIndicesMax)
     }
   }
 
   private func request(_ places: [Int]) -> SlotsRequest {
-    SlotsRequest(prefix: listing.wholePrefix, group: group, places: places)
+    SlotsRequest(prefix: listing.prefixWithBucket, group: group, slotIndices: places)
   }
 
   /// Lists and updates the slots at `places`. The source is listed after the target, so that nothing is replaced by an
@@ -80,7 +80,7 @@ package struct GroupVisit<Stores: SlotSites> {
   private func note(_ place: Int, _ found: [Finding], _ source: SlotsResponse, _ target: SlotsResponse) {
     guard let pair = DigestPair(source: source.slotDigests[place], target: target.slotDigests[place]) else { return }
     notes.note(
-      Slot(group: group, place: place), pair,
+      Slot(group: group, indexInGroup: place), pair,
       valueCount: found.count { $0.histories?.source.first?.fingerprint.isMarker == false },
       dueMilliseconds: found.compactMap(\.dueMilliseconds).min(), atMilliseconds: sites.nowMilliseconds)
   }
@@ -94,10 +94,10 @@ package struct GroupVisit<Stores: SlotSites> {
       guard let wanted = theirs[key, default: []], let present = ours[key, default: []],
         !wanted.contains(where: \.listed.value.isDamaged)
       else {
-        let due = sites.nowMilliseconds + KeyUpkeep.laterMilliseconds
+        let due = sites.nowMilliseconds + KeyUpkeep.recheckDelayMilliseconds
         return Finding(key: key, histories: nil, changes: false, amends: false, dueMilliseconds: due)
       }
-      let histories = KeyVersions(key: key, source: shown(wanted), target: present.map(TargetVersion.init))
+      let histories = KeyVersions(key: key, source: asListedByS3(wanted), target: present.map(TargetVersion.init))
       let upkeep = sites.upkeep(histories)
       return Finding(
         key: key, histories: histories, changes: !sites.plan(histories).isDone || upkeep?.removals.isEmpty == false,
@@ -106,10 +106,10 @@ package struct GroupVisit<Stores: SlotSites> {
   }
 
   /// Converts the versions to the form in which S3 lists them, since they are then read through S3.
-  private func shown(_ versions: [SlotKey.Version]) -> [SourceVersion] {
+  private func asListedByS3(_ versions: [SlotKey.Version]) -> [SourceVersion] {
     let current = versions.first(where: \.listed.isCurrent)?.listed.record
     return versions.compactMap { version in
-      let (listed, hasIDs) = (version.listed, listing.isOfVersions)
+      let (listed, hasIDs) = (version.listed, listing.listsVersions)
       guard hasIDs ? listed.record?.isShownToS3(current: current) != false : listed.isCurrent && !listed.isMarker
       else { return nil }
       var shown = SourceVersion(
@@ -146,7 +146,7 @@ extension TargetVersion {
 
 extension SourceListRequest {
   /// The prefix including the bucket's name.
-  package var wholePrefix: [UInt8] { Array("\(bucket)/".utf8) + prefix }
+  package var prefixWithBucket: [UInt8] { Array("\(bucket)/".utf8) + prefix }
 
   /// Returns the HTTP target for a slots request about this listing's keys. A store that does not support the request
   /// lists at most one object instead.

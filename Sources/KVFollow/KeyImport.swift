@@ -31,8 +31,8 @@ package protocol Sites {
 
   /// Copies a version to the target. Like `delete`, it returns the key's new state, or nil if either store no longer
   /// has what was listed.
-  func copy(_ version: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
-  func delete(as marker: SourceVersion, over present: Expectation) async throws(Failure) -> Expectation?
+  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(Failure) -> ExpectedKeyState?
+  func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(Failure) -> ExpectedKeyState?
 
   /// Updates a copy with the current metadata, tags and lock of its original.
   func amend(_ target: TargetVersion, like source: SourceVersion) async throws(Failure)
@@ -60,16 +60,16 @@ extension Sites {
   }
 
   /// Returns the headers for a follower's PUT or DELETE.
-  package func fields(of version: SourceVersion, lock: VersionLock = VersionLock(), over present: Expectation)
+  package func fields(of version: SourceVersion, lock: VersionLock = VersionLock(), over present: ExpectedKeyState)
     -> HTTPFields
   {
-    var terms = VersionTerms()
-    (terms.original, terms.lock) = (version.original, lock)
-    terms.writer = policy(for: version.key) == nil ? writer : version.isMisdated ? .followerOfMisdated : .follower
+    var terms = VersioningOptions()
+    (terms.sourceMetadata, terms.lock) = (version.sourceMetadata, lock)
+    terms.writer = policy(for: version.key) == nil ? writer : version.isMisdated ? .followerWithUnreliableTime : .follower
     var fields: HTTPFields = [SourceMetadata.field: terms.originalText ?? ""]
     switch present {
     case .nothing: fields.append("If-None-Match", "*")
-    case .version(let number): fields.append(VersionTerms.expectedField, number.description)
+    case .version(let number): fields.append(VersioningOptions.expectedField, number.description)
     case .value(let checksum): fields.append("If-Match", "\"\(checksum.entityTag)\"")
     }
     return fields
@@ -78,15 +78,15 @@ extension Sites {
 
 extension HTTPFields {
   /// The headers that identify a follower in a request that stores no version.
-  package static var ofFollower: HTTPFields {
-    var terms = VersionTerms()
-    terms.original = SourceMetadata(storedAtMilliseconds: 0)
+  package static var followerIdentification: HTTPFields {
+    var terms = VersioningOptions()
+    terms.sourceMetadata = SourceMetadata(storedAtMilliseconds: 0)
     return [SourceMetadata.field: terms.originalText ?? ""]
   }
 }
 
 /// The state that a key must have for a follower's write to be applied. It makes a repeated or delayed write harmless.
-package enum Expectation: Equatable, Sendable {
+package enum ExpectedKeyState: Equatable, Sendable {
   case nothing
   case version(VersionID)
   /// A value without a version id, identified by its checksum.
@@ -149,7 +149,7 @@ package struct KeyImport<Stores: Sites> {
       // Remove versions first, so that a full site frees space.
       guard try await remove(upkeep?.removals ?? [], histories) else { return .blocked(.unlisted) }
       if plan.writes {
-        guard let present = Expectation(histories.current) else { return .blocked(.unreadable) }
+        guard let present = ExpectedKeyState(histories.current) else { return .blocked(.unreadable) }
         guard try await carryOut(plan, over: present, histories.current) else { continue }
       }
       for (source, target) in upkeep?.amendments ?? [] { try await sites.amend(target, like: source) }
@@ -167,7 +167,7 @@ package struct KeyImport<Stores: Sites> {
   }
 
   /// Performs the plan's writes. Returns false if either store has changed meanwhile.
-  private func carryOut(_ plan: KeyPlan, over first: Expectation, _ current: TargetVersion?)
+  private func carryOut(_ plan: KeyPlan, over first: ExpectedKeyState, _ current: TargetVersion?)
     async throws(Stores.Failure) -> Bool
   {
     var (present, previous) = (first, current?.fingerprint.storedAtMilliseconds)

@@ -6,11 +6,11 @@ package struct SitePolicy: Equatable, Sendable {
   package var keepSeconds: Int
   package let nowMilliseconds: Int64
   /// The time up to which the site was complete before this pass.
-  package var completeMilliseconds: Int64?
+  package var completeUntilMilliseconds: Int64?
   /// Whether the removal of versions is paused.
-  package var isHolding = false
+  package var isRemovalPaused = false
   /// Whether the follower detects every change of a key, including changes of its tags or locks.
-  package var seesDetails = false
+  package var detectsTagAndLockChanges = false
 
   package init(keepSeconds: Int, nowMilliseconds: Int64) {
     (self.keepSeconds, self.nowMilliseconds) = (keepSeconds, nowMilliseconds)
@@ -19,10 +19,10 @@ package struct SitePolicy: Equatable, Sendable {
   /// Returns whether a version cannot have become current at its stated time: the time is before its predecessor's, in
   /// the future, or in a span that was already complete.
   func isMisdated(_ version: SourceVersion, afterMilliseconds previous: Int64?, at now: Int64) -> Bool {
-    let (time, lead) = (version.fingerprint.storedAtMilliseconds, VersionRecord.leadMillisecondsMax)
+    let (time, lead) = (version.fingerprint.storedAtMilliseconds, VersionRecord.clockSkewMillisecondsMax)
     // The first copy of an unversioned value does not show since when the key has had a value.
-    if previous == nil, completeMilliseconds == nil, version.id == nil { return true }
-    return time < max(previous ?? .min, (completeMilliseconds ?? 0) - lead) || time > now + lead
+    if previous == nil, completeUntilMilliseconds == nil, version.id == nil { return true }
+    return time < max(previous ?? .min, (completeUntilMilliseconds ?? 0) - lead) || time > now + lead
   }
 }
 
@@ -30,7 +30,7 @@ package struct SitePolicy: Equatable, Sendable {
 /// the source no longer has.
 package struct KeyUpkeep: Sendable {
   /// The delay after which a paused removal is checked again.
-  static let laterMilliseconds: Int64 = 3_600_000
+  static let recheckDelayMilliseconds: Int64 = 3_600_000
   /// An extra delay after the end of a lock, because the owners remove a locked version only once most clocks have
   /// passed its date.
   private static let lockMarginMilliseconds: Int64 = 60_000
@@ -48,7 +48,7 @@ package struct KeyUpkeep: Sendable {
     guard !histories.isSourceInconsistent, histories.source.count <= KeyVersions.versionsMax else { return }
     amendments = histories.pairs.filter { source, target in
       guard let hash = source.detailsHash, let lock = source.lock else {
-        return policy.seesDetails && (source.isCurrent || histories.source.count <= SlotKey.versionsMax)
+        return policy.detectsTagAndLockChanges && (source.isCurrent || histories.source.count <= SlotKey.versionsMax)
       }
       return hash != target.detailsHash || !lock.parts(stricterThan: target.lock, at: policy.nowMilliseconds).isEmpty
     }
@@ -70,8 +70,8 @@ package struct KeyUpkeep: Sendable {
 
   private mutating func plan(_ version: TargetVersion, _ end: Int64, _ policy: SitePolicy) {
     let isDue = end <= policy.nowMilliseconds
-    if isDue, !policy.isHolding { return removals.append(version) }
-    dueMilliseconds = min(dueMilliseconds ?? .max, isDue ? policy.nowMilliseconds + Self.laterMilliseconds : end)
+    if isDue, !policy.isRemovalPaused { return removals.append(version) }
+    dueMilliseconds = min(dueMilliseconds ?? .max, isDue ? policy.nowMilliseconds + Self.recheckDelayMilliseconds : end)
   }
 
   /// Returns the earliest time at which the version may be removed; nil if it must stay. A current version is removed

@@ -48,7 +48,7 @@ package struct SourceVersion: KeyedVersion, Equatable {
     self.init(key: key, id: nil, Fingerprint(storedAtMilliseconds: time), isCurrent: true)
   }
 
-  package var original: SourceMetadata {
+  package var sourceMetadata: SourceMetadata {
     SourceMetadata(storedAtMilliseconds: fingerprint.storedAtMilliseconds, isNull: id == VersionName.null.description)
   }
 }
@@ -90,7 +90,7 @@ package struct KeyVersions: Sendable {
     (self.key, self.source) = (key, source)
     // Match times at the precision of whole seconds, which is all that S3 lists without versioning. A former first site
     // knows the milliseconds of the values that it has sent, and so does a source once versioning is enabled.
-    guard let plain = source.first(where: { $0.id == nil || $0.original.isNull })?.fingerprint else {
+    guard let plain = source.first(where: { $0.id == nil || $0.sourceMetadata.isNull })?.fingerprint else {
       self.target = target
       return
     }

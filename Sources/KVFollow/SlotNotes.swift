@@ -18,7 +18,7 @@ package struct DigestPair: Equatable, Sendable {
 /// digests are unchanged.
 ///
 /// A note stays true at any age, so the notes are only a cache: a lost or torn note merely costs a visit.
-package final class SlotNotes: Sendable {
+package final class SlotDigestCache: Sendable {
   /// The record of one slot that needed no work.
   private struct Note {
     /// A hash of the terms, the pair of digests and `dueSeconds`.
@@ -73,7 +73,7 @@ package final class SlotNotes: Sendable {
   package var valueCount: Int { state.withLock { $0.notes.reduce(0) { $0 + Int($1.valueCount) } } }
 
   /// Returns the groups that need a visit, given both clusters' digests of all groups.
-  package func groups(source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
+  package func groupsToCompare(source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
     let known = state.withLock { $0.groups }
     return (0..<Slot.groupCount).filter { group in
       let pair = DigestPair(source: source.groupDigests[group], target: target.groupDigests[group])
@@ -83,11 +83,11 @@ package final class SlotNotes: Sendable {
 
   /// Returns the places of the slots that need a visit, given both clusters' digests of the group's slots. If there are
   /// none, records the group's digests.
-  func places(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
+  func slotPositionsToCompare(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
     state.withLock { state in
       var dueSeconds = UInt32.max
       let places = Slot.all(inGroup: group).filter { slot in
-        guard let pair = DigestPair(source: source.slotDigests[slot.place], target: target.slotDigests[slot.place])
+        guard let pair = DigestPair(source: source.slotDigests[slot.indexInGroup], target: target.slotDigests[slot.indexInGroup])
         else { return true }
         // The slot is empty in both clusters.
         if pair.source == 0, pair.target == 0 { return false }
@@ -97,7 +97,7 @@ package final class SlotNotes: Sendable {
       }
       let pair = DigestPair(source: source.groupDigests[0], target: target.groupDigests[0])
       state.groups[group] = pair.flatMap { places.isEmpty ? ($0, dueSeconds) : nil }
-      return places.map(\.place)
+      return places.map(\.indexInGroup)
     }
   }
 

@@ -14,18 +14,18 @@ package struct SourceListRequest: Equatable, Sendable {
   package let bucket: String
   /// The prefix of the keys, without the bucket's name.
   package let prefix: [UInt8]
-  package var isOfVersions: Bool
+  package var listsVersions: Bool
   package var limit = 1000
   /// The query parameters that continue the listing, taken from the previous page.
   var position: [String: [UInt8]] = [:]
 
-  package init(bucket: String, prefix: [UInt8], isOfVersions: Bool) {
-    (self.bucket, self.prefix, self.isOfVersions) = (bucket, prefix, isOfVersions)
+  package init(bucket: String, prefix: [UInt8], listsVersions: Bool) {
+    (self.bucket, self.prefix, self.listsVersions) = (bucket, prefix, listsVersions)
   }
 
   package var target: HTTPTarget {
     var query = position
-    query[isOfVersions ? "versions" : "list-type"] = isOfVersions ? [] : Array("2".utf8)
+    query[listsVersions ? "versions" : "list-type"] = listsVersions ? [] : Array("2".utf8)
     (query["encoding-type"], query["max-keys"]) = (Array("url".utf8), Array("\(limit)".utf8))
     if !prefix.isEmpty { query["prefix"] = prefix }
     return HTTPTarget(s3: Array(bucket.utf8), query)
@@ -41,25 +41,25 @@ package struct SourcePage: Equatable, Sendable {
 
   package init(_ document: XMLElement, answering request: SourceListRequest) throws(UnreadableResponse) {
     // A store that does not support ?versions may respond with a listing of its objects.
-    guard document.name == (request.isOfVersions ? "ListVersionsResult" : "ListBucketResult"),
+    guard document.name == (request.listsVersions ? "ListVersionsResult" : "ListBucketResult"),
       let isTruncated = document["IsTruncated"].flatMap({ Bool($0.trimmedText) })
     else { throw UnreadableResponse("it is not the listing that was asked for") }
     let isEncoded = document["EncodingType"]?.trimmedText == "url"
     for entry in document.children where ["Contents", "Version", "DeleteMarker"].contains(entry.name) {
       versions.append(try Self.version(entry, isEncoded: isEncoded, request))
     }
-    if request.isOfVersions { versions = Self.inOrder(versions) }
+    if request.listsVersions { versions = Self.inOrder(versions) }
     guard isTruncated else { return }
     var following = request
     let position =
-      request.isOfVersions
+      request.listsVersions
       ? [
         "key-marker": try document["NextKeyMarker"].map { name throws(UnreadableResponse) in
           try Self.bytes(name, isEncoded: isEncoded)
         }, "version-id-marker": document["NextVersionIdMarker"].map { Array($0.trimmedText.utf8) },
       ] : ["continuation-token": document["NextContinuationToken"].map { Array($0.trimmedText.utf8) }]
     following.position = position.compactMapValues { $0?.isEmpty == false ? $0 : nil }
-    guard following.position[request.isOfVersions ? "key-marker" : "continuation-token"] != nil, following != request
+    guard following.position[request.listsVersions ? "key-marker" : "continuation-token"] != nil, following != request
     else { throw UnreadableResponse("the listing is cut short, and does not say where it goes on") }
     next = following
   }
@@ -86,13 +86,13 @@ package struct SourcePage: Equatable, Sendable {
   private static func version(_ entry: XMLElement, isEncoded: Bool, _ request: SourceListRequest)
     throws(UnreadableResponse) -> SourceVersion
   {
-    let (isMarker, id) = (entry.name == "DeleteMarker", request.isOfVersions ? entry["VersionId"]?.trimmedText : nil)
+    let (isMarker, id) = (entry.name == "DeleteMarker", request.listsVersions ? entry["VersionId"]?.trimmedText : nil)
     guard let name = entry["Key"],
       let time = entry["LastModified"].flatMap({ HTTPDate.milliseconds(iso8601: $0.trimmedText) }),
       let byteCount = isMarker ? 0 : entry["Size"].flatMap({ Int(decimalDigits: $0.trimmedText) }),
       byteCount <= HTTPHeadLimits.bodyBytesMax,
-      let isCurrent = request.isOfVersions ? entry["IsLatest"].flatMap({ Bool($0.trimmedText) }) : true,
-      !request.isOfVersions || id?.isEmpty == false
+      let isCurrent = request.listsVersions ? entry["IsLatest"].flatMap({ Bool($0.trimmedText) }) : true,
+      !request.listsVersions || id?.isEmpty == false
     else { throw UnreadableResponse("an entry lacks its key, time, size or version") }
     let (key, tag) = (try bytes(name, isEncoded: isEncoded), isMarker ? nil : entityTag(in: entry["ETag"]?.trimmedText))
     guard !key.isEmpty, key.starts(with: request.prefix), isMarker || tag != nil else {

@@ -33,7 +33,7 @@
   @inlinable package static func isFieldValue(_ byte: UInt8) -> Bool { byte >= 0x20 ? byte != 0x7F : byte == tab }
 
   /// Whether all bytes are visible ASCII, or spaces.
-  package static func isPlain(_ bytes: Span<UInt8>) -> Bool {
+  package static func isPrintableASCII(_ bytes: Span<UInt8>) -> Bool {
     // The loop has no early exit, so that the compiler can vectorize it.
     var others: UInt8 = 0
     for index in bytes.indices { others |= bytes[index] &- space < 0x5F ? 0 : 1 }

@@ -45,7 +45,7 @@ package struct HTTPFields: Sendable {
     let name = appendName(name)
     let start = bytes.count
     bytes.append(contentsOf: value.utf8)
-    if !HTTPByte.isPlain(bytes.span.extracting(start..<bytes.count)) { replaceValue(from: start, by: value) }
+    if !HTTPByte.isPrintableASCII(bytes.span.extracting(start..<bytes.count)) { replaceValue(from: start, by: value) }
     endLine(name, start)
   }
 
@@ -54,7 +54,7 @@ package struct HTTPFields: Sendable {
     let name = appendName(name)
     let start = bytes.count
     bytes.append(addingCapacity: bytesMax, initializingWith: write)
-    precondition(HTTPByte.isPlain(bytes.span.extracting(start...)), "the value of a field is not plain text")
+    precondition(HTTPByte.isPrintableASCII(bytes.span.extracting(start...)), "the value of a field is not plain text")
     endLine(name, start)
   }
 
@@ -205,7 +205,7 @@ package struct HTTPFields: Sendable {
 
   /// Converts a value's bytes to a string, with one scalar per byte (ISO 8859-1).
   package static func text(_ bytes: ArraySlice<UInt8>) -> String {
-    if HTTPByte.isPlain(bytes.span) { return String(decoding: bytes, as: UTF8.self) }
+    if HTTPByte.isPrintableASCII(bytes.span) { return String(decoding: bytes, as: UTF8.self) }
     var text = ""
     for byte in bytes { text.unicodeScalars.append(Unicode.Scalar(byte)) }
     return text
@@ -213,7 +213,7 @@ package struct HTTPFields: Sendable {
 
   /// Converts a string that `text` produced back to the value's bytes.
   package static func bytes(_ text: String) -> [UInt8] {
-    HTTPByte.isPlain(text.utf8.span)
+    HTTPByte.isPrintableASCII(text.utf8.span)
       ? Array(text.utf8) : text.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
   }
 }

@@ -15,7 +15,7 @@ package struct HTTPHeadLines {
   /// Every line must end in CRLF. Any other line ending is an immediate error, so that a client that sends bare LFs
   /// gets a response instead of waiting.
   package static func scan(
-    _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .ofClients
+    _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .forClientRequests
   ) throws(HTTPSyntaxError) -> HTTPHeadLines? {
     let limit = min(bytes.count, limits.bytesMax)
     var startLine: Range<Int>?
@@ -75,11 +75,11 @@ package struct HTTPHeadLimits: Sendable {
   package let fieldsMax: Int
 
   /// The limits for requests from clients.
-  package static let ofClients = HTTPHeadLimits(bytesMax: headBytesMax, fieldsMax: fieldsMax)
+  package static let forClientRequests = HTTPHeadLimits(bytesMax: headBytesMax, fieldsMax: fieldsMax)
 
   /// The limits for a client's request that another node has relayed. Relaying adds a few fields, and may encode the
   /// key in a longer form than the client did.
-  package static let ofRelays = HTTPHeadLimits(bytesMax: headBytesMax + 6144, fieldsMax: fieldsMax + 16)
+  package static let forRelayedRequests = HTTPHeadLimits(bytesMax: headBytesMax + 6144, fieldsMax: fieldsMax + 16)
 
   /// The longest head in bytes, from its first byte through the blank line; also the longest trailer section.
   package static let headBytesMax = 16_384

@@ -18,7 +18,7 @@ package struct HTTPRequestHead: Equatable, Sendable {
   ///
   /// Leading empty lines are an error. A caller that tolerates them (RFC 9112 section 2.2) must remove them first.
   package static func parse(
-    _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .ofClients
+    _ bytes: Span<UInt8>, limits: HTTPHeadLimits = .forClientRequests
   ) throws(HTTPSyntaxError) -> HTTPParsed<HTTPRequestHead> {
     guard let lines = try HTTPHeadLines.scan(bytes, limits: limits) else { return .needMore }
     var (head, host) = try parseRequestLine(bytes.extracting(lines.startLine))

@@ -131,7 +131,7 @@ package enum PrintableText {
   /// Keeps well-formed UTF-8 and writes control characters, backslashes and malformed bytes as `\xNN`.
   package static func escape(_ bytes: [UInt8]) -> String {
     // Fast path: most texts are plain ASCII, and texts from other nodes arrive with every request.
-    if HTTPByte.isPlain(bytes.span), !bytes.contains(UInt8(ascii: "\\")) {
+    if HTTPByte.isPrintableASCII(bytes.span), !bytes.contains(UInt8(ascii: "\\")) {
       return String(decoding: bytes, as: UTF8.self)
     }
     var text = ""

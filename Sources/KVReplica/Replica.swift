@@ -34,7 +34,7 @@ package struct Replica: Sendable {
   package let repair: RepairLoop
   /// This replica as one of its host's disks.
   package let member: HostMembers.Entry
-  private let exchange: Heartbeat
+  private let heartbeatWorker: Heartbeat
   /// The replica's background workers, each with its threads.
   package let workers: [PlacedWorker]
   private let executors: Executors
@@ -42,7 +42,7 @@ package struct Replica: Sendable {
   /// Assembles the replica of one store. If `host` is given, this is one of that host's additional disks, and the host
   /// sends its heartbeats.
   package init(
-    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
+    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: PendingImports,
     _ peers: PeerClient,
     _ metrics: Metrics, _ executors: Executors, _ logger: Logger, beside host: HostMembers? = nil
   ) throws {
@@ -50,16 +50,16 @@ package struct Replica: Sendable {
     let layouts = try LayoutStore(
       store, current, stranded, joining, settings, peers.watch, logger: logger, beside: host?.layouts)
     (self.layouts, reports, self.executors) = (layouts, layouts.reports, executors)
-    settingsGate = SettingsGate(copy: settings.copy) { layouts.known != nil }
+    settingsGate = SettingsGate(copy: settings.copy) { layouts.knownLayout != nil }
     coordinator = Self.makeCoordinator(layouts, current, store, peers, network: executors.network)
     writes = Writes(
       layouts: layouts, current: current, reports: reports, settings: settings, settingsGate: settingsGate,
       coordinator: coordinator)
-    member = .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks, missed: coordinator.missed)
+    member = .init(layouts: layouts, backgroundTasks: coordinator.backgroundTasks, missed: coordinator.repairQueue)
     let members = host ?? HostMembers(member, current: current, reports: reports, settings: settings)
     peerRequests = PeerRequestHandler(
       writes, layouts: layouts, current: current, reports: reports, settings: settings, host: members)
-    exchange = Heartbeat(layouts: layouts, current: current, reports: reports, peerRequests: peerRequests)
+    heartbeatWorker = Heartbeat(layouts: layouts, current: current, reports: reports, peerRequests: peerRequests)
     let proposer = LayoutProposer(
       layouts: layouts, current: current, reports: reports, store: store, peers: peers, peerRequests: peerRequests,
       network: executors.network)
@@ -74,9 +74,9 @@ package struct Replica: Sendable {
     var onNetwork: [any Worker] = [LayoutWorker(proposer, layouts: layouts, current: current, reports: reports)]
     if host == nil {
       let speedWatch = SpeedWatch(peers: peers, current: current, reports: reports, host: members, logger: logger)
-      onNetwork = [exchange] + onNetwork + [speedWatch, LeaseRenewal(exchange: settings)]
+      onNetwork = [heartbeatWorker] + onNetwork + [speedWatch, LeaseRenewal(exchange: settings)]
     }
-    onNetwork += [any Worker](repeating: mover, count: GroupMover.groupWidth)
+    onNetwork += [any Worker](repeating: mover, count: GroupMover.concurrentGroupsMax)
     onNetwork += [
       GroupSweeper(
         layouts: layouts, current: current, reports: reports, sweeps: sweeps, acceptors: coordinator.acceptors,
@@ -96,15 +96,15 @@ package struct Replica: Sendable {
     let acceptors = Acceptors(
       layouts: layouts, current: current,
       registers: Registers(store.acceptor, store.groupFiles, store.records, store.votes), store: store, peers: peers,
-      missed: RepairQueue { layouts.known?.hasCopies == true })
+      repairQueue: RepairQueue { layouts.knownLayout?.isReplicated == true })
     return Coordinator(
       acceptors: acceptors, layouts: layouts, current: current, store: store, network: network,
       backgroundTasks: peers.backgroundTasks)
   }
 
   /// Adopts another configuration, and compares its list with those of the other hosts at once.
-  package func reloaded() async {
-    await layouts.reloaded()
-    await withTaskExecutorPreference(executors.network) { () async in await exchange.sendToAll() }
+  package func applyReloadedConfiguration() async {
+    await layouts.applyReloadedConfiguration()
+    await withTaskExecutorPreference(executors.network) { () async in await heartbeatWorker.sendToAll() }
   }
 }

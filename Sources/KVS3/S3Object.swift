@@ -43,7 +43,7 @@ package struct S3Object: Equatable, Sendable {
   }
 
   /// The response headers for the client that stored the object.
-  package var receipt: HTTPFields {
+  package var uploadResponseFields: HTTPFields {
     var fields: HTTPFields = ["ETag": "\"\(tag)\""]
     checksum?.append(to: &fields)
     fields.append(newVersion: version)

@@ -26,11 +26,11 @@ package struct S3Properties: Equatable, Sendable {
   /// In an upload record: the digests that the upload's creator stated for the object, in the format of `Repr-Digest`.
   package var statedDigests: String?
   /// In the record of a completion in progress: identifies the value that the object's key held before.
-  package var replaced: String?
+  package var replacedValueID: String?
   /// In an upload record: the lock to apply to the completed object.
   package var lock = VersionLock()
   /// In the record of a bucket whose creation with Object Lock is unfinished: the name for its versioning rule.
-  package var pendingLocks: String?
+  package var pendingLockRuleName: String?
   package var importMark: ImportMark?
   /// The name of the client that stored the object.
   package var owner: String?
@@ -64,13 +64,13 @@ package struct S3Properties: Equatable, Sendable {
   private func text(hasChecksums: Bool, hasSizes: Bool) -> [UInt8] {
     var pairs: [(String, String?)] = [
       ("etag", tag), ("upload", uploadID), ("count", partCount.map { "\($0)" }), ("owner", owner),
-      ("replaced", replaced), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
+      ("replaced", replacedValueID), ("algorithm", hasMD5Checksum ? "MD5" : nil), ("stated", statedDigests),
       ("sum", checksum.map { "\($0.algorithm.rawValue),\($0.kind.rawValue),\($0.text)" }),
-      ("block", publicAccessBlock.map { "\($0.bits)" }), ("locks", pendingLocks),
+      ("block", publicAccessBlock.map { "\($0.bits)" }), ("locks", pendingLockRuleName),
       ("retention", lock.retention.map { "\($0.mode.s3Name),\($0.untilMilliseconds)" }),
       ("hold", lock.hasLegalHold ? "ON" : nil), (ImportMark.name, importMark?.description),
     ]
-    if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runs(partSizes))) }
+    if hasSizes, !partSizes.isEmpty { pairs.append(("parts", Self.runLengthEncoded(partSizes))) }
     if hasChecksums, !partChecksums.isEmpty { pairs.append(("sums", partChecksums.joined(separator: ","))) }
     pairs += tags.map { ("*\($0.key)", $0.value) }
     let present = pairs.compactMap { name, value in
@@ -88,7 +88,7 @@ package struct S3Properties: Equatable, Sendable {
   }
 
   /// Run-length encodes part sizes, as in `5242880x3,1048576`, since most parts have the same size.
-  private static func runs(_ sizes: [Int]) -> String {
+  private static func runLengthEncoded(_ sizes: [Int]) -> String {
     var runs: [(size: Int, count: Int)] = []
     for size in sizes {
       if runs.last?.size == size { runs[runs.count - 1].count += 1 } else { runs.append((size, 1)) }
@@ -121,7 +121,7 @@ package struct S3Properties: Equatable, Sendable {
     case "owner": owner = value
     case ImportMark.name: importMark = ImportMark(value)
     case "block": publicAccessBlock = Int(decimalDigits: value).map(S3PublicAccessBlock.init(bits:))
-    case "locks": pendingLocks = value
+    case "locks": pendingLockRuleName = value
     case "hold": lock.hasLegalHold = value == "ON"
     case "retention":
       let words = value.split(separator: ",")
@@ -129,7 +129,7 @@ package struct S3Properties: Equatable, Sendable {
         return
       }
       lock.retention = VersionLock.Retention(mode, untilMilliseconds: until)
-    case "replaced": replaced = value
+    case "replaced": replacedValueID = value
     case "algorithm": hasMD5Checksum = value == "MD5"
     case "stated": statedDigests = value
     case "parts": partSizes = Self.sizes(value)

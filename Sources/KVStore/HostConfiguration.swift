@@ -18,7 +18,7 @@ package struct HostConfiguration {
   package private(set) var configuration: Configuration
   package private(set) var warnings: [ConfigurationProblem]
   /// The sections in which names in the wrong letter case are still ignored.
-  private let caseSensitive: [String]
+  private let caseSensitiveSections: [String]
 
   /// Reads the configuration files. `isNode` is false for kvctl. `check` applies further validation to a candidate
   /// configuration.
@@ -26,7 +26,7 @@ package struct HostConfiguration {
     _ files: ConfigurationFiles, isNode: Bool, check: (Configuration) throws(ConfigurationError) -> Void = { _ in }
   ) throws(ConfigurationError) {
     let earlier = Configuration.caseSensitiveReading(of: try files.read(), hostName: Process.hostName)
-    let recorded = earlier.sections.isEmpty ? [] : Self.sections(among: earlier.sections, earlier.dataDirectory)
+    let recorded = earlier.sections.isEmpty ? [] : Self.allowedCaseSensitiveSections(among: earlier.sections, earlier.dataDirectory)
     // A client's machine has no store, and nothing to protect.
     let ignorable = recorded ?? (isNode ? [] : earlier.sections)
     var cause: ConfigurationError?
@@ -38,7 +38,7 @@ package struct HostConfiguration {
         var (configuration, warnings) = try files.load(
           isNode: isNode, caseSensitive: Set(sections), isMember: LayoutFile.allowsAbsence)
         if recorded?.contains("Node") == true,
-          let found = Self.conflict(configuration, earlier.nodeName, earlier.dataDirectory)
+          let found = Self.identityChangeProblem(configuration, earlier.nodeName, earlier.dataDirectory)
         {
           conflict = found
           throw ConfigurationError(problems: [found])
@@ -49,7 +49,7 @@ package struct HostConfiguration {
         // written in place of its file's name.
         if let conflict { configuration.ignoredLines.insert(IgnoredLine(conflict), at: 0) }
         warnings.insert(contentsOf: [conflict].compactMap(\.self) + others, at: 0)
-        (self.configuration, self.warnings, caseSensitive) = (configuration, warnings, sections)
+        (self.configuration, self.warnings, caseSensitiveSections) = (configuration, warnings, sections)
         return
       } catch {
         cause = cause ?? error
@@ -75,14 +75,14 @@ package struct HostConfiguration {
   /// force.
   package func record(inDataDirectory path: String) throws(SystemError) {
     let file = try File(path: "\(path)/\(StoreName.identifier)")
-    let value = Array(caseSensitive.joined(separator: " ").utf8)
+    let value = Array(caseSensitiveSections.joined(separator: " ").utf8)
     guard try file.attribute(Self.attribute, bytesMax: Self.attributeBytesMax) != value else { return }
     try file.setAttribute(Self.attribute, value)
   }
 
   /// Returns those of `sections` that may still be read case-sensitively, according to the store's record. Returns nil
   /// if there is no store.
-  private static func sections(among sections: [String], _ dataDirectory: String) -> [String]? {
+  private static func allowedCaseSensitiveSections(among sections: [String], _ dataDirectory: String) -> [String]? {
     guard (try? File.status(ofPath: "\(dataDirectory)/\(StoreName.format)")) != nil else { return nil }
     do throws(SystemError) {
       let file = try File(path: "\(dataDirectory)/\(StoreName.identifier)")
@@ -96,7 +96,7 @@ package struct HostConfiguration {
 
   /// Returns a problem if a previously ignored line would change the node's data directory, or rename a node that is
   /// listed in `[Peers]`. Such a line must not separate the node from its values or give it another host's place.
-  private static func conflict(_ configuration: Configuration, _ name: String, _ dataDirectory: String)
+  private static func identityChangeProblem(_ configuration: Configuration, _ name: String, _ dataDirectory: String)
     -> ConfigurationProblem?
   {
     let message: String

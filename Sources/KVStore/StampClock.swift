@@ -5,12 +5,12 @@ import Synchronization
 
 /// The clock for the storage times of values. It follows this host's wall clock, unless the other hosts' clocks show
 /// that to be wrong, in which case a value would expire early or be dated in the future.
-package final class StampClock: Sendable {
+package final class TimestampClock: Sendable {
   /// How far this host's clock may be off before it is overruled.
   package static let toleranceSeconds = 1
   private static let noFloor = Int64.min
 
-  private let floorOffsetNanoseconds = Atomic(StampClock.noFloor)
+  private let floorOffsetNanoseconds = Atomic(TimestampClock.noFloor)
 
   private let ceiling = Mutex<ClockCeiling?>(nil)
 

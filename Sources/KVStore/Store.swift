@@ -25,7 +25,7 @@ package final class Store: Sendable {
   /// Cached copies of values that other hosts own. They are evicted when this host's own values need the space.
   package let cache = ValueCache()
   /// The clock for the storage times of values.
-  package let clock: StampClock
+  package let clock: TimestampClock
   /// The ordered index of the stored keys.
   package let index: ValueIndex
   package let staging: StagingArea
@@ -41,7 +41,7 @@ package final class Store: Sendable {
   package let records: KeyRecords
   package let keyLogWriter: KeyLogWriter
   package let indexer: Indexer
-  package let shelves: Shelves
+  package let holdingDirectories: HoldingDirectories
   package let writer: ValueWriter
   package let verifier: Verifier
   package let blobs: StagedBlobs
@@ -56,15 +56,15 @@ package final class Store: Sendable {
   /// The threads on which calls may block on the disk; nil if calls block the calling thread.
   let threads: StoreThreads?
   /// Records which groups this node decides alone and which have other owners too.
-  let gates = OwnershipFence()
+  let ownershipFence = OwnershipFence()
   /// Held while the disk syncs its earlier writes in preparation for voting.
-  let preparation = Mutex(())
+  let votePreparationLock = Mutex(())
   /// Held while the file `layout` changes.
-  let layoutChanges = Mutex(())
+  let layoutFileLock = Mutex(())
   private let state = Mutex(State())
 
   package var audit: IndexAudit { IndexAudit(indexer: indexer) }
-  package var joining: Joining { Joining(shelves: shelves, indexer: indexer, keyLog: keyLogWriter.keyLog) }
+  package var joining: Joining { Joining(holdingDirectories: holdingDirectories, indexer: indexer, keyLog: keyLogWriter.keyLog) }
 
   /// Opens the data directory, creates whatever is missing in it, and empties `staging/`.
   ///
@@ -72,7 +72,7 @@ package final class Store: Sendable {
   /// file system is opened only if `readOnlyIndexPath` names a directory for its index.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
-    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: StampClock = StampClock(),
+    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: TimestampClock = TimestampClock(),
     readOnlyIndexPath: String? = nil
   ) throws(StoreOpenError) {
     (self.threads, self.clock) = (threads, clock)
@@ -81,7 +81,7 @@ package final class Store: Sendable {
     let isReadOnly = dataDirectory.isReadOnly
     fileSystemProblems = Self.problems(
       ofFileSystemAt: path, lacking: isReadOnly ? [] : try dataDirectory.probeFileSystem(path))
-    votes = try BallotStore(in: dataDirectory.root, path: path, memory: dataDirectory.memory, isReadOnly: isReadOnly)
+    votes = try BallotStore(in: dataDirectory.root, path: path, hostRecord: dataDirectory.hostRecord, isReadOnly: isReadOnly)
     do throws(SystemError) { features = try StoreFeatures(dataDirectory) } catch { throw .unusable(path: path, error) }
     index = ValueIndex(in: dataDirectory.root, path: path, elsewhere: isReadOnly ? readOnlyIndexPath : nil)
     let isOrdered = dataDirectory.values.syncsInOrder
@@ -91,22 +91,22 @@ package final class Store: Sendable {
 
     syncs = Syncs(durability, isOrdered: isOrdered, threads: threads?.sync)
     staging = StagingArea(dataDirectory)
-    shelves = Shelves(dataDirectory: dataDirectory, syncs: syncs, threads: threads)
+    holdingDirectories = HoldingDirectories(dataDirectory: dataDirectory, syncs: syncs, threads: threads)
     vanishedValues = VanishedValues(dataDirectory, features, path: path)
     reserve = Reserve(dataDirectory, features, cache, minimumFree: minimumFree)
     cacheFiles = CacheFiles(dataDirectory, cache, reserve, threads: threads)
     freeSpace = FreeSpace(reserve, cacheFiles, syncs, closer: closer, threads: threads)
-    files = ValueFiles(dataDirectory, syncs, KnownValues(openCountMax: keptOpenMax), threads: threads)
-    records = KeyRecords(files, features, index, gates)
+    files = ValueFiles(dataDirectory, syncs, ValueFileCache(openCountMax: keptOpenMax), threads: threads)
+    records = KeyRecords(files, features, index, ownershipFence)
     keyLogWriter = KeyLogWriter(keyLog, records, features, index, reserve, vanishedValues)
     indexer = Indexer(index, records, features, usage, reserve, keyLogWriter, vanishedValues)
     let changes = KeyChanges(
-      indexer, votes, gates, freeSpace, shelves, keptOpenBytesMin: commitsAsynchronously ? 0 : 1 << 20)
-    writer = ValueWriter(changes, staging, freeSpace, votes, gates, clock)
+      indexer, votes, ownershipFence, freeSpace, holdingDirectories, keptOpenBytesMin: commitsAsynchronously ? 0 : 1 << 20)
+    writer = ValueWriter(changes, staging, freeSpace, votes, ownershipFence, clock)
     verifier = Verifier(changes, features)
     blobs = StagedBlobs(staging, records, verifier, freeSpace, clock)
     acceptor = AcceptorFiles(writer, blobs, features)
-    groupFiles = GroupFiles(indexer, acceptor, changes, shelves, keyLog)
+    groupFiles = GroupFiles(indexer, acceptor, changes, holdingDirectories, keyLog)
 
     // After a crash, the keys that the previous process had queued for the log are lost.
     if index.isOnProbation { keyLog?.postpone(groups: Array(ValuePath.shards.indices)) }
@@ -135,15 +135,15 @@ package final class Store: Sendable {
   package var disk: DiskID { votes.record.disk ?? DiskID(dataDirectory.identifier) }
 
   /// Returns a new ballot for a value that this node stores without a vote.
-  package func stamp() async throws(SystemError) -> Ballot {
-    if let ballot = votes.stampAtOnce() { return ballot }
-    return try await threads.perform { () async throws(SystemError) in try votes.stamp() }
+  package func nextSoleOwnerBallot() async throws(SystemError) -> Ballot {
+    if let ballot = votes.nextSoleOwnerBallotWithoutIO() { return ballot }
+    return try await threads.perform { () async throws(SystemError) in try votes.nextSoleOwnerBallot() }
   }
 
   /// Returns a ballot above `highest` for a round that this node coordinates. Returns nil if the disk cannot durably
   /// record its use.
   package func ballot(above highest: Ballot) async -> Ballot? {
-    if let ballot = votes.ballotAtOnce(above: highest) { return ballot }
+    if let ballot = votes.ballotWithoutIO(above: highest) { return ballot }
     do throws(SystemError) {
       return try await threads.perform { () async throws(SystemError) in try votes.ballot(above: highest) }
     } catch {
@@ -159,7 +159,7 @@ package final class Store: Sendable {
 
   /// Records that the disk's votes do not count. If the write fails, the other hosts report the restore again to the
   /// next process.
-  package func withholdVotes() async { await threads.perform { _ = try? votes.withhold() } }
+  package func withholdVotes() async { await threads.perform { _ = try? votes.withholdVotes() } }
 
   /// Closes the store cleanly, so that the next start can reuse the index and the ballot horizon. Nothing may be stored
   /// after this.
@@ -220,7 +220,7 @@ package final class Store: Sendable {
 
   /// When `kvctl compress` and `kvctl check` each last exchanged a value's file, in nanoseconds since 1970. These
   /// exchanges do not update `usage`.
-  package var exchangeTimes: [Int64?] {
+  package var lastFileExchangeTimes: [Int64?] {
     [StoreName.packing, StoreName.quarantine].map { (try? dataDirectory.root.status(of: $0))?.modifiedAtNanoseconds }
   }
 
@@ -239,5 +239,5 @@ package final class Store: Sendable {
 
   /// A counter that grows as long as the disk makes progress. It counts completed syncs, because reads and writes that
   /// the page cache serves prove nothing about the disk.
-  package var progress: Int { syncs.finishedCount }
+  package var progressCounter: Int { syncs.finishedCount }
 }

@@ -5,15 +5,15 @@ import Synchronization
 package struct StoreThreads: Sendable {
   let disk: IOExecutor
   /// The threads that receive large request bodies.
-  let arrivals: Lanes
+  let receiveLanes: Lanes
   /// The threads for syncs, which can take long on a busy disk.
   let sync: IOExecutor
 
-  package init(disk: IOExecutor, arrivals: Lanes, sync: IOExecutor) {
-    (self.disk, self.arrivals, self.sync) = (disk, arrivals, sync)
+  package init(disk: IOExecutor, receiveLanes: Lanes, sync: IOExecutor) {
+    (self.disk, self.receiveLanes, self.sync) = (disk, receiveLanes, sync)
   }
 
-  var isCurrent: Bool { disk.isCurrent || arrivals.isCurrent }
+  var isCurrent: Bool { disk.isCurrent || receiveLanes.isCurrent }
 }
 
 /// The store chooses its own threads: the methods that requests call are `async`, and switch to the store's threads
@@ -32,19 +32,19 @@ extension Store {
   }
 
   /// Runs a transfer into a new file, from staging it to its commit.
-  package func receiving<Outcome, Failure>(
+  package func runIncomingTransfer<Outcome, Failure>(
     from origin: Origin, _ transfer: () async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
     // Keep a large body on one thread. In the shared pool, each piece could resume on a different thread.
-    guard case .body(let byteCount) = origin, Lanes.isForLarge(byteCount), let threads else {
+    guard case .body(let byteCount) = origin, Lanes.isLargeTransfer(byteCount), let threads else {
       return try await threads.perform(transfer)
     }
-    return try await threads.arrivals.run(transfer)
+    return try await threads.receiveLanes.run(transfer)
   }
 
   /// Runs a transfer out of an open file on the disk threads, and closes the file there. The last close of a deleted
   /// file blocks until its space is freed.
-  package func using<Opened: ~Copyable & Sendable, Outcome, Failure>(
+  package func runOutgoingTransfer<Opened: ~Copyable & Sendable, Outcome, Failure>(
     _ file: Handoff<Opened>, _ transfer: (consuming Opened) async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
     try await threads.perform { () async throws(Failure) in try await transfer(file.take()) }
@@ -60,7 +60,7 @@ extension Store {
   package func changingLayout<Outcome>(_ change: () -> Outcome) async -> Outcome {
     await threads.perform {
       var outcome: Outcome?
-      layoutChanges.withLock { _ in outcome = change() }
+      layoutFileLock.withLock { _ in outcome = change() }
       guard let outcome else { preconditionFailure("the change has run") }
       return outcome
     }

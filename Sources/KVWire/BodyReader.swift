@@ -16,7 +16,7 @@ package struct BodyReader: Sendable {
   }
 
   /// The next event of a body that this process supplies itself.
-  package enum Supply {
+  package enum SupplierEvent {
     case bytes(ArraySlice<UInt8>)
     case end
     /// The supplier failed, so the body is incomplete.
@@ -25,7 +25,7 @@ package struct BodyReader: Sendable {
 
   /// The closure that supplies a body. It is safe to send, because a supplied body is only lent `inout` for one call
   /// and therefore stays with the supplying task.
-  private struct Supplier: @unchecked Sendable { let next: () async -> Supply }
+  private struct Supplier: @unchecked Sendable { let next: () async -> SupplierEvent }
 
   /// The body's framing and the position within it.
   private enum State {
@@ -61,10 +61,10 @@ package struct BodyReader: Sendable {
 
   /// Starts reading a body that `next` supplies. Its stream has no socket and only holds the current piece. The reader
   /// must not leave the calling task.
-  package init(suppliedBy next: @escaping () async -> Supply) { state = .supplied(Supplier(next: next)) }
+  package init(suppliedBy next: @escaping () async -> SupplierEvent) { state = .supplied(Supplier(next: next)) }
 
   /// Whether this process supplies the bytes.
-  package var isSupplied: Bool { if case .supplied = state { true } else { false } }
+  package var isSuppliedInProcess: Bool { if case .supplied = state { true } else { false } }
 
   /// Waits until more of the body is available, by default for up to the stream's idle timeout.
   nonisolated(nonsending) package mutating func wait(
@@ -106,7 +106,7 @@ package struct BodyReader: Sendable {
   /// Returns the next step, after consuming any framing that precedes it.
   package mutating func next(in stream: inout Stream) throws(BodyError) -> Step {
     guard bytesBeforePause > 0 else {
-      let step = try nextArrived(in: &stream)
+      let step = try nextConfirmingData(in: &stream)
       guard case .data = step else { return step }
       isPaused = true
       return .complete
@@ -117,7 +117,7 @@ package struct BodyReader: Sendable {
   }
 
   /// Like `next`, but returns `.data` only if a byte of the body has actually arrived.
-  package mutating func nextArrived(in stream: inout Stream) throws(BodyError) -> Step {
+  package mutating func nextConfirmingData(in stream: inout Stream) throws(BodyError) -> Step {
     let step = try nextByFraming(in: &stream)
     guard case .data = step, stream.unread.isEmpty else { return step }
     let result: TransferResult
@@ -166,7 +166,7 @@ package struct BodyReader: Sendable {
   /// Passes the next available body bytes to `consume` and returns their number. Returns nil if the caller must wait,
   /// and 0 at the end of the body.
   @inline(__always)
-  package mutating func pass(
+  package mutating func consumeAvailable(
     from stream: inout Stream, at offset: Int = 0, bytesMax limit: Int = .max, to consume: (RawSpan) -> Void
   ) throws(BodyError) -> Int? {
     switch try next(in: &stream) {
@@ -175,7 +175,7 @@ package struct BodyReader: Sendable {
     case .data(let bytesMax):
       let result: TransferResult
       do throws(StreamError) {
-        result = try stream.pass(bytesMax: min(bytesMax, limit), at: offset, to: consume)
+        result = try stream.consumeAvailable(bytesMax: min(bytesMax, limit), at: offset, to: consume)
       } catch {
         throw .stream(error)
       }
@@ -190,7 +190,7 @@ package struct BodyReader: Sendable {
 
   /// How long to wait, after the last declared byte, for the end of the stream or an excess byte. Most clients send
   /// either at once; this allows for one TCP retransmission on a local network.
-  package static let endWait = Duration.milliseconds(250)
+  package static let endOfStreamTimeout = Duration.milliseconds(250)
 
   /// Checks whether more bytes follow the declared length, which happens if a file grows while it is being sent. A body
   /// that has reached its length is complete even without an end of stream, because some clients cannot signal one.
@@ -198,9 +198,9 @@ package struct BodyReader: Sendable {
     if !stream.unread.isEmpty { return .data(bytesMax: 1) }
     var result = TransferResult.end
     do throws(StreamError) { result = try stream.fetch(bytesMax: 1) } catch {
-      guard case .tls(let reason) = error, reason.isUnannouncedEnd else { throw .stream(error) }
+      guard case .tls(let reason) = error, reason.isMissingCloseNotify else { throw .stream(error) }
     }
-    let deadline = stream.optionalInputDeadline ?? .after(Self.endWait)
+    let deadline = stream.optionalInputDeadline ?? .after(Self.endOfStreamTimeout)
     if result == .wouldBlock, Instant.now < deadline {
       stream.optionalInputDeadline = deadline
       return .wouldBlock

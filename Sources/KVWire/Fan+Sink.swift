@@ -2,12 +2,12 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-extension Fan {
+extension BodyBroadcaster {
   /// One destination of a `Fan`. It owns its stream until `release` is called.
   package final class Sink {
     private var stream: Stream?
     private var outbox: Outbox
-    private var lag = Lag()
+    private var lag = SinkLagTracker()
     private let meter: WaitMeter?
     private let holdMax: (Duration) -> Duration?
     /// Whether the sink was dropped, because it failed, responded early or was too slow.
@@ -57,7 +57,7 @@ extension Fan {
 
     /// Drops the sink if it responds before it has received the whole body, which can only be a refusal.
     func dropIfResponded() {
-      if !isDropped, stream?.hasArrived == true { drop() }
+      if !isDropped, stream?.hasPendingInput == true { drop() }
     }
 
     /// Drops the sink, and discards its buffered bytes so that its pipe no longer counts against the pool.
@@ -85,7 +85,7 @@ extension Fan {
       return isShared
     }
 
-    func count(_ byteCount: Int) { meter?.moved(byteCount) }
+    func count(_ byteCount: Int) { meter?.recordTransfer(byteCount) }
 
     /// Returns the time limit for the next wait.
     private func waitMax(_ patience: StallLimit, at now: Instant) -> Duration {
@@ -107,12 +107,12 @@ extension Fan {
           let began = Instant.now
           let waitMax = patience.map { self.waitMax($0, at: began) }
           if let waitMax, waitMax <= .zero { throw .timedOut }
-          defer { meter?.waited(since: began) }
+          defer { meter?.recordWait(since: began) }
           try await taken.wait(.writable, until: waitMax.map(began.advanced), urgency: .bulk)
           try outbox.flush(on: taken)
           guard let patience else { continue }
           let now = Instant.now
-          if patience.isAlone { lag.waited(now.since(began)) }
+          if patience.isAlone { lag.recordWait(now.since(began)) }
           let elapsed = now.since(patience.began)
           if lag.isTooSlow(of: patience.byteCount, in: elapsed, lagMax: patience.lagMax) { throw .timedOut }
         }

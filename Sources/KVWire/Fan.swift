@@ -8,7 +8,7 @@ import KVLinux
 ///
 /// The caller's `tap` sees each piece and decides whether to continue. The sinks receive the piece through pipes
 /// without copying if pipes are available, and otherwise through the thread's buffer.
-package struct Fan {
+package struct BodyBroadcaster {
   /// Why a fan stopped.
   package enum Failure: Error, Equatable {
     /// The body could not be read to its end.
@@ -33,17 +33,17 @@ package struct Fan {
   /// The length of the body, if its framing guarantees one. The body is then sent as a single chunk.
   package var bodyBytes: Int?
   /// The minimum number of sinks that must remain.
-  private let countMin: Int
+  private let sinkCountMin: Int
   /// How long a stalled or very slow sink may delay the others, if enough sinks remain without it. Nil means no limit.
   private let lagMax: Duration?
   private let began = Instant.now
 
   /// Creates a fan that fails if fewer than `countMin` sinks remain. Without `pipes`, all bytes are copied.
-  package init(to sinks: [Sink], pipes: PipePool?, framesChunks: Bool, countMin: Int, lagMax: Duration? = nil) {
+  package init(to sinks: [Sink], pipes: PipePool?, framesChunks: Bool, sinkCountMin: Int, lagMax: Duration? = nil) {
     self.sinks = sinks
     self.pipes = pipes
     self.framesChunks = framesChunks
-    self.countMin = countMin
+    self.sinkCountMin = sinkCountMin
     self.lagMax = lagMax
   }
 
@@ -93,14 +93,14 @@ package struct Fan {
     if source.unread.isEmpty, bytesMax >= Self.spliceBytesMin, !sinks.isEmpty, source.canSpliceInput, let pipes,
       var pipe = pipes.borrow()
     {
-      let shared = share(&pipe, min(bytesMax, Self.splicedBytesMax), from: source, at: offset, tap)
+      let shared = spliceToSinks(&pipe, min(bytesMax, Self.splicedBytesMax), from: source, at: offset, tap)
       pipes.put(pipe)
       return try shared.get()
     }
     var goesOn = true
     let result: TransferResult
     do throws(StreamError) {
-      result = try source.pass(bytesMax: min(bytesMax, Self.copiedBytesMax), at: offset) { bytes in
+      result = try source.consumeAvailable(bytesMax: min(bytesMax, Self.copiedBytesMax), at: offset) { bytes in
         goesOn = tap(bytes)
         guard goesOn else { return }
         for (sink, framing) in framings(ofPiece: bytes.byteCount, at: offset) { sink.send(framing, bytes) }
@@ -117,7 +117,7 @@ package struct Fan {
   ///
   /// The kernel passes on the pages themselves. A client on the same host could modify them in transit, so that the
   /// sinks receive different bytes. Each receiver must therefore verify what it got.
-  private func share(
+  private func spliceToSinks(
     _ pipe: inout Pipe, _ bytesMax: Int, from source: borrowing Stream, at offset: Int, _ tap: (RawSpan) -> Bool
   ) -> Result<TransferResult, Failure> {
     do {
@@ -125,7 +125,7 @@ package struct Fan {
       guard case .moved(let count) = result else { return .success(result) }
       let others = framings(ofPiece: count, at: offset).filter { !$0.send($1, sharing: pipe) }
       let goesOn = try ThreadBuffer.withBytes(at: offset) { buffer throws(StreamError) in
-        let filled = try pipe.emptied(into: &buffer)
+        let filled = try pipe.readContents(into: &buffer)
         let bytes = buffer.bytes.extracting(first: filled)
         for (sink, framing) in others { sink.send(framing, bytes) }
         return tap(bytes)
@@ -143,17 +143,17 @@ package struct Fan {
     }
   }
 
-  private var countLeft: Int { sinks.count { !$0.isDropped } }
+  private var remainingSinkCount: Int { sinks.count { !$0.isDropped } }
 
   private func flush(_ byteCount: Int) async throws(Failure) {
     // A sink that has not joined yet counts as behind, because it is no evidence that this host's own link is fast.
     let behindCount = sinks.count { $0.isBehind || $0.isWaiting }
     for sink in sinks where sink.isBehind {
-      let patience = countLeft > countMin ? lagMax : nil
+      let patience = remainingSinkCount > sinkCountMin ? lagMax : nil
       await sink.flush(
         patience.map { StallLimit(lagMax: $0, isAlone: behindCount == 1, began: began, byteCount: byteCount) })
     }
-    guard countLeft >= countMin else { throw .tooFew }
+    guard remainingSinkCount >= sinkCountMin else { throw .tooFew }
   }
 
   private func wait(for body: inout BodyReader, in source: inout Stream) async throws(Failure) {
@@ -163,7 +163,7 @@ package struct Fan {
 
 extension Pipe {
   /// Moves the pipe's contents into the buffer, and returns their length.
-  fileprivate mutating func emptied(into buffer: inout MutableRawSpan) throws(StreamError) -> Int {
+  fileprivate mutating func readContents(into buffer: inout MutableRawSpan) throws(StreamError) -> Int {
     do throws(SystemError) { return try empty(into: &buffer) } catch { throw .failed(error) }
   }
 }

@@ -73,7 +73,7 @@ package struct HeadReader {
 extension Stream {
   /// Parses and consumes a request head from the unread bytes. Returns nil if the head is incomplete.
   package mutating func takeRequestHead(
-    limits: HTTPHeadLimits = .ofClients
+    limits: HTTPHeadLimits = .forClientRequests
   ) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
     do throws(HTTPSyntaxError) {
       guard case .head(let head, let byteCount) = try HTTPRequestHead.parse(unread.span, limits: limits) else {

@@ -14,7 +14,7 @@ struct Linger: Equatable {
   /// The allowance beyond the announced size, for further requests that the client may already have pipelined.
   private static let excessBytesMax = 64 << 20
   /// Input up to this size, such as a TLS close_notify alert, is not treated as a bulk transfer.
-  private static let promptBytesMax = 4 << 10
+  private static let nonBulkBytesMax = 4 << 10
 
   /// The time limit for discarding input.
   let timeout: Duration
@@ -31,6 +31,6 @@ struct Linger: Equatable {
   /// Returns the priority of a closing connection, which usually only awaits the end of the stream. A busy node accepts
   /// connections faster than it runs bulk tasks, so at bulk priority, departed clients would fill `MaxConnections=`.
   static func urgency(afterBytes takenBytes: Int) -> IOExecutor.Urgency {
-    takenBytes <= promptBytesMax ? .prompt : .bulk
+    takenBytes <= nonBulkBytesMax ? .prompt : .bulk
   }
 }

@@ -82,6 +82,6 @@ struct Outbox: ~Copyable {
 
   deinit {
     // A remaining pipe still holds bytes, so it is closed instead of being returned to the pool.
-    if pipe != nil { pipes?.forget() }
+    if pipe != nil { pipes?.recordDiscardedPipe() }
   }
 }

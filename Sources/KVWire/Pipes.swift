@@ -40,12 +40,12 @@ package final class PipePool: Sendable {
   }
 
   /// How often bytes had to be copied because no pipe was available.
-  package var refusedCount: Int { state.withLock { $0.refusedCount } }
+  package var unavailableCount: Int { state.withLock { $0.refusedCount } }
 
   /// Returns a pipe to the pool. A pipe that still holds bytes is closed instead, because they must never reach another
   /// client.
   package func put(_ pipe: consuming Pipe) {
-    guard pipe.byteCount == 0 else { return forget() }
+    guard pipe.byteCount == 0 else { return recordDiscardedPipe() }
     let idle = Handoff(pipe)
     state.withLock { $0.idle.append(idle) }
   }
@@ -54,5 +54,5 @@ package final class PipePool: Sendable {
   package var counts: (made: Int, idle: Int) { state.withLock { ($0.madeCount, $0.idle.count) } }
 
   /// Records that a borrowed pipe will not be returned.
-  package func forget() { state.withLock { $0.madeCount -= 1 } }
+  package func recordDiscardedPipe() { state.withLock { $0.madeCount -= 1 } }
 }

@@ -18,7 +18,7 @@ package struct Pump {
   }
 
   /// Whether the sink has responded or failed.
-  private enum Sink {
+  private enum SinkStatus {
     case quiet
     case responded
   }
@@ -39,7 +39,7 @@ package struct Pump {
   /// `.sinkResponded`.
   package let watchesSinkResponse: Bool
   /// The size limits to enforce while the body arrives, or nil if the source's framing is trusted.
-  package let size: ValueSizeCheck?
+  package let sizeCheck: ValueSizeCheck?
   /// How long the source may be silent. If it is nil, the source's idle timeout applies.
   package var stallMax: Duration?
 
@@ -50,11 +50,11 @@ package struct Pump {
   package var isSourceTooSlow: @Sendable (WaitMeter.Sample) -> Bool = { _ in false }
 
   /// Creates a pump, which can be reused for several bodies.
-  package init(pipes: PipePool?, framesChunks: Bool, watchesSinkResponse: Bool, size: ValueSizeCheck?) {
+  package init(pipes: PipePool?, framesChunks: Bool, watchesSinkResponse: Bool, sizeCheck: ValueSizeCheck?) {
     self.pipes = pipes
     self.framesChunks = framesChunks
     self.watchesSinkResponse = watchesSinkResponse
-    self.size = size
+    self.sizeCheck = sizeCheck
   }
 
   /// Transfers the body until it ends, the sink responds, or the source proves too slow.
@@ -87,8 +87,8 @@ package struct Pump {
         if case .moved(let count) = result {
           if byteCount < Self.largeBytesMin, byteCount + count >= Self.largeBytesMin { sink.setCorked(true) }
           byteCount += count
-          sourceMeter?.moved(count)
-          sinkMeter?.moved(count)
+          sourceMeter?.recordTransfer(count)
+          sinkMeter?.recordTransfer(count)
           try check(byteCount, isComplete: false)
           if !outbox.isEmpty, try await flush(&outbox, to: sink) == .responded { return .sinkResponded }
           await turn.moved(count)
@@ -117,7 +117,7 @@ package struct Pump {
       {
         return result
       }
-      return try source.pass(bytesMax: min(bytesMax, Self.copyBytesMax)) { bytes in
+      return try source.consumeAvailable(bytesMax: min(bytesMax, Self.copyBytesMax)) { bytes in
         do throws(StreamError) {
           try outbox.send(framing.bytes(bytes.byteCount), bytes, on: sink)
         } catch {
@@ -141,7 +141,7 @@ package struct Pump {
     }
   }
 
-  private func sendLastChunk(to sink: borrowing Stream, isFirst: Bool) async throws(PumpError) -> Sink {
+  private func sendLastChunk(to sink: borrowing Stream, isFirst: Bool) async throws(PumpError) -> SinkStatus {
     do throws(StreamError) {
       try await sink.send((isFirst ? [] : ChunkHead.chunkEnd) + ChunkHead.lastChunk)
       return .quiet
@@ -151,7 +151,7 @@ package struct Pump {
     }
   }
 
-  private func flush(_ outbox: inout Outbox, to sink: borrowing Stream) async throws(PumpError) -> Sink {
+  private func flush(_ outbox: inout Outbox, to sink: borrowing Stream) async throws(PumpError) -> SinkStatus {
     while true {
       do throws(StreamError) {
         try outbox.flush(on: sink)
@@ -163,9 +163,9 @@ package struct Pump {
     }
   }
 
-  private func waitForSink(_ sink: borrowing Stream) async throws(PumpError) -> Sink {
+  private func waitForSink(_ sink: borrowing Stream) async throws(PumpError) -> SinkStatus {
     let began = Instant.now
-    defer { sinkMeter?.waited(since: began) }
+    defer { sinkMeter?.recordWait(since: began) }
     do throws(StreamError) {
       try await sink.wait(watchesSinkResponse ? .readableOrWritable : .writable, urgency: .bulk)
     } catch {
@@ -179,19 +179,19 @@ package struct Pump {
     for body: inout BodyReader, in source: inout Stream, _ sink: borrowing Stream
   ) async throws(PumpError) -> End? {
     let began = Instant.now
-    let heard: Sink
+    let heard: SinkStatus
     do throws(PumpError) { heard = try await wait(for: &body, in: &source, orSink: sink) } catch {
-      sourceMeter?.waited(since: began)
+      sourceMeter?.recordWait(since: began)
       throw error
     }
     if heard == .responded { return .sinkResponded }
-    return sourceMeter?.waited(since: began).map(isSourceTooSlow) == true ? .sourceTooSlow : nil
+    return sourceMeter?.recordWait(since: began).map(isSourceTooSlow) == true ? .sourceTooSlow : nil
   }
 
   private func wait(
     for body: inout BodyReader, in source: inout Stream, orSink sink: borrowing Stream
-  ) async throws(PumpError) -> Sink {
-    guard watchesSinkResponse, !body.isSupplied else {
+  ) async throws(PumpError) -> SinkStatus {
+    guard watchesSinkResponse, !body.isSuppliedInProcess else {
       do throws(BodyError) { try await body.wait(in: &source, until: stallMax.map { .after($0) }) } catch {
         throw .source(error)
       }
@@ -205,22 +205,22 @@ package struct Pump {
     return try checkForResponse(to: sink)
   }
 
-  private func checkForResponse(to sink: borrowing Stream) throws(PumpError) -> Sink {
+  private func checkForResponse(to sink: borrowing Stream) throws(PumpError) -> SinkStatus {
     do throws(StreamError) { return try sink.peek() ? .responded : .quiet } catch { return try handleSinkError(error) }
   }
 
   /// Treats an error of a watched sink as a possible early response, because the sink may have responded before it
   /// closed the connection. A TCP timeout is thrown instead.
-  private func handleSinkError(_ error: StreamError) throws(PumpError) -> Sink {
+  private func handleSinkError(_ error: StreamError) throws(PumpError) -> SinkStatus {
     guard watchesSinkResponse else { throw .sink(error) }
     if case .failed(let cause) = error, cause.isTimeout { throw .sink(.timedOut) }
     return .responded
   }
 
   private func check(_ byteCount: Int, isComplete: Bool) throws(PumpError) {
-    guard let size else { return }
+    guard let sizeCheck else { return }
     do throws(Failure) {
-      try isComplete ? size.checkComplete(byteCount) : size.check(byteCount)
+      try isComplete ? sizeCheck.checkComplete(byteCount) : sizeCheck.check(byteCount)
     } catch {
       throw .refused(error)
     }

@@ -9,7 +9,7 @@ extension Stream {
 
   /// The send buffer size for closing a kernel TLS connection. A socket is writable while a third of its buffer is
   /// free, and that third must hold the kernel's pending records, which reached 91 KiB in measurements.
-  private static let endingBytes: CInt = 384 << 10
+  private static let closingSendBufferBytes: CInt = 384 << 10
 
   /// The initial and the maximum interval at which `awaitDelivery` polls.
   private static let pollIntervals = (first: Duration.milliseconds(1), max: Duration.milliseconds(500))
@@ -88,7 +88,7 @@ extension Stream {
   /// the buffer has space. So this waits for space with the normal idle timeout, and cannot be interrupted even to
   /// admit another connection. Any records that are still pending are sent as the other side acknowledges earlier data.
   private borrowing func sendCloseNotifyAfterPendingRecords(_ session: TLSSession) async -> Bool {
-    socket.growSendBuffer(toBytes: Self.endingBytes)
+    socket.growSendBuffer(toBytes: Self.closingSendBufferBytes)
     repeat {
       guard (try? await wait(.writable)) != nil else {
         socket.setResetOnClose(true)

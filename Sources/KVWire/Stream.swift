@@ -79,7 +79,7 @@ import KVLinux
   ///
   /// `consume` is called at most once, with at least one byte, and must use all of them.
   @inline(__always)
-  package mutating func pass(
+  package mutating func consumeAvailable(
     bytesMax: Int, at offset: Int = 0, to consume: (RawSpan) -> Void
   ) throws(StreamError) -> TransferResult {
     if !unread.isEmpty {
@@ -125,11 +125,11 @@ import KVLinux
   }
 
   /// The session that must encrypt outgoing bytes, or nil if the socket accepts plaintext (no TLS, or kernel TLS).
-  private var encryption: TLSSession? { session.flatMap { $0.usesKernelTLS ? nil : $0 } }
+  private var userSpaceTLSSession: TLSSession? { session.flatMap { $0.usesKernelTLS ? nil : $0 } }
 
   /// Sends as many bytes as the socket accepts, without waiting. Set `more` if further bytes follow immediately.
   package func sendNow(_ bytes: ArraySlice<UInt8>, more: Bool = false) throws(StreamError) -> TransferResult {
-    if let encryption { return try bytes.withBytes { bytes throws(StreamError) in try encryption.sendNow(bytes) } }
+    if let userSpaceTLSSession { return try bytes.withBytes { bytes throws(StreamError) in try userSpaceTLSSession.sendNow(bytes) } }
     do throws(SystemError) {
       return try bytes.withBytes { bytes throws(SystemError) in try socket.send(bytes, more: more) }
     } catch {
@@ -139,12 +139,12 @@ import KVLinux
 
   /// Sends `head` followed by `body`, as far as the socket accepts them, without waiting.
   package func sendNow(_ head: [UInt8], _ body: RawSpan) throws(StreamError) -> TransferResult {
-    if let encryption {
+    if let userSpaceTLSSession {
       let sent = head.isEmpty ? .moved(0) : try sendNow(head[...])
       guard sent == .moved(head.count) else { return sent }
       var offset = 0
       while offset < body.byteCount,
-        case .moved(let count) = try encryption.sendNow(body.extracting(droppingFirst: offset))
+        case .moved(let count) = try userSpaceTLSSession.sendNow(body.extracting(droppingFirst: offset))
       {
         offset += count
       }
@@ -162,7 +162,7 @@ import KVLinux
   package func sendNow(
     _ file: borrowing File, at offset: inout Int, bytesMax: Int
   ) throws(StreamError) -> TransferResult {
-    if let encryption { return try encryption.sendNow(file, at: &offset, bytesMax: bytesMax) }
+    if let userSpaceTLSSession { return try userSpaceTLSSession.sendNow(file, at: &offset, bytesMax: bytesMax) }
     do throws(SystemError) {
       return try socket.send(file: file, at: &offset, bytesMax: bytesMax)
     } catch {
@@ -172,9 +172,9 @@ import KVLinux
 
   /// Returns whether the result of sending `byteCount` bytes of a file means that the socket's buffer is full. A short
   /// write through OpenSSL does not, because OpenSSL always sends in pieces.
-  package func isFull(after result: TransferResult, of byteCount: Int) -> Bool {
+  package func isSendBufferFull(after result: TransferResult, of byteCount: Int) -> Bool {
     switch result {
-    case .moved(let count): encryption == nil && count < byteCount
+    case .moved(let count): userSpaceTLSSession == nil && count < byteCount
     case .wouldBlock: true
     case .end: false
     }
@@ -187,7 +187,7 @@ import KVLinux
   package func isEncrypted(with context: TLSContext?) -> Bool { session?.context === context }
 
   /// Returns whether the other side presented a node certificate for one of `hosts`.
-  package func isFrom(_ hosts: [PeerAddress.Host]) -> Bool { session?.isFrom(hosts) ?? false }
+  package func hasPeerCertificateFor(_ hosts: [PeerAddress.Host]) -> Bool { session?.hasPeerCertificateFor(hosts) ?? false }
 
   /// The name in the other side's client certificate, if it presented one.
   package var clientName: String? { session?.clientName }
@@ -199,7 +199,7 @@ import KVLinux
   package var canSpliceInput: Bool { session == nil }
 
   /// Whether output can be spliced from a pipe.
-  package var canSpliceOutput: Bool { encryption == nil }
+  package var canSpliceOutput: Bool { userSpaceTLSSession == nil }
 
   /// Splices up to `bytesMax` received bytes into an empty pipe. Call it only while `unread` is empty.
   package func fill(_ pipe: inout Pipe, bytesMax: Int) throws(StreamError) -> TransferResult {
@@ -212,13 +212,13 @@ import KVLinux
   }
 
   /// Whether something can be read: bytes, the end of the stream or an error.
-  package var hasArrived: Bool { (try? peek()) ?? true }
+  package var hasPendingInput: Bool { (try? peek()) ?? true }
 
   /// Like `hasArrived`, but throws the error of a plain connection. The kernel reports that error only once, and only
   /// an end of stream afterwards.
   package func peek() throws(StreamError) -> Bool {
     if !unread.isEmpty { return true }
-    if let session { return session.hasArrived() }
+    if let session { return session.hasPendingInput() }
     do throws(SystemError) { return try socket.peek() != .wouldBlock } catch { throw .failed(error) }
   }
 

@@ -23,11 +23,11 @@ package final class WaitMeter: Sendable {
 
   package var total: Duration { state.withLock { $0.total } }
 
-  package func moved(_ byteCount: Int) { state.withLock { $0.piece.byteCount += byteCount } }
+  package func recordTransfer(_ byteCount: Int) { state.withLock { $0.piece.byteCount += byteCount } }
 
   /// Records a wait that ends now. If that completes a sample, reports and returns the sample.
   @discardableResult
-  package func waited(since began: Instant) -> Sample? {
+  package func recordWait(since began: Instant) -> Sample? {
     let duration = Instant.now.since(began)
     let piece: Sample? = state.withLock { state in
       state.total += duration
@@ -54,7 +54,7 @@ extension WaitMeter? {
     _ wait: nonisolated(nonsending) () async throws(Failure) -> Value
   ) async throws(Failure) -> Value {
     let began = Instant.now
-    defer { self?.waited(since: began) }
+    defer { self?.recordWait(since: began) }
     return try await wait()
   }
 }

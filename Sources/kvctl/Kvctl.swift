@@ -51,7 +51,7 @@ struct Kvctl: ParsableCommand {
   @OptionGroup var progress: ProgressOption
 
   static func main() {
-    guard Process.argumentsAreText else {
+    guard Process.argumentsAreValidUTF8 else {
       Process.writeError("kvctl: an argument is not UTF-8; write keys percent-encoded and add --encoded\n")
       Process.exit(ExitStatus.usage.rawValue)
     }
@@ -63,7 +63,7 @@ struct Kvctl: ParsableCommand {
     }
     do {
       var command = try parseAsRoot(arguments)
-      ArgumentWarnings.warn(ArgumentWarnings.ofRepeats(in: arguments, meaning: parsedDescription))
+      ArgumentWarnings.warn(ArgumentWarnings.repeatedOptionWarnings(in: arguments, meaning: parsedDescription))
       try command.run()
       Process.exit(0)
     } catch {
@@ -83,7 +83,7 @@ struct Kvctl: ParsableCommand {
     // The command has already printed its error message.
     if let code = error as? ExitCode { Process.exit(code.rawValue) }
     let status = exitCode(for: error)
-    if status.isSuccess, Invocation.asksForText(arguments) {
+    if status.isSuccess, Invocation.requestsInformationalOutput(arguments) {
       let asksForScript = arguments.contains { $0.hasPrefix("--generate-completion-script") }
       let text = message(for: error)
       let help = HelpText.commandsFirst(text) ?? HelpText.withOneVersionOption(text)
@@ -93,7 +93,7 @@ struct Kvctl: ParsableCommand {
     }
     guard status == .validationFailure || status.isSuccess else { exit(withError: error) }
     let reason = status.isSuccess ? "no command is named" : message(for: error)
-    refuse(Invocation.complaint(arguments, reason: reason), command)
+    refuse(Invocation.usageErrorMessage(arguments, reason: reason), command)
   }
 
   private static func refuse(_ reason: String, _ command: String? = nil) -> Never {

@@ -16,7 +16,7 @@ struct ConfigurationCheck {
     do throws(TLSError) {
       if let refusal = try TLSContexts(configuration.tls).refusalByPeers { throw refusal }
     } catch {
-      Kvnode.end(ExitStatus.configuration, ["[TLS]: \(error)"])
+      Kvnode.terminate(ExitStatus.configuration, ["[TLS]: \(error)"])
     }
     UnresolvedPeer.check(configuration) { Kvnode.warn([$0]) }
     let drawn = expectedShares
@@ -25,9 +25,9 @@ struct ConfigurationCheck {
     guard !isQuiet else { return }
     let standing: (contents: LayoutFile.Contents, disk: DiskID)?
     do throws(LayoutFile.Unusable) {
-      standing = try LayoutFile.found(inDataDirectory: configuration.dataDirectory)
+      standing = try LayoutFile.readWithDiskID(inDataDirectory: configuration.dataDirectory)
     } catch {
-      Kvnode.end(ExitStatus.configuration, [error.description])
+      Kvnode.terminate(ExitStatus.configuration, [error.description])
     }
     let layout = standing?.contents.record.known
     let topology = Cluster(
@@ -50,7 +50,7 @@ struct ConfigurationCheck {
     if !configuration.diskPatterns.isEmpty {
       let paths = (try? MountTable())?.disks(matching: configuration.diskPatterns).map(\.path) ?? []
       Process.writeOutput(
-        "disks        \(paths.isEmpty ? "none is mounted" : paths.filter(DiskSettings.isPlain).joined(separator: " "))\n"
+        "disks        \(paths.isEmpty ? "none is mounted" : paths.filter(DiskSettings.hasOnlyAllowedCharacters).joined(separator: " "))\n"
       )
     }
     if let access { Process.writeOutput("access       \(access)\n") }
@@ -59,7 +59,7 @@ struct ConfigurationCheck {
         Process.writeOutput("share        \(name) \(text) of all values\n")
       }
     }
-    printStranded(topology, isDecided: layout != nil)
+    printStrandedCount(topology, isDecided: layout != nil)
   }
 
   /// A summary of the access control settings, or nil if access is unrestricted.
@@ -79,14 +79,14 @@ struct ConfigurationCheck {
   }
 
   /// Prints how many locally stored values are stranded: they belong to other hosts, so no request finds them.
-  private func printStranded(_ topology: Topology, isDecided: Bool) {
+  private func printStrandedCount(_ topology: Topology, isDecided: Bool) {
     guard isDecided || !configuration.peers.isEmpty else { return }
     // A host that was alone serves its values until there is a layout, and then moves them.
-    if !isDecided, Joining.isMarkedAlone(dataDirectory: configuration.dataDirectory) { return }
+    if !isDecided, Joining.isMarkedStandalone(dataDirectory: configuration.dataDirectory) { return }
     // During a move, values are expected to be on hosts that do not own them, and every GET still finds them.
     if topology.layout?.next != nil { return }
     do throws(SystemError) {
-      let stranded = try Stranded.count(
+      let stranded = try StrandedValueCounts.count(
         dataDirectory: configuration.dataDirectory, otherOwner: topology.otherOwner(of:))
       guard let stranded, stranded.valueCount > 0 else { return }
       guard stranded.total > 0 else {

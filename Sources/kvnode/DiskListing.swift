@@ -8,7 +8,7 @@ enum DiskListing {
   /// each directory that the sandbox must keep writable.
   static func text(_ patterns: [String], _ mounts: MountTable) -> String {
     // Only plain paths are listed, because the lines pass through a shell and into a systemd unit.
-    let disks = mounts.disks(matching: patterns).map(\.path).filter(DiskSettings.isPlain)
+    let disks = mounts.disks(matching: patterns).map(\.path).filter(DiskSettings.hasOnlyAllowedCharacters)
     // Prefer the directory above the mount points, so that a failed disk cannot prevent the sandbox from being set up.
     let writable = patterns.flatMap { pattern in
       let fixed = pattern.split(separator: "/").dropLast().prefix { !$0.contains(where: "*?[".contains) }

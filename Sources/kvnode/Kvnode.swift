@@ -41,7 +41,7 @@ enum Kvnode {
         .configuration.diskPatterns
       Process.writeOutput(DiskListing.text(patterns, try MountTable()))
     } catch {
-      end(ExitStatus.configuration, (error as? ConfigurationError)?.problems.map(\.description) ?? ["\(error)"])
+      terminate(ExitStatus.configuration, (error as? ConfigurationError)?.problems.map(\.description) ?? ["\(error)"])
     }
   }
 
@@ -65,7 +65,7 @@ enum Kvnode {
     } catch {
       // A warning about an ignored setting often explains the error.
       warn(error.warnings)
-      end(ExitStatus.configuration, error.problems.map(\.description))
+      terminate(ExitStatus.configuration, error.problems.map(\.description))
     }
   }
 
@@ -85,7 +85,7 @@ enum Kvnode {
       let log = try LogQueue(write: { LogSink.write($0, toJournal: isJournal) }, makeDropReport: LogEntry.dropped)
       defer { log.flush(within: logFlushTimeout) }
       let logger = Logger(label: "kvnode") { _ in QueueLogHandler(log) }
-      let start = try StartExtension()
+      let start = try StartTimeoutExtender()
       let sockets = try Sockets.open(configuration, logger)
       let node = try Node(
         configuration, version: Version.current, openFilesMax: openFilesMax, logger: logger,
@@ -101,13 +101,13 @@ enum Kvnode {
           Process.exit(0)
         })
     } catch let error as SocketsError where error.needsAdministrator {
-      end(ExitStatus.configuration, ["\(error)"])
+      terminate(ExitStatus.configuration, ["\(error)"])
     } catch let error as TLSError {
-      end(ExitStatus.configuration, ["[TLS]: \(error)"])
+      terminate(ExitStatus.configuration, ["[TLS]: \(error)"])
     } catch let error as StoreRefusal {
-      end(ExitStatus.configuration, ["\(error)"])
+      terminate(ExitStatus.configuration, ["\(error)"])
     } catch {
-      end(ExitStatus.unavailable, ["\(error)"])
+      terminate(ExitStatus.unavailable, ["\(error)"])
     }
   }
 
@@ -120,7 +120,7 @@ enum Kvnode {
         "peers": "\(configuration.peers.count)", "processors": "\(Process.processorCount)",
         "memory": "\(Process.memoryBytes >> 20)M",
       ])
-    for call in Process.refusedCalls {
+    for call in Process.blockedSystemCalls {
       logger.warning(
         "a filter refuses the system call \(call), which makes small reads slower: allow it (SystemCallFilter=, RestrictSUIDSGID=)"
       )
@@ -151,7 +151,7 @@ enum Kvnode {
     }
   }
 
-  static func end(_ status: Int32, _ lines: [String]) -> Never {
+  static func terminate(_ status: Int32, _ lines: [String]) -> Never {
     for line in lines { printError(line) }
     Process.exit(status)
   }

@@ -86,14 +86,14 @@ enum Sockets {
     _ role: ListeningSocket.Role, _ address: ListenAddress, _ setting: String
   ) throws(SocketsError) -> ListeningSocket {
     do throws(SystemError) {
-      return ListeningSocket(role, name: address.description, socket: try listening(on: address))
+      return ListeningSocket(role, name: address.description, socket: try listeningSocket(on: address))
     } catch {
       throw .binding(address, setting: setting, error)
     }
   }
 
   /// Listens on the address. A bare port means both IPv4 and IPv6, or only IPv4 if the kernel lacks IPv6.
-  private static func listening(on address: ListenAddress) throws(SystemError) -> Socket {
+  private static func listeningSocket(on address: ListenAddress) throws(SystemError) -> Socket {
     do throws(SystemError) {
       return try Socket.listening(on: SocketAddress(address), backlog: backlog)
     } catch {

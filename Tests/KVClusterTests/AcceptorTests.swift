@@ -6,7 +6,7 @@ import Testing
 /// A disk with its horizon at 100, which it has reached in this life, so that its votes begin at ballot 1.
 private func acceptor(promised: UInt64? = nil, promisesMax: Int = 10, rules: Rules = .all) -> Acceptor {
   var acceptor = Acceptor(horizon: 0, rules: rules, promisesMax: promisesMax, horizonStep: 50)
-  acceptor.raised(to: 100)
+  acceptor.recordHorizonRaised(to: 100)
   if let promised {
     _ = acceptor.step(.prepare(ballot(promised)), sampleKey, group: 7, testimony(nil), isStaged: false)
   }
@@ -239,7 +239,7 @@ private let purges = [
     var acceptor = acceptor()
     let (_, before) = acceptor.ballot(for: Member(3), above: ballot(200), wallMicroseconds: 0)
     #expect(before == [.raiseHorizon(251)])
-    acceptor.raised(to: 251)
+    acceptor.recordHorizonRaised(to: 251)
     let next = acceptor.ballot(for: Member(3), above: .none, wallMicroseconds: 0)
     #expect(next.before.isEmpty)
   }

@@ -9,9 +9,9 @@ struct EffectiveWeightsTests {
   /// What members hold, against what they can.
   private func ratios(_ members: [RendezvousMember], copies: Int = 3, weights: [Int]? = nil) -> [Double] {
     let weights = weights ?? EffectiveWeights.fitted(to: members, copies: copies)
-    let placed = PlacedSlots(zip(members, weights).map { $0.weighing($1) }, copies: copies)
+    let placed = PlacedSlots(zip(members, weights).map { $0.withWeight($1) }, copies: copies)
     let targets = MemberShares(members: members, copies: copies).attainable
-    return zip(placed.loads, targets).map { Double($0) / Double(Slot.count) * Double(MemberShares.whole) / Double($1) }
+    return zip(placed.loads, targets).map { Double($0) / Double(Slot.count) * Double(MemberShares.fullShare) / Double($1) }
   }
 
   @Test(arguments: [[1, 1, 1, 2], [1, 1, 1, 1, 4], [1, 1, 2, 2, 4, 4]])
@@ -68,7 +68,7 @@ struct EffectiveWeightsTests {
 
   private func fitted(_ weights: [Int]) -> PlacedSlots {
     let members = RendezvousMember.nodes(weights: weights)
-    return PlacedSlots(zip(members, EffectiveWeights.fitted(to: members, copies: 3)).map { $0.weighing($1) })
+    return PlacedSlots(zip(members, EffectiveWeights.fitted(to: members, copies: 3)).map { $0.withWeight($1) })
   }
 }
 
@@ -89,7 +89,7 @@ struct MemberSharesTests {
   /// No member holds two copies of a slot: what one member cannot hold the others do.
   @Test func aMemberHoldsNoMoreThanEverything() {
     let shares = shares([1, 1, 1, 1, 4])
-    #expect(shares.attainable.map { Double($0) / Double(MemberShares.whole) } == [0.5, 0.5, 0.5, 0.5, 1])
+    #expect(shares.attainable.map { Double($0) / Double(MemberShares.fullShare) } == [0.5, 0.5, 0.5, 0.5, 1])
     #expect(rounded(shares.imbalance) == [1.333, 1.333, 1.333, 1.333, 0.667])
   }
 
@@ -105,7 +105,7 @@ struct MemberSharesTests {
   /// Five owners in zones of one, two and four: the one, both of the two, and two of the four.
   @Test func zonesTakeTurnsUntilTheyHaveNoMore() {
     let shares = shares(Array(repeating: 1, count: 7), [0, 1, 1, 2, 2, 2, 2], copies: 5)
-    #expect(shares.attainable.map { Double($0) / Double(MemberShares.whole) } == [1, 1, 1, 0.5, 0.5, 0.5, 0.5])
+    #expect(shares.attainable.map { Double($0) / Double(MemberShares.fullShare) } == [1, 1, 1, 0.5, 0.5, 0.5, 0.5])
   }
 
   /// What is shared out is what there is, for members of any kind.
@@ -117,8 +117,8 @@ struct MemberSharesTests {
     let zones = (0..<count).map { _ in Int.random(in: 0...4, using: &random) }
     for copies in 1...7 {
       let shares = shares(weights, round % 2 == 0 ? zones : nil, copies: copies)
-      #expect(shares.attainable.allSatisfy { $0 <= MemberShares.whole })
-      let sum = Double(shares.attainable.reduce(0, +)) / Double(MemberShares.whole)
+      #expect(shares.attainable.allSatisfy { $0 <= MemberShares.fullShare })
+      let sum = Double(shares.attainable.reduce(0, +)) / Double(MemberShares.fullShare)
       #expect(abs(sum - Double(min(copies, count))) < 0.0001, "\(sum)")
     }
   }

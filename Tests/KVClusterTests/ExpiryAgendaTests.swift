@@ -10,7 +10,7 @@ private struct Model {
   static let periodSeconds = 5
 
   var values: [Int: (dueSeconds: Int, isTagged: Bool)] = [:]
-  var agenda = ExpiryAgenda(periodSeconds: periodSeconds)
+  var agenda = ExpiryScanSchedule(periodSeconds: periodSeconds)
   var (listedCount, judgedCount) = (0, 0)
 
   static func key(_ number: Int) throws -> Key { try Key("\(10_000 + number)".utf8) }
@@ -22,15 +22,15 @@ private struct Model {
   }
 
   mutating func work(at now: Int, fails: () -> Bool = { false }) throws {
-    while let from = agenda.dueStretch(at: now) {
+    while let from = agenda.dueRangeStart(at: now) {
       let rest = try values.keys.sorted().map { (number: $0, key: try Self.key($0)) }
         .filter { !$0.key.bytes.lexicographicallyPrecedes(from) }
-      var visit = ExpiryAgenda.Visit()
+      var visit = ExpiryScanSchedule.Visit()
       for (number, key) in rest.prefix(Self.pageSize) {
         let value = try #require(values[number])
         listedCount += 1
-        visit.expect([value.dueSeconds], after: now)
-        guard value.dueSeconds <= now, agenda.needsJudging(key.bytes, in: key.slot, [value.dueSeconds], at: now) else {
+        visit.recordDueTimes([value.dueSeconds], after: now)
+        guard value.dueSeconds <= now, agenda.needsEvaluation(key.bytes, in: key.slot, [value.dueSeconds], at: now) else {
           continue
         }
         judgedCount += 1
@@ -74,32 +74,32 @@ private struct Model {
   }
 
   @Test func aFailedStretchTakesTurnsWithALongScan() {
-    var (agenda, failed) = (ExpiryAgenda(periodSeconds: 100), ExpiryAgenda.Visit())
+    var (agenda, failed) = (ExpiryScanSchedule(periodSeconds: 100), ExpiryScanSchedule.Visit())
     failed.retry(nil, at: 1, after: "why")
     agenda.record(failed, from: [], before: [1], at: 0)
-    #expect(agenda.dueStretch(at: 2) == [1])
-    agenda.record(ExpiryAgenda.Visit(), from: [1], before: [2], at: 2)
-    #expect(agenda.dueStretch(at: 2) == [] && agenda.failure == "why")
-    agenda.record(ExpiryAgenda.Visit(), from: [], before: [1], at: 2)
-    #expect(agenda.dueStretch(at: 2) == [2] && agenda.failure == nil)
+    #expect(agenda.dueRangeStart(at: 2) == [1])
+    agenda.record(ExpiryScanSchedule.Visit(), from: [1], before: [2], at: 2)
+    #expect(agenda.dueRangeStart(at: 2) == [] && agenda.failure == "why")
+    agenda.record(ExpiryScanSchedule.Visit(), from: [], before: [1], at: 2)
+    #expect(agenda.dueRangeStart(at: 2) == [2] && agenda.failure == nil)
   }
 
   @Test func aChangeOfAHistoryReachesAllItsStretches() throws {
-    var agenda = ExpiryAgenda(periodSeconds: 1)
+    var agenda = ExpiryScanSchedule(periodSeconds: 1)
     let (names, slot) = (["", "b1", "b2", "c"].map { Array($0.utf8) }, try Model.key(0).slot)
     for (index, name) in names.enumerated() {
-      agenda.record(ExpiryAgenda.Visit(), from: name, before: names.dropFirst(index + 1).first, at: 0)
+      agenda.record(ExpiryScanSchedule.Visit(), from: name, before: names.dropFirst(index + 1).first, at: 0)
     }
     agenda.noteChange(of: Array("b".utf8), in: slot)
-    #expect(names.map { agenda.needsJudging($0, in: slot, [], at: 1) } == [true, true, true, false])
+    #expect(names.map { agenda.needsEvaluation($0, in: slot, [], at: 1) } == [true, true, true, false])
   }
 
   @Test func tooManyChangesHaveTheWholeStretchJudged() throws {
-    var agenda = ExpiryAgenda(periodSeconds: 1)
-    agenda.record(ExpiryAgenda.Visit(), from: [], before: nil, at: 0)
+    var agenda = ExpiryScanSchedule(periodSeconds: 1)
+    agenda.record(ExpiryScanSchedule.Visit(), from: [], before: nil, at: 0)
     let untouched = try Model.key(9999)
-    #expect(!agenda.needsJudging(untouched.bytes, in: untouched.slot, [], at: 1))
-    for key in try (0..<2 * ExpiryAgenda.changedMax).map(Model.key) { agenda.noteChange(of: key.bytes, in: key.slot) }
-    #expect(agenda.needsJudging(untouched.bytes, in: untouched.slot, [], at: 1))
+    #expect(!agenda.needsEvaluation(untouched.bytes, in: untouched.slot, [], at: 1))
+    for key in try (0..<2 * ExpiryScanSchedule.changedSlotsMax).map(Model.key) { agenda.noteChange(of: key.bytes, in: key.slot) }
+    #expect(agenda.needsEvaluation(untouched.bytes, in: untouched.slot, [], at: 1))
   }
 }

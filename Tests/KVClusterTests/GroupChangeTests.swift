@@ -26,13 +26,13 @@ private let growing = three.changing(to: memberList([1, 2, 3, 4, 5]), proposal: 
     var layout = three
     for order in [[2, 1, 3], [3, 2, 1], [1, 2, 3]] as [[UInt16]] {
       layout = change(layout, to: memberList(order))
-      #expect(layout.groups.allSatisfy { $0.switches == 0 })
-      for member in members(1, 2, 3) { #expect(layout.keeps(staying, at: member, since: three)) }
+      #expect(layout.groups.allSatisfy { $0.completedMoveCount == 0 })
+      for member in members(1, 2, 3) { #expect(layout.mayKeepCopies(staying, at: member, since: three)) }
     }
     // One that moves all does not make those before it count.
     let moved = change(layout, to: memberList([1, 2, 4]))
-    #expect(moved.keeps(staying, at: Member(1), since: three))
-    #expect(!change(moved, to: memberList([1, 2, 3])).keeps(staying, at: Member(1), since: three))
+    #expect(moved.mayKeepCopies(staying, at: Member(1), since: three))
+    #expect(!change(moved, to: memberList([1, 2, 3])).mayKeepCopies(staying, at: Member(1), since: three))
   }
 
   @Test(

@@ -32,7 +32,7 @@ import Testing
   func whatDiffersShowsInItsSlotAlone(counter: UInt64, member: UInt16, hasBytes: Bool) {
     let found = differing([state(1)], [state(counter, member, hasBytes: hasBytes)])
     for place in 0..<Slot.countPerGroup {
-      #expect(found.contains(place) == (place == sampleKey.slot.place))
+      #expect(found.contains(place) == (place == sampleKey.slot.indexInGroup))
     }
   }
 

@@ -133,7 +133,7 @@ import Testing
   /// The survey does not wait for values on a disk that was given up.
   @Test func theOnlyCopyMayBeGone() {
     let ballot = Ballot(counter: 1, member: Member(1))
-    let layout = layout([1], copies: 1, to: [2], copies: 1).losing([Member(1)], proposal: ballot)
+    let layout = layout([1], copies: 1, to: [2], copies: 1).givingUp([Member(1)], proposal: ballot)
     var survey = survey(for: 2, layout)
     #expect(survey.next() == .finished)
   }

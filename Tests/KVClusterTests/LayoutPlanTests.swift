@@ -24,7 +24,7 @@ private enum Hosts {
   ) -> Hello {
     Hello(
       name: String(name), disk: disk(name), cluster: layout?.cluster, version: layout?.version ?? 0,
-      desired: DesiredMembers(names: names(wishes)), valueCount: values, strandedCount: stranded, synced: synced)
+      desired: DesiredMembers(names: names(wishes)), valueCount: values, misplacedValueCount: stranded, synced: synced)
   }
 
   static func layout(_ text: String) -> Layout { Layout(first: list(text), of: cluster, proposal: .none) }
@@ -39,13 +39,13 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
 @Suite struct FoundingTests {
   private func plan(_ own: Hello, _ others: [Hello]) -> LayoutPlan {
-    LayoutPlan(known: nil, own: own, heartbeats: others, digest: MD5.digest)
+    LayoutPlan(known: nil, ownHeartbeat: own, heartbeats: others, digest: MD5.digest)
   }
 
   @Test func theFirstOfTheListProposesItWhenAllAreThere() {
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc") }
-    #expect(plan(hellos[0], Array(hellos[1...])).founding() == Hosts.list("abc"))
-    #expect(plan(hellos[1], [hellos[0], hellos[2]]).founding() == nil)
+    #expect(plan(hellos[0], Array(hellos[1...])).foundingMemberList() == Hosts.list("abc"))
+    #expect(plan(hellos[1], [hellos[0], hellos[2]]).foundingMemberList() == nil)
     #expect(plan(hellos[0], Array(hellos[1...])).foundingHosts.map(\.name) == ["a", "b", "c"])
   }
 
@@ -72,9 +72,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     ])
   func whateverStandsAgainstItIsSaid(others: [Hello], expected: String) {
     let plan = plan(Hosts.hello("a", wishes: "abc"), others)
-    #expect(plan.founding() == nil)
+    #expect(plan.foundingMemberList() == nil)
     #expect(plan.progress?.text == expected)
-    #expect(plan.progress?.problem?.isFounding == true)
+    #expect(plan.progress?.problem?.blocksFirstLayout == true)
     #expect(plan.progress?.problem?.code == expectedCause(of: expected))
   }
 
@@ -82,7 +82,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var twin = Hosts.hello("c", wishes: "abc")
     twin = Hello(name: "c", disk: Hosts.disk("b"), desired: twin.desired)
     let plan = plan(Hosts.hello("a", wishes: "abc"), [Hosts.hello("b", wishes: "abc"), twin])
-    #expect(plan.founding() == nil)
+    #expect(plan.foundingMemberList() == nil)
     #expect(plan.progress?.text == "no layout yet: b and c have copies of one data directory")
   }
 
@@ -90,13 +90,13 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aHostWithValuesBeginsAlone() {
     let plan = plan(
       Hosts.hello("a", wishes: "ab", values: 5, stranded: 3), [Hosts.hello("b", wishes: "ab", values: 0)])
-    #expect(plan.founding()?.members.map(\.name) == ["a"])
+    #expect(plan.foundingMemberList()?.members.map(\.name) == ["a"])
     #expect(plan.foundingHosts.map(\.name) == ["a", "b"])
   }
 
   @Test func hostsWhoseValuesLieWhereTheListPutsThemBeginTogether() {
     let plan = plan(Hosts.hello("a", wishes: "ab", values: 5), [Hosts.hello("b", wishes: "ab", values: 7)])
-    #expect(plan.founding() == Hosts.list("ab"))
+    #expect(plan.foundingMemberList() == Hosts.list("ab"))
   }
 }
 
@@ -114,8 +114,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test(arguments: [(0, 3), (5, 1)] as [(UInt64, Int)])
   func valuesThatAreThereBeginWithOneCopy(values: UInt64, copies: Int) {
     let plan = LayoutPlan(
-      known: nil, own: hello("a", values: values), heartbeats: [hello("b"), hello("c")], digest: MD5.digest)
-    #expect(plan.founding()?.copies == copies)
+      known: nil, ownHeartbeat: hello("a", values: values), heartbeats: [hello("b"), hello("c")], digest: MD5.digest)
+    #expect(plan.foundingMemberList()?.copies == copies)
   }
 
   @Test func aHostThatIsBackWithAnotherDiskIsAChange() {
@@ -123,8 +123,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
     let disk = DiskID(high: 1, low: 1)
     let heard = [hello("b", disk: disk), hello("c", in: layout)]
-    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
-      .following(layout, ballot)?.next
+    let next = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
+      .nextLayout(layout, ballot)?.next
     #expect(next?.members.map(\.disk) == [Hosts.disk("a"), disk, Hosts.disk("c")])
     #expect(next?.members.map(\.member.number) == [1, 4, 3])
   }
@@ -135,8 +135,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
     let disk = DiskID(high: 1, low: 1)
     let heard = [hello("b", disk: disk), hello("c", in: layout)]
-    let next = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
-      .following(layout, ballot)
+    let next = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
+      .nextLayout(layout, ballot)
     return (try #require(next).moving([0, 1], proposal: ballot), disk)
   }
 
@@ -158,15 +158,15 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var heard = [synced(hello("c", in: layout), layout, [0, 1])]
     if isThere { heard.append(synced(hello("b", disk: disk, in: layout), layout, [1])) }
     let following = LayoutPlan(
-      known: layout, own: own, heartbeats: heard, gone: isGone ? [disk, Hosts.disk("b")] : [], digest: MD5.digest
-    ).following(layout, ballot)
+      known: layout, ownHeartbeat: own, heartbeats: heard, longAbsentDisks: isGone ? [disk, Hosts.disk("b")] : [], digest: MD5.digest
+    ).nextLayout(layout, ballot)
     #expect((following ?? layout).groups[0...1].map(\.phase) == phases)
   }
 
   @Test func aNewDiskIsToldOf() throws {
     let (layout, disk) = try refilling()
     let heard = [hello("b", disk: disk, in: layout), hello("c", in: layout)]
-    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, gone: [], digest: MD5.digest)
+    let plan = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, longAbsentDisks: [], digest: MD5.digest)
     #expect(
       plan.progress
         == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups"))
@@ -178,8 +178,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   func aHostThatIsNotThereIsToldOf(gone: [String], words: String, isWaiting: Bool) throws {
     let (layout, disk) = try refilling()
     let plan = LayoutPlan(
-      known: layout, own: hello("a", in: layout), heartbeats: [hello("c", in: layout)],
-      gone: gone.isEmpty ? [] : [disk, Hosts.disk("b")], digest: MD5.digest)
+      known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: [hello("c", in: layout)],
+      longAbsentDisks: gone.isEmpty ? [] : [disk, Hosts.disk("b")], digest: MD5.digest)
     #expect(
       plan.progress
         == LayoutProgress(
@@ -191,7 +191,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("abc").changing(
       to: MemberList(Hosts.list("abc").members, copies: 3), proposal: ballot)
     let plan = LayoutPlan(
-      known: layout, own: hello("a", in: layout), heartbeats: [hello("b", in: layout), hello("c", in: layout)],
+      known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: [hello("b", in: layout), hello("c", in: layout)],
       digest: MD5.digest)
     #expect(plan.progress?.text == "going from 1 copy of each value to 3: 0 of 256 groups")
   }
@@ -200,10 +200,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func noDiskStandsInForAnotherWhereThereAreCopies() {
     let members = Hosts.list("abc").members
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
-      .losing([Member(2)], proposal: ballot)
+      .givingUp([Member(2)], proposal: ballot)
     let heard = [hello("b", disk: DiskID(high: 1, low: 1)), hello("c", in: layout)]
-    let following = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
-      .following(layout, ballot)
+    let following = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
+      .nextLayout(layout, ballot)
     #expect(following?.current == layout.current)
     #expect(following?.next?.members.map(\.member.number) == [1, 4, 3])
   }
@@ -217,7 +217,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(refusal?.isUnnecessary == true)
     #expect(refusal?.description.contains("(kvctl layout force --accept-loss b --accept-loss c)") == true)
     let order = try AdministratorCommand.givingUp(["b", "c"], of: layout, heard: [], own: hello("a", in: layout))
-    let forced = try #require(order.following(layout, ballot))
+    let forced = try #require(order.nextLayout(layout, ballot))
     #expect(forced.view(of: Slot(number: 1)).isQuorum([Member(1)]))
     // What those who are given up have asked before is refused.
     #expect(forced.groups.allSatisfy { $0.epoch == forced.version })
@@ -226,13 +226,13 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   /// The hosts come back empty, and get what is left.
   @Test func copiesAreMadeAnewFromTheOneThatIsLeft() throws {
     let layout = Layout(first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
-      .losing([Member(2), Member(3)], proposal: ballot)
+      .givingUp([Member(2), Member(3)], proposal: ballot)
     let heard = ["b", "c"].map { hello($0, disk: DiskID(high: 1, low: UInt64($0.utf8.first ?? 0))) }
-    let plan = LayoutPlan(known: layout, own: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
-    let changing = try #require(plan.following(layout, ballot))
+    let plan = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
+    let changing = try #require(plan.nextLayout(layout, ballot))
     #expect(changing.next?.members.map(\.member.number) == [1, 4, 5])
-    #expect(!plan.isImpassable(changing))
-    let moving = try #require(plan.following(changing, ballot))
+    #expect(!plan.isChangeImpossible(changing))
+    let moving = try #require(plan.nextLayout(changing, ballot))
     #expect(moving.view(of: Slot(number: 1)).isQuorum([Member(1), Member(4)]))
     #expect(!moving.view(of: Slot(number: 1)).isQuorum([Member(4), Member(5)]))
   }
@@ -249,18 +249,18 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aChangeToHostsThatAreGivenUpIsImpassable() throws {
     let layout = Layout(first: MemberList(Hosts.list("abc").members, copies: 3), of: Hosts.cluster, proposal: .none)
       .changing(to: MemberList(Hosts.list("ade").members, copies: 3), proposal: ballot)
-    let lost = layout.losing([Member(4), Member(5)], proposal: ballot)
-    let plan = LayoutPlan(known: lost, own: hello("a", in: lost), heartbeats: [], digest: MD5.digest)
-    #expect(plan.isImpassable(lost) && !plan.isImpassable(layout))
+    let lost = layout.givingUp([Member(4), Member(5)], proposal: ballot)
+    let plan = LayoutPlan(known: lost, ownHeartbeat: hello("a", in: lost), heartbeats: [], digest: MD5.digest)
+    #expect(plan.isChangeImpossible(lost) && !plan.isChangeImpossible(layout))
     #expect(plan.progress?.text == "d was given up while values moved to it: go back (kvctl layout cancel)")
-    #expect(throws: Never.self) { try AdministratorCommand.callingOff(lost) }
+    #expect(throws: Never.self) { try AdministratorCommand.cancellingChange(lost) }
   }
 
   /// Each copy counts: what stays with one host, what the others get.
   @Test func aForecastCountsCopies() {
     var forecast = MoveForecast(from: Hosts.layout("abc"), to: wish, digest: MD5.digest)
     forecast.add(Slot(number: 1), byteCount: 10)
-    #expect(forecast.hasCopies && forecast.all.values == 1)
+    #expect(forecast.isReplicated && forecast.all.values == 1)
     #expect(forecast.moved.values == 2 && forecast.moved.bytes == 20)
     #expect(forecast.hosts["a"]?.before.values == 1 && forecast.hosts["a"]?.leaving.values == 0)
     #expect(forecast.hosts["b"]?.arriving.bytes == 10 && forecast.hosts["c"]?.arriving.bytes == 10)
@@ -274,18 +274,18 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let hellos = wishes.sorted { $0.key < $1.key }.map { name, wish in
       Hosts.hello(name, wishes: wish, in: layout, synced: synced[name] ?? [])
     }
-    return LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
+    return LayoutPlan(known: layout, ownHeartbeat: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
   }
 
   @Test func nothingFollowsWhatIsWished() {
     let plan = plan(Hosts.layout("abc"), ["a": "abc", "b": "abc", "c": "abc"])
-    #expect(plan.following(Hosts.layout("abc"), ballot) == nil)
+    #expect(plan.nextLayout(Hosts.layout("abc"), ballot) == nil)
     #expect(plan.progress == nil)
   }
 
   @Test func aListThatMostOfBothWishBeginsAChange() {
     let layout = Hosts.layout("abc")
-    let next = plan(layout, ["a": "abcd", "b": "abcd", "c": "abc", "d": "abcd"]).following(layout, ballot)
+    let next = plan(layout, ["a": "abcd", "b": "abcd", "c": "abc", "d": "abcd"]).nextLayout(layout, ballot)
     #expect(next?.version == 2)
     #expect(next?.current == layout.current)
     #expect(next?.next?.members.map(\.name) == ["a", "b", "c", "d"])
@@ -302,7 +302,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   func whatIsNotWishedEnoughWaits(wishes: [Character: String], obstacle: String) {
     let layout = Hosts.layout("abc")
     let plan = plan(layout, wishes)
-    #expect(plan.following(layout, ballot) == nil)
+    #expect(plan.nextLayout(layout, ballot) == nil)
     #expect(
       plan.progress
         == LayoutProgress(
@@ -313,10 +313,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("ab")
     let other = Layout(first: Hosts.list("c"), of: ClusterID(high: 1, low: 1), proposal: .none)
     let plan = LayoutPlan(
-      known: layout, own: Hosts.hello("a", wishes: "abc", in: layout),
+      known: layout, ownHeartbeat: Hosts.hello("a", wishes: "abc", in: layout),
       heartbeats: [Hosts.hello("b", wishes: "abc", in: layout), Hosts.hello("c", wishes: "abc", in: other)],
       digest: MD5.digest)
-    #expect(plan.following(layout, ballot) == nil)
+    #expect(plan.nextLayout(layout, ballot) == nil)
     #expect(plan.progress?.text == "[Peers] differs from the layout in force: c belongs to another cluster")
   }
 
@@ -324,8 +324,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("ab")
     let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b"]))
     let plan = LayoutPlan(
-      known: layout, own: Hosts.hello("a", wishes: "ab", in: layout), heartbeats: [stranger], digest: MD5.digest)
-    #expect(plan.following(layout, ballot) == nil)
+      known: layout, ownHeartbeat: Hosts.hello("a", wishes: "ab", in: layout), heartbeats: [stranger], digest: MD5.digest)
+    #expect(plan.nextLayout(layout, ballot) == nil)
     #expect(plan.progress?.isWaiting == true)
     #expect(plan.progress?.text.contains("b has another disk than before") == true)
   }
@@ -336,9 +336,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(plan(layout, ["b": "abc", "c": "abc"]).isProposer)
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc", in: layout) }
     #expect(
-      !LayoutPlan(known: layout, own: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
+      !LayoutPlan(known: layout, ownHeartbeat: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
     #expect(
-      !LayoutPlan(known: layout, own: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
+      !LayoutPlan(known: layout, ownHeartbeat: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
   }
 
   /// A whole change, step by step: never more groups move than may, none switches before its new owner has it, and at the
@@ -349,7 +349,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let names = Set(from + to)
     let wishes = Dictionary(uniqueKeysWithValues: names.map { ($0, to) })
     var steps = 0
-    while let next = plan(layout, wishes).following(layout, ballot) ?? synced(layout, wishes) {
+    while let next = plan(layout, wishes).nextLayout(layout, ballot) ?? synced(layout, wishes) {
       layout = next
       steps += 1
       try #require(steps < 1000)
@@ -369,7 +369,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let moving = layout.groups.indices.filter { layout.groups[$0].phase == .moving }
     let groups = moving.map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }
     let told = Dictionary(uniqueKeysWithValues: wishes.keys.map { ($0, groups) })
-    return plan(layout, wishes, synced: told).following(layout, ballot)
+    return plan(layout, wishes, synced: told).nextLayout(layout, ballot)
   }
 
   @Test func whatWasSyncedAtAnEarlierEpochDoesNotCount() throws {
@@ -378,19 +378,19 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let stale = SyncedGroup(group: 3, epoch: changing.groups[3].epoch - 1)
     let fresh = SyncedGroup(group: 3, epoch: changing.groups[3].epoch)
     let wishes: [Character: String] = ["a": "b", "b": "b"]
-    let before = plan(changing, wishes, synced: ["b": [stale]]).following(changing, ballot)
+    let before = plan(changing, wishes, synced: ["b": [stale]]).nextLayout(changing, ballot)
     #expect(before?.groups[3].phase == .moving)
-    let after = plan(changing, wishes, synced: ["b": [fresh]]).following(changing, ballot)
+    let after = plan(changing, wishes, synced: ["b": [fresh]]).nextLayout(changing, ballot)
     #expect(after?.groups[3].phase == .new)
     // The old owner's word does not count.
-    #expect(plan(changing, wishes, synced: ["a": [fresh]]).following(changing, ballot)?.groups[3].phase == .moving)
+    #expect(plan(changing, wishes, synced: ["a": [fresh]]).nextLayout(changing, ballot)?.groups[3].phase == .moving)
   }
 
   /// The first member may be the one that leaves, or may have missed the new list.
   @Test(arguments: [["a": "abc", "b": "bc", "c": "bc"], ["a": "abc", "b": "abcd", "c": "abcd", "d": "abcd"]])
   func theProposerNeedNotWishWhatMostDo(wishes: [Character: String]) {
     let layout = Hosts.layout("abc")
-    let next = plan(layout, wishes).following(layout, ballot)
+    let next = plan(layout, wishes).nextLayout(layout, ballot)
     #expect(next?.next?.members.map(\.name) == wishes["c"].map(Hosts.names))
   }
 
@@ -399,10 +399,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let changing = layout.changing(to: Hosts.list("b"), proposal: ballot).moving([3, 4], proposal: ballot)
     let wishes: [Character: String] = ["a": "a", "b": "a"]
     // The hosts of one list cannot turn round alone what the other's want.
-    #expect(plan(changing, ["a": "a", "b": "b"]).following(changing, ballot)?.next == changing.next)
-    let back = plan(changing, wishes).following(changing, ballot)
+    #expect(plan(changing, ["a": "a", "b": "b"]).nextLayout(changing, ballot)?.next == changing.next)
+    let back = plan(changing, wishes).nextLayout(changing, ballot)
     #expect(back?.next == layout.current)
-    let end = back.flatMap { plan($0, wishes).following($0, ballot) }
+    let end = back.flatMap { plan($0, wishes).nextLayout($0, ballot) }
     #expect(end?.next == nil)
     #expect(end?.current == layout.current)
   }
@@ -413,19 +413,19 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let changing = layout.changing(to: Hosts.list("b"), proposal: ballot).moving([3, 4], proposal: ballot)
       .switching([3], proposal: ballot)
     let wishes: [Character: String] = ["a": "a", "b": "a"]
-    var back = try #require(plan(changing, wishes).following(changing, ballot))
+    var back = try #require(plan(changing, wishes).nextLayout(changing, ballot))
     #expect(back.current.members.map(\.name) == ["b"])
     #expect(back.next?.members.map(\.name) == ["a"])
     for group in [3, 5] {
       let slot = Slot(number: group << 8)
       #expect(back.view(of: slot) == changing.view(of: slot))
-      #expect(back.keeps(slot, at: Member(1), since: changing) == (group == 5))
-      #expect(back.keeps(slot, at: Member(2), since: changing) == (group == 3))
+      #expect(back.mayKeepCopies(slot, at: Member(1), since: changing) == (group == 5))
+      #expect(back.mayKeepCopies(slot, at: Member(2), since: changing) == (group == 3))
     }
     var steps = 0
     while back.next != nil {
       back = try #require(
-        plan(back, wishes).following(back, ballot) ?? synced(back, wishes))
+        plan(back, wishes).nextLayout(back, ballot) ?? synced(back, wishes))
       steps += 1
       try #require(steps < 10)
     }
@@ -438,39 +438,39 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let refused = try #require(changing.next?.desired)
     var back = changing.reversing(refusing: refused, proposal: ballot)
     let still: [Character: String] = ["a": "abc", "b": "abc", "c": "abc"]
-    back = try #require(plan(back, still).following(back, ballot))
+    back = try #require(plan(back, still).nextLayout(back, ballot))
     #expect(back.next == nil)
     #expect(back.current == layout.current)
-    #expect(plan(back, still).following(back, ballot) == nil)
+    #expect(plan(back, still).nextLayout(back, ballot) == nil)
     #expect(
       plan(back, still).progress
         == LayoutProgress(text: "the change that [Peers] asks for was called off: edit it", cause: .changeBlocked))
-    #expect(plan(back, ["a": "ab", "b": "abc"]).following(back, ballot) == nil)
-    let free = try #require(plan(back, ["a": "ab", "b": "ab"]).following(back, ballot))
+    #expect(plan(back, ["a": "ab", "b": "abc"]).nextLayout(back, ballot) == nil)
+    let free = try #require(plan(back, ["a": "ab", "b": "ab"]).nextLayout(back, ballot))
     #expect(free.refused == nil)
-    #expect(plan(free, still).following(free, ballot)?.next?.members.count == 3)
+    #expect(plan(free, still).nextLayout(free, ballot)?.next?.members.count == 3)
     let other = ["a": "abd", "b": "abd", "d": "abd"] as [Character: String]
-    #expect(plan(back, other).following(back, ballot)?.refused == nil)
+    #expect(plan(back, other).nextLayout(back, ballot)?.refused == nil)
   }
 }
 
 @Suite struct LossTests {
   private func plan(_ layout: Layout, _ hellos: [Hello]) -> LayoutPlan {
-    LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
+    LayoutPlan(known: layout, ownHeartbeat: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
   }
 
   /// Of two hosts one is gone: the other cannot decide anything, until it is given up.
   @Test func aHostThatIsGivenUpNeedNotAgree() throws {
     let layout = Hosts.layout("ab")
     let alone = [Hosts.hello("a", wishes: "a", in: layout)]
-    #expect(plan(layout, alone).following(layout, ballot) == nil)
+    #expect(plan(layout, alone).nextLayout(layout, ballot) == nil)
     #expect(!layout.isQuorum([Hosts.disk("a")]))
-    let forced = layout.losing([Member(2)], proposal: ballot)
+    let forced = layout.givingUp([Member(2)], proposal: ballot)
     #expect(forced.isQuorum([Hosts.disk("a")]))
-    #expect(forced.isAgreed([Hosts.disk("a")]))
+    #expect(forced.isQuorumOfPreviousLayout([Hosts.disk("a")]))
     #expect(!forced.isQuorum([Hosts.disk("b")]))
-    #expect(forced.version > Layout.forcedVersions)
-    let next = try #require(plan(forced, alone).following(forced, ballot))
+    #expect(forced.version > Layout.forcedVersionJumpMin)
+    let next = try #require(plan(forced, alone).nextLayout(forced, ballot))
     #expect(next.next?.members.map(\.name) == ["a"])
     #expect(next.lost == [Member(2)])
   }
@@ -478,10 +478,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   /// Nothing is left of it once the layout does not name it any more.
   @Test func whoIsGoneFromTheLayoutIsNoMoreLost() {
     let all = Array(0..<Slot.groupCount)
-    let end = Hosts.layout("ab").losing([Member(2)], proposal: ballot).changing(to: Hosts.list("a"), proposal: ballot)
+    let end = Hosts.layout("ab").givingUp([Member(2)], proposal: ballot).changing(to: Hosts.list("a"), proposal: ballot)
       .moving(all, proposal: ballot).switching(all, proposal: ballot).finished(proposal: ballot)
     #expect(end.lost == [Member(2)])
-    #expect(end.isAgreed([Hosts.disk("a")]))
+    #expect(end.isQuorumOfPreviousLayout([Hosts.disk("a")]))
     #expect(end.changing(to: Hosts.list("ac"), proposal: ballot).lost == [])
   }
 
@@ -490,19 +490,19 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b"]))
     let hellos = [Hosts.hello("a", wishes: "ab", in: layout), stranger]
     #expect(plan(layout, hellos).progress?.text.contains("kvctl layout force --accept-loss b") == true)
-    let forced = layout.losing([Member(2)], proposal: ballot)
-    let next = try #require(plan(forced, hellos).following(forced, ballot))
+    let forced = layout.givingUp([Member(2)], proposal: ballot)
+    let next = try #require(plan(forced, hellos).nextLayout(forced, ballot))
     #expect(next.next == nil)
     #expect(next.current.members.map(\.disk) == [Hosts.disk("a"), Hosts.disk("z")])
     #expect(next.current.members.map(\.member.number) == [1, 3])
     // The other need not wait for the one that is gone, and keeps what it has; the new disk begins with nothing.
-    #expect(next.isQuorum([Hosts.disk("a"), Hosts.disk("z")]) && next.isAgreed([Hosts.disk("a")]))
+    #expect(next.isQuorum([Hosts.disk("a"), Hosts.disk("z")]) && next.isQuorumOfPreviousLayout([Hosts.disk("a")]))
     for slot in [Slot(number: 5), Slot(number: 60_000)] {
       let owner = next.view(of: slot).owners[0]
-      #expect(next.keeps(slot, at: owner, since: layout) == (owner == Member(1)))
+      #expect(next.mayKeepCopies(slot, at: owner, since: layout) == (owner == Member(1)))
       #expect(next.view(of: slot).epoch == next.version)
     }
-    #expect(plan(next, hellos).following(next, ballot) == nil)
+    #expect(plan(next, hellos).nextLayout(next, ballot) == nil)
     #expect(next.changing(to: Hosts.list("a"), proposal: ballot).lost == [])
   }
 
@@ -511,7 +511,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let changing = Hosts.layout("ab").changing(to: Hosts.list("abc"), proposal: ballot).moving(
       [200, 201], proposal: ballot
     )
-    .switching([200], proposal: ballot).losing([Member(3)], proposal: ballot)
+    .switching([200], proposal: ballot).givingUp([Member(3)], proposal: ballot)
     let waiting = plan(
       changing, [Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing)])
     #expect(waiting.progress?.isWaiting == true)
@@ -520,7 +520,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let hellos = [
       Hosts.hello("a", wishes: "abc", in: changing), Hosts.hello("b", wishes: "abc", in: changing), stranger,
     ]
-    let next = try #require(plan(changing, hellos).following(changing, ballot))
+    let next = try #require(plan(changing, hellos).nextLayout(changing, ballot))
     #expect(next.next?.members.map(\.disk) == [Hosts.disk("a"), Hosts.disk("b"), Hosts.disk("z")])
     #expect(next.groups.map(\.phase) == changing.groups.map(\.phase))
     #expect(next.groups.allSatisfy { $0.epoch == next.version })
@@ -530,10 +530,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   /// place, with which its new owner would have to begin anew.
   @Test func whatComesFromALostDiskArrivesBeforeAnotherStandsInForIt() throws {
     let changing = Hosts.layout("ab").changing(to: Hosts.list("a"), proposal: ballot).moving([200], proposal: ballot)
-      .losing([Member(2)], proposal: ballot)
+      .givingUp([Member(2)], proposal: ballot)
     let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a"]))
     func following(_ layout: Layout, synced: [SyncedGroup] = []) -> Layout? {
-      plan(layout, [Hosts.hello("a", wishes: "a", in: layout, synced: synced), stranger]).following(layout, ballot)
+      plan(layout, [Hosts.hello("a", wishes: "a", in: layout, synced: synced), stranger]).nextLayout(layout, ballot)
     }
     #expect(following(changing)?.groups[200].phase == .moving)
     #expect(following(changing)?.member(of: Hosts.disk("z")) == nil)
@@ -546,14 +546,14 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   /// A change never turns toward a list with a host that was given up; one that already leads there can be cancelled.
   @Test func aChangeLeadsAwayFromWhoWasGivenUp() throws {
-    let lost = Hosts.layout("abc").losing([Member(3)], proposal: ballot)
+    let lost = Hosts.layout("abc").givingUp([Member(3)], proposal: ballot)
     let away = lost.changing(to: Hosts.list("ab"), proposal: ballot)
-    #expect(throws: AdministratorCommand.Refusal.self) { try AdministratorCommand.callingOff(away) }
+    #expect(throws: AdministratorCommand.Refusal.self) { try AdministratorCommand.cancellingChange(away) }
     let hellos = [Hosts.hello("a", wishes: "abc", in: away), Hosts.hello("b", wishes: "abc", in: away)]
-    #expect(plan(away, hellos).following(away, ballot)?.next == away.next)
+    #expect(plan(away, hellos).nextLayout(away, ballot)?.next == away.next)
     let back = Hosts.layout("abc").changing(to: Hosts.list("ab"), proposal: ballot)
-      .reversing(refusing: Hosts.list("ab").desired, proposal: ballot).losing([Member(3)], proposal: ballot)
-    #expect(try AdministratorCommand.callingOff(back) == .callOff(Hosts.list("abc").desired))
+      .reversing(refusing: Hosts.list("ab").desired, proposal: ballot).givingUp([Member(3)], proposal: ballot)
+    #expect(try AdministratorCommand.cancellingChange(back) == .callOff(Hosts.list("abc").desired))
   }
 
   /// A change does not end before all that are there have asked about what lies on their disks.
@@ -562,18 +562,18 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let arrived = Hosts.layout("ab").changing(to: Hosts.list("a"), proposal: ballot).moving(all, proposal: ballot)
       .switching(all, proposal: ballot)
     var other = Hosts.hello("b", wishes: "a", in: arrived)
-    other.isSwept = isSwept
+    other.hasCheckedLeftoverValues = isSwept
     let own = Hosts.hello("a", wishes: "a", in: arrived)
-    #expect((plan(arrived, [own, other]).following(arrived, ballot) != nil) == isSwept)
+    #expect((plan(arrived, [own, other]).nextLayout(arrived, ballot) != nil) == isSwept)
     // Who is not there is not waited for.
-    #expect(plan(arrived, [own]).following(arrived, ballot) != nil)
+    #expect(plan(arrived, [own]).nextLayout(arrived, ballot) != nil)
   }
 
   /// What it has may be old by then.
   @Test func whoIsGivenUpAndComesBackIsNotTakenInAsItIs() {
-    let layout = Hosts.layout("ab").losing([Member(2)], proposal: ballot)
+    let layout = Hosts.layout("ab").givingUp([Member(2)], proposal: ballot)
     let plan = plan(layout, [Hosts.hello("a", wishes: "ab", in: layout), Hosts.hello("b", wishes: "ab", in: layout)])
-    #expect(plan.following(layout, ballot) == nil)
+    #expect(plan.nextLayout(layout, ballot) == nil)
     #expect(
       plan.progress?.text.hasSuffix("b was given up: take it out of [Peers], or start it with an empty data directory")
         == true)
@@ -582,11 +582,11 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   /// Different forced layouts never share a version, even if a host forces a round after its own or another host's.
   @Test func noTwoForcedLayoutsAreOfOneVersion() {
     let layout = Hosts.layout("abcde")
-    let once = layout.losing([Member(3)], proposal: Ballot(counter: 9, member: Member(2)))
-    let again = layout.losing([Member(3)], proposal: Ballot(counter: 10, member: Member(2)))
-    let twice = layout.losing([Member(4), Member(5)], proposal: Ballot(counter: 7, member: Member(1)))
-      .losing([Member(3)], proposal: Ballot(counter: 8, member: Member(1)))
-    let others = layout.losing([Member(1), Member(2)], proposal: Ballot(counter: 9, member: Member(3)))
+    let once = layout.givingUp([Member(3)], proposal: Ballot(counter: 9, member: Member(2)))
+    let again = layout.givingUp([Member(3)], proposal: Ballot(counter: 10, member: Member(2)))
+    let twice = layout.givingUp([Member(4), Member(5)], proposal: Ballot(counter: 7, member: Member(1)))
+      .givingUp([Member(3)], proposal: Ballot(counter: 8, member: Member(1)))
+    let others = layout.givingUp([Member(1), Member(2)], proposal: Ballot(counter: 9, member: Member(3)))
     #expect(Set([once, again, twice, others].map(\.version)).count == 4)
   }
 
@@ -597,15 +597,15 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let lost: Set<Member> = [Member(2), Member(3)]
     let later = Ballot(counter: ballot.counter + 1, member: ballot.member)
     let found =
-      isForced ? layout.losing(lost, proposal: ballot) : layout.moving([7], proposal: ballot)
+      isForced ? layout.givingUp(lost, proposal: ballot) : layout.moving([7], proposal: ballot)
     var round = LayoutRound(at: later, from: layout, without: lost) { _, _ in nil }
     _ = round.start()
     var next = round.step(.answer(.promised(accepted: ballot, found), from: Hosts.disk("a")))
-    let expected = isForced ? found : found.losing(lost, since: 2, proposal: later)
+    let expected = isForced ? found : found.givingUp(lost, since: 2, proposal: later)
     #expect(next == [.accept(expected, layout.members)])
     next = round.step(.answer(.done, from: Hosts.disk("a")))
     #expect(next == [.decided(expected)])
-    #expect(expected.isQuorum([Hosts.disk("a")]) && expected.isAgreed([Hosts.disk("a")]))
+    #expect(expected.isQuorum([Hosts.disk("a")]) && expected.isQuorumOfPreviousLayout([Hosts.disk("a")]))
     // Others may have gone by another layout of the version that was found, so that its epochs are not used.
     #expect(expected.groups[7].epoch == (isForced ? 1 : expected.version) && expected.groups[8].epoch == 1)
   }
@@ -615,10 +615,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("abc")
     let lost: Set<Member> = [Member(2), Member(3)]
     var round = LayoutRound(at: ballot, from: layout, without: lost) { layout, ballot in
-      layout.losing(lost, proposal: ballot)
+      layout.givingUp(lost, proposal: ballot)
     }
     _ = round.start()
-    let forced = layout.losing(lost, proposal: ballot)
+    let forced = layout.givingUp(lost, proposal: ballot)
     #expect(
       round.step(.answer(.promised(accepted: .none, nil), from: Hosts.disk("a"))) == [.accept(forced, layout.members)])
     #expect(round.step(.answer(.done, from: Hosts.disk("a"))) == [.decided(forced)])
@@ -633,10 +633,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let later = Ballot(counter: ballot.counter + 1, member: ballot.member)
     let lost: Set<Member> = [Member(2), Member(3)]
     var round = LayoutRound(at: later, from: known, without: lost) { layout, ballot in
-      layout.losing(lost, proposal: ballot)
+      layout.givingUp(lost, proposal: ballot)
     }
     _ = round.start()
-    let forced = known.losing(lost, proposal: later)
+    let forced = known.givingUp(lost, proposal: later)
     #expect(
       round.step(.answer(.promised(accepted: ballot, first), from: Hosts.disk("a"))) == [.accept(forced, known.members)]
     )
@@ -653,20 +653,20 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aChangeIsCalledOffOnce() throws {
     let layout = Hosts.layout("ab")
     #expect(throws: AdministratorCommand.Refusal("no change is under way")) {
-      try AdministratorCommand.callingOff(layout)
+      try AdministratorCommand.cancellingChange(layout)
     }
     let changing = layout.changing(to: Hosts.list("abc"), proposal: ballot)
-    let order = try AdministratorCommand.callingOff(changing)
+    let order = try AdministratorCommand.cancellingChange(changing)
     #expect(order == .callOff(Hosts.list("abc").desired))
-    let back = try #require(order.following(changing, ballot))
+    let back = try #require(order.nextLayout(changing, ballot))
     #expect(back.next == layout.current && back.refused == Hosts.list("abc").desired)
-    #expect(order.following(back, ballot) == nil)
+    #expect(order.nextLayout(back, ballot) == nil)
     #expect(throws: AdministratorCommand.Refusal("the change is being gone back on already")) {
-      try AdministratorCommand.callingOff(back)
+      try AdministratorCommand.cancellingChange(back)
     }
     // A change that began meanwhile is not meant.
     let other = layout.changing(to: Hosts.list("abd"), proposal: ballot)
-    #expect(order.following(other, ballot) == nil)
+    #expect(order.nextLayout(other, ballot) == nil)
   }
 
   @Test func onlyWhoGivesNoSignOfLifeIsGivenUp() throws {
@@ -685,8 +685,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     // Another disk under its name is no sign of life of the old one.
     let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: own.desired)
     #expect(try order(["b"], heard: [stranger]) == .giveUp([Member(2)]))
-    let forced = try #require(order(["b"]).following(layout, ballot))
-    #expect(try order(["b"]).following(forced, ballot) == nil)
+    let forced = try #require(order(["b"]).nextLayout(layout, ballot))
+    #expect(try order(["b"]).nextLayout(forced, ballot) == nil)
     #expect(throws: AdministratorCommand.Refusal("nobody would be left")) {
       try AdministratorCommand.givingUp(["b"], of: Hosts.layout("b"), heard: [], own: own)
     }
@@ -732,14 +732,14 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let start = Instant(nanoseconds: 0)
     #expect(MoveEstimate(Hosts.layout("a"), at: start) == nil)
     var estimate = try #require(MoveEstimate(changing, at: start))
-    #expect(estimate.isAbout(changing) && !estimate.isAbout(Hosts.layout("a")))
+    #expect(estimate.tracksChangeIn(changing) && !estimate.tracksChangeIn(Hosts.layout("a")))
     let later = Instant(nanoseconds: 3_000_000_000)
     #expect(estimate.secondsLeft(changing, at: later) == nil)
     let half = changing.moving(Array(0..<64), proposal: ballot).switching(Array(0..<64), proposal: ballot)
-    estimate.follow(half, at: later)
+    estimate.recordProgress(half, at: later)
     #expect(estimate.secondsLeft(half, at: later) == 9)
     let stuck = Instant(nanoseconds: 70_000_000_000)
-    estimate.follow(half, at: stuck)
+    estimate.recordProgress(half, at: stuck)
     #expect(estimate.secondsLeft(half, at: stuck) == nil)
     #expect(MoveEstimate.text(secondsLeft: 59) == "less than a minute left")
     #expect(MoveEstimate.text(secondsLeft: 61) == "about 2 min left")
@@ -759,8 +759,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       Hello(
         name: name, disk: Hosts.disk(Character(name)), cluster: layout.cluster, version: layout.version, desired: wish)
     }
-    let plan = LayoutPlan(known: layout, own: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
-    return try #require(plan.following(layout, ballot)?.next)
+    let plan = LayoutPlan(known: layout, ownHeartbeat: hellos[0], heartbeats: Array(hellos[1...]), digest: MD5.digest)
+    return try #require(plan.nextLayout(layout, ballot)?.next)
   }
 
   /// The list that hosts agree on gives each slot the owner that the rule alone would.
@@ -885,11 +885,11 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   @Test func aPromiseHoldsChangesBackUntilItIsTakenBack() {
     var hold = FoundingHold()
-    #expect(!hold.isOn)
+    #expect(!hold.blocksWrites)
     hold.promise()
-    #expect(hold.isOn && hold.isRevocable)
+    #expect(hold.blocksWrites && hold.isRevocable)
     hold.revoke()
-    #expect(!hold.isOn)
+    #expect(!hold.blocksWrites)
   }
 
   @Test(arguments: [("a", false, false), ("abc", true, false), ("abc", false, true), ("b", false, true)])
@@ -897,10 +897,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var hold = FoundingHold()
     hold.promise()
     hold.accept(Hosts.layout(members), at: own, hasValues: hasValues)
-    #expect(hold.isOn == isOn)
+    #expect(hold.blocksWrites == isOn)
     hold.promise()
     hold.revoke()
-    #expect(hold.isOn == isOn)
+    #expect(hold.blocksWrites == isOn)
   }
 }
 
@@ -916,10 +916,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       [
         LayoutMember(
           member: Member(1), name: "a", disk: Hosts.disk("a"), weight: 3, zone: "z",
-          draw: LayoutMember.Draw(seed: .max, weight: 1 << 24 - 1))
+          rendezvousParameters: LayoutMember.RendezvousParameters(seed: .max, weight: 1 << 24 - 1))
       ], copies: 1, rule: .rendezvous), of: Hosts.cluster, proposal: ballot
   ).changing(to: Hosts.list("b"), proposal: ballot).reversing(refusing: DesiredMembers(names: ["b"]), proposal: ballot)
-    .losing([Member(1)], proposal: ballot)
+    .givingUp([Member(1)], proposal: ballot)
 
   private static let group = GroupRequest(version: 1, epoch: 2, group: 3, member: Member(4))
 
@@ -941,12 +941,12 @@ private let ballot = Ballot(counter: 9, member: Member(1))
         Hello(
           name: "a", disk: Hosts.disk("a"), process: 11, cluster: Hosts.cluster, version: 3,
           desired: DesiredMembers(names: ["a", "b"]),
-          valueCount: nil, strandedCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
+          valueCount: nil, misplacedValueCount: 4, synced: [SyncedGroup(group: 255, epoch: 1 << 62)],
           addresses: [HostAddress(name: "b", address: "192.0.2.1:7776")])),
       .prepareLayout(ballot), .acceptLayout(ballot, changing), .learnLayout(Hosts.layout("a")),
       .learnLayout(drawn),
       .renewLayout(
-        RenewalRequest(ballot: ballot, disk: Hosts.disk("a"), givenUp: [Hosts.disk("b"), Hosts.disk("c")])),
+        VoteRecoveryRequest(ballot: ballot, disk: Hosts.disk("a"), givenUp: [Hosts.disk("b"), Hosts.disk("c")])),
       .held(HeldKeysRequest(version: 1, epoch: 2, group: 3, afterKey: nil, member: Member(4), source: Member(5))),
       .held(HeldKeysRequest(version: 1, epoch: 2, group: 3, afterKey: key, member: Member(4), source: Member(5))),
       .register(
@@ -958,7 +958,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .reads([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
       .registers(
         requests.map { KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
-      .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isLasting: true, syncMicroseconds: 300)),
+      .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isPersistent: true, syncMicroseconds: 300)),
       .register(acceptWithoutBytes),
       .transfer(TransferNote(.kept, key, BlobID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
@@ -975,7 +975,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   private static func order(content: SmallContent?, conditions: [UInt8], mayBeWritten: Bool) -> WriteCommand {
     WriteCommand(
       epoch: 2, key: key, registerValue: descriptor, source: Member(3), content: content, conditions: conditions,
-      mayBeWritten: mayBeWritten)
+      mayAlreadyBeApplied: mayBeWritten)
   }
 
   private static let requests: [RegisterRequest] = [
@@ -986,7 +986,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private static let answers: [PeerResponse] = [
     .hello(Hosts.hello("a", wishes: "ab"), nil, nil),
-    .hello(Hosts.hello("a", wishes: "ab"), changing, DiskProgress(bootCount: 1, begunAbove: 2, used: 1 << 62)),
+    .hello(Hosts.hello("a", wishes: "ab"), changing, DiskProgress(bootCount: 1, ballotCounterAtStart: 2, highestUsedCounter: 1 << 62)),
     .layout(.done, Hosts.disk("a")), .layout(.outbid(ballot), Hosts.disk("a")),
     .layout(.promised(accepted: ballot, changing), Hosts.disk("a")), .acknowledged, .otherLayout(5),
     .held([HeldKey(key: key, ballot: ballot, registerValue: descriptor)], isLast: true),
@@ -1106,11 +1106,11 @@ private func expectedCause(of text: String) -> Problem.Code {
       hello.groupsWithoutSpace = (full[name] ?? []).map { SyncedGroup(group: UInt8($0), epoch: change.version + 1) }
       return hello
     }
-    return LayoutPlan(known: layout, own: hellos[0], heartbeats: hellos, digest: MD5.digest)
+    return LayoutPlan(known: layout, ownHeartbeat: hellos[0], heartbeats: hellos, digest: MD5.digest)
   }
 
   private func moving(after layout: Layout, full: [Character: [Int]]) -> [Int]? {
-    plan(layout, full: full).following(layout, ballot).map { next in
+    plan(layout, full: full).nextLayout(layout, ballot).map { next in
       next.groups.indices.filter { next.groups[$0].phase == .moving }
     }
   }
@@ -1124,7 +1124,7 @@ private func expectedCause(of text: String) -> Problem.Code {
   }
 
   @Test func aGroupWhoseOwnerWasGivenUpIsNotSetBack() {
-    let layout = change.moving([65, 200], proposal: ballot).losing([Member(3)], proposal: ballot)
+    let layout = change.moving([65, 200], proposal: ballot).givingUp([Member(3)], proposal: ballot)
     #expect(moving(after: layout, full: ["b": [65], "d": [200]]) == [200])
   }
 
@@ -1135,8 +1135,8 @@ private func expectedCause(of text: String) -> Problem.Code {
 
   @Test func aChangeThatGoesBackIsNotAdvisedToGoBack() {
     let back = change.reversing(refusing: change.next?.desired, proposal: ballot)
-    #expect(plan(change, full: [:]).adviceOnRoom(change).contains("kvctl layout cancel"))
-    #expect(plan(back, full: [:]).adviceOnRoom(back) == "delete values, or grow the file system")
+    #expect(plan(change, full: [:]).freeSpaceAdvice(change).contains("kvctl layout cancel"))
+    #expect(plan(back, full: [:]).freeSpaceAdvice(back) == "delete values, or grow the file system")
   }
 
   @Test func ifNoOrderHelpsTheHostsAreNamed() throws {
@@ -1162,7 +1162,7 @@ private func expectedCause(of text: String) -> Problem.Code {
   func aShortageEndsWithMoreRoomOrAfterAPause(attemptSeconds: Int, pauseSeconds: Int) {
     let ends = [(100, pauseSeconds - 1), (101, 0), (0, pauseSeconds)].map { roomBytes, number in
       var shortage = shortage(attemptSeconds: attemptSeconds)
-      return shortage.review(roomBytes: roomBytes, at: second(number)) && shortage.groups.isEmpty
+      return shortage.endIfRetryIsDue(roomBytes: roomBytes, at: second(number)) && shortage.groups.isEmpty
     }
     #expect(ends == [false, true, true])
   }
@@ -1171,7 +1171,7 @@ private func expectedCause(of text: String) -> Problem.Code {
     let back = setBack([65])
     let counts = [back, back.moving([65], proposal: ballot), back.reversing(proposal: ballot)].map { layout in
       var shortage = shortage()
-      shortage.follow(layout, after: change)
+      shortage.removeObsoleteGroups(layout, after: change)
       return shortage.groups.count
     }
     #expect(counts == [1, 0, 0])

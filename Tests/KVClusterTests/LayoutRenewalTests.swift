@@ -20,13 +20,13 @@ import Testing
   }
 
   /// The names of those who are asked.
-  private func asked(_ effects: [LayoutRenewal.Effect]) -> [String] {
+  private func asked(_ effects: [VoteRecoveryRound.Effect]) -> [String] {
     effects.flatMap { effect in if case .prepare(let members) = effect { members.map(\.name) } else { [String]() } }
   }
 
   @Test func asksAllOthersAndTakesWhatWasAcceptedLast() {
     let first = layout(1...3)
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first])
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first])
     #expect(asked(renewal.start()) == ["2", "3"])
     let later = first.changing(to: list(2...3), proposal: Self.ballot)
     #expect(renewal.step(promise(7, later, from: 2)) == [])
@@ -37,7 +37,7 @@ import Testing
 
   @Test func asksThoseTooWhomALaterLayoutNames() {
     let first = layout(1...2)
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first])
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first])
     #expect(asked(renewal.start()) == ["2"])
     let later = first.changing(to: list(1...4), proposal: Self.ballot)
     #expect(asked(renewal.step(promise(7, later, from: 2))) == ["3", "4"])
@@ -47,8 +47,8 @@ import Testing
   }
 
   @Test func doesWithoutThoseWhoAreGivenUp() {
-    let first = layout(1...3).losing([Member(3)], proposal: Self.ballot)
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first])
+    let first = layout(1...3).givingUp([Member(3)], proposal: Self.ballot)
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first])
     #expect(asked(renewal.start()) == ["2"])
     #expect(renewal.step(promise(7, first, from: 2)).count == 1)
   }
@@ -58,7 +58,7 @@ import Testing
   func doesWithoutAReplacedDiskOnlyIfThereAreCopies(copies: Int, names: [String]) {
     let first = Layout(first: MemberList(list(1...3).members, copies: copies), proposal: .none)
     let hello = Hello(name: "3", disk: disk(9), desired: first.current.desired)
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first], heard: [hello])
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first], heartbeats: [hello])
     #expect(asked(renewal.start()) == names)
   }
 
@@ -68,7 +68,7 @@ import Testing
     for (event, above) in [
       (LayoutRound.Event.timedOut, Self.ballot), (.answer(.outbid(higher), from: disk(2)), higher),
     ] {
-      var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first])
+      var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first])
       _ = renewal.start()
       #expect(renewal.step(event) == [.failed(above: above)])
       #expect(renewal.step(promise(5, first, from: 3)) == [])
@@ -81,15 +81,15 @@ import Testing
     var left = first.changing(to: list(1...2), proposal: Self.ballot)
     left = left.moving(Array(0..<Slot.groupCount), proposal: Self.ballot)
     left = left.switching(Array(0..<Slot.groupCount), proposal: Self.ballot).finished(proposal: Self.ballot)
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [left, first])
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [left, first])
     #expect(asked(renewal.start()) == ["2"])
     let later = left.changing(to: list(2...4), proposal: Self.ballot)
-    renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [first, later])
+    renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [first, later])
     #expect(asked(renewal.start()) == ["2", "3", "4"])
   }
 
   @Test func hasItsVoteAtOnceWhereNobodyElseIsThere() {
-    var renewal = LayoutRenewal(at: Self.ballot, of: disk(1), known: [layout(1...1)])
+    var renewal = VoteRecoveryRound(at: Self.ballot, of: disk(1), known: [layout(1...1)])
     #expect(renewal.start() == [.renewed(accepted: .none, nil)])
   }
 }
@@ -98,15 +98,15 @@ import Testing
   private static func hello(process: UInt64, _ boots: UInt64, above: UInt64, used: UInt64) -> Hello {
     Hello(
       name: "a", disk: DiskID(high: 0, low: 1), process: process,
-      progress: DiskProgress(bootCount: boots, begunAbove: above, used: used),
+      progress: DiskProgress(bootCount: boots, ballotCounterAtStart: above, highestUsedCounter: used),
       desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
   /// A copy of a running disk has a horizon ahead of what was accepted since.
   @Test func aDiskThatHasAcceptedLessHasGoneBack() {
-    let later = DiskProgress(bootCount: 2, begunAbove: 900, used: 900, accepted: 70)
-    #expect(!later.follows(DiskProgress(bootCount: 1, begunAbove: 0, used: 90, accepted: 80)))
-    #expect(later.follows(DiskProgress(bootCount: 1, begunAbove: 0, used: 90, accepted: 70)))
+    let later = DiskProgress(bootCount: 2, ballotCounterAtStart: 900, highestUsedCounter: 900, acceptedLayoutCounter: 70)
+    #expect(!later.canBeSuccessorOf(DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 80)))
+    #expect(later.canBeSuccessorOf(DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 70)))
   }
 
   /// A node must be able to count on from any number that it reads.
@@ -114,7 +114,7 @@ import Testing
     var numbers: [UInt64] = [1, 2, 3]
     numbers[place] = 1 << 62 + 1
     var writer = ByteWriter()
-    DiskProgress(bootCount: numbers[0], begunAbove: numbers[1], used: numbers[2]).write(to: &writer)
+    DiskProgress(bootCount: numbers[0], ballotCounterAtStart: numbers[1], highestUsedCounter: numbers[2]).write(to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(throws: ByteReader.Malformed.self) { _ = try DiskProgress(reading: &reader) }
   }
@@ -129,6 +129,6 @@ import Testing
   func aDiskGoesOnlyOn(hello: Hello, isLater: Bool) {
     var disk = RememberedDisk(Self.hello(process: 1, 5, above: 100, used: 150))
     #expect(disk.update(hello) == isLater)
-    #expect(disk.progress.used == (isLater ? hello.progress.used : 150))
+    #expect(disk.progress.highestUsedCounter == (isLater ? hello.progress.highestUsedCounter : 150))
   }
 }

@@ -60,7 +60,7 @@ private let nothing = LayoutResponse.promised(accepted: .none, nil)
   @Test func aChangeWhoseNewHostIsLostWithMostOthersStopsAllRounds() {
     let adding = first.changing(to: memberList([1, 2, 3, 4]), proposal: ballot(5))
     let lost = Set(members(2, 3))
-    var round = LayoutRound(at: ballot(9), from: first, without: lost) { $0.losing(lost, proposal: $1) }
+    var round = LayoutRound(at: ballot(9), from: first, without: lost) { $0.givingUp(lost, proposal: $1) }
     let asked = round.answer(1, with: .promised(accepted: ballot(5), adding))
     #expect(asked == [.prepare(adding.members.filter { $0.member != Member(1) })])
     #expect(round.step(.timedOut) == [.failed(above: ballot(9))])

@@ -33,16 +33,16 @@ private let finished = switched.finished(proposal: ballot(4))
   func tablesGiveTheOwnersThatAreDrawn(copies: Int) {
     func list(_ count: UInt16) -> MemberList {
       let members = memberList(Array(1...count)).members.map { host in
-        let draw = LayoutMember.Draw(
+        let draw = LayoutMember.RendezvousParameters(
           seed: RendezvousDraw.mix(UInt64(host.member.number)), weight: Int(host.member.number))
-        return LayoutMember(member: host.member, name: host.name, disk: host.disk, draw: draw)
+        return LayoutMember(member: host.member, name: host.name, disk: host.disk, rendezvousParameters: draw)
       }
       return MemberList(members, copies: copies, rule: .rendezvous)
     }
     let before = Layout(first: list(4), proposal: .none)
     let drawn = before.changing(to: list(5), proposal: ballot(1)).moving(allGroups, proposal: ballot(2))
     // One list takes the earlier table, and the other must not.
-    let tabulated = drawn.tabulated(like: before.tabulated(like: nil))
+    let tabulated = drawn.withOwnerTables(like: before.withOwnerTables(like: nil))
     #expect(tabulated == drawn)
     for slot in stride(from: 0, to: Slot.count, by: 51).map(Slot.init(number:)) {
       #expect(tabulated.view(of: slot) == drawn.view(of: slot))
@@ -58,13 +58,13 @@ private let finished = switched.finished(proposal: ballot(4))
 
   /// What a disk holds can be had from the other owners, if these are enough to decide.
   @Test func onlyADiskOfWhichThereAreCopiesCanBeSpared() {
-    #expect(first.canSpare(Member(1)))
-    #expect(moving.canSpare(Member(1)))
+    #expect(first.keepsQuorumWithout(Member(1)))
+    #expect(moving.keepsQuorumWithout(Member(1)))
     let single = Layout(first: memberList([1, 2, 3], copies: 1), proposal: .none)
-    #expect(!single.canSpare(Member(1)))
-    #expect(!Layout(first: memberList([1, 2], copies: 2), proposal: .none).canSpare(Member(1)))
-    #expect(!single.changing(to: memberList([1, 2, 3]), proposal: ballot(1)).canSpare(Member(1)))
-    #expect(!first.losing([Member(2)], proposal: ballot(1)).canSpare(Member(1)))
+    #expect(!single.keepsQuorumWithout(Member(1)))
+    #expect(!Layout(first: memberList([1, 2], copies: 2), proposal: .none).keepsQuorumWithout(Member(1)))
+    #expect(!single.changing(to: memberList([1, 2, 3]), proposal: ballot(1)).keepsQuorumWithout(Member(1)))
+    #expect(!first.givingUp([Member(2)], proposal: ballot(1)).keepsQuorumWithout(Member(1)))
   }
 
   @Test func aChangeThatIsGivenUpLeavesTheList() {
@@ -103,11 +103,11 @@ private let finished = switched.finished(proposal: ballot(4))
     let own = Slot(number: 1)
     #expect(alone.view(of: own).owners == members(1))
     #expect(later.view(of: own).owners == members(1))
-    #expect(later.keeps(own, at: Member(1), since: alone))
+    #expect(later.mayKeepCopies(own, at: Member(1), since: alone))
     // A member that was not the owner, or no longer is, has missed something.
-    #expect(!later.keeps(own, at: Member(2), since: alone))
+    #expect(!later.mayKeepCopies(own, at: Member(2), since: alone))
     let gone = change(later, to: [2, 5])
-    #expect(!gone.keeps(own, at: Member(1), since: alone))
+    #expect(!gone.mayKeepCopies(own, at: Member(1), since: alone))
   }
 
   @Test(
@@ -121,15 +121,15 @@ private let finished = switched.finished(proposal: ballot(4))
       (3, first, moving, true), (4, moving, moving, true), (4, changing, moving, false),
     ] as [(UInt16, Layout, Layout, Bool)])
   func aMemberKeepsWhatItHasOnlyWhereItMissedNothing(member: UInt16, before: Layout, now: Layout, keeps: Bool) {
-    #expect(now.keeps(slot, at: Member(member), since: before) == keeps)
+    #expect(now.mayKeepCopies(slot, at: Member(member), since: before) == keeps)
   }
 
   @Test func whoLeftAndCameBackKeepsNothing() {
     let back = finished.changing(to: memberList([1, 2, 3]), proposal: ballot(5)).moving(allGroups, proposal: ballot(6))
-    #expect(!back.keeps(slot, at: Member(3), since: first))
-    #expect(back.keeps(slot, at: Member(1), since: first))
+    #expect(!back.mayKeepCopies(slot, at: Member(3), since: first))
+    #expect(back.mayKeepCopies(slot, at: Member(1), since: first))
     let again = back.cancelling(allGroups, proposal: ballot(7)).moving(allGroups, proposal: ballot(8))
-    #expect(!again.keeps(slot, at: Member(3), since: back))
+    #expect(!again.mayKeepCopies(slot, at: Member(3), since: back))
   }
 
   @Test(arguments: [(1, 3, 1), (3, 3, 3), (3, 2, 2)])

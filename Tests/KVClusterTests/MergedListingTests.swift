@@ -62,9 +62,9 @@ import Testing
     ]
     #expect(Self.findings(pages) == [.entry(.value(Self.value("a", 1)))])
     var merged = MergedListing(pages, Self.layout) { _ in Self.slot }
-    #expect(merged.place == Array("a".utf8))
+    #expect(merged.resumePosition == Array("a".utf8))
     _ = merged.next(1000, unsureMax: 1000)
-    #expect(merged.place == Array("b".utf8))
+    #expect(merged.resumePosition == Array("b".utf8))
     #expect(merged.next(1000, unsureMax: 1000).isEmpty)
   }
 
@@ -126,7 +126,7 @@ import Testing
             }
           }
         }
-        if let place = merged.place { gathering.end(before: place) }
+        if let place = merged.resumePosition { gathering.end(before: place) }
         let page = gathering.page()
         for case .value(let value) in page.entries { given.append(value) }
         start = page.next

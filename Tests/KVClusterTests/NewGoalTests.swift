@@ -24,7 +24,7 @@ import Testing
 
   private static func plan(_ layout: Layout, answering disks: [Int]) -> LayoutPlan {
     let all = disks.enumerated().map { Hello(name: "h\($0)", disk: disk($1), cluster: layout.cluster, desired: wish) }
-    return LayoutPlan(known: layout, own: all[0], heartbeats: Array(all[1...])) { $0 }
+    return LayoutPlan(known: layout, ownHeartbeat: all[0], heartbeats: Array(all[1...])) { $0 }
   }
 
   private static func groups(_ phase: GroupState.Phase, of layout: Layout) -> [Int] {
@@ -34,8 +34,8 @@ import Testing
   @Test(arguments: [(true, 9), (false, 2)])
   func aReplacementJoinsTheGoalIfAllHostsCanFollow(isAllowed: Bool, disk: Int) throws {
     var plan = Self.plan(Self.running, answering: [1, 9, 3, 4])
-    plan.hostsWithoutNewGoals = isAllowed ? [] : ["h2"]
-    let following = try #require(plan.following(Self.running, Self.ballot))
+    plan.hostsLackingNewGoalSupport = isAllowed ? [] : ["h2"]
+    let following = try #require(plan.nextLayout(Self.running, Self.ballot))
     #expect(following.next?.members[1].disk == Self.disk(disk))
     #expect(following.superseded.isEmpty != isAllowed)
     #expect(plan.progress?.text.hasSuffix("waits: h2 must answer, and run 0.4.0 or later") == !isAllowed)
@@ -45,18 +45,18 @@ import Testing
     let layout = Layout(first: Self.list(1...3), proposal: Self.ballot).changing(
       to: Self.list([1, 4, 5]), proposal: Self.ballot
     )
-    .moving([0], proposal: Self.ballot).losing([Member(4), Member(5)], proposal: Self.ballot)
+    .moving([0], proposal: Self.ballot).givingUp([Member(4), Member(5)], proposal: Self.ballot)
     .redirecting(to: Self.list([1, 6, 7]), proposal: Self.ballot)
     let synced = SyncedGroup(group: 0, epoch: layout.groups[0].epoch)
     let own = Hello(name: "h0", disk: Self.disk(1), desired: Self.wish, synced: [synced])
-    let plan = LayoutPlan(known: layout, own: own, heartbeats: []) { $0 }
-    #expect(plan.following(layout, Self.ballot) == layout.cancelling([0], proposal: Self.ballot))
+    let plan = LayoutPlan(known: layout, ownHeartbeat: own, heartbeats: []) { $0 }
+    #expect(plan.nextLayout(layout, Self.ballot) == layout.cancelling([0], proposal: Self.ballot))
   }
 
   @Test func aChangeHasALimitedNumberOfGoals() throws {
     var layout = Self.running
     for number in 10..<20 {
-      layout = try #require(Self.plan(layout, answering: [1, number, 3, 4]).following(layout, Self.ballot))
+      layout = try #require(Self.plan(layout, answering: [1, number, 3, 4]).nextLayout(layout, Self.ballot))
       layout = layout.cancelling(Self.groups(.moving, of: layout), proposal: Self.ballot)
       layout = layout.moving([100 + number], proposal: Self.ballot).switching([100 + number], proposal: Self.ballot)
     }
@@ -71,9 +71,9 @@ import Testing
     for _ in 0..<60 {
       let following = Self.randomStep(from: layout, &generator)
       for group in 0..<8 {
-        let slot = Slot(group: group, place: 0)
+        let slot = Slot(group: group, indexInGroup: 0)
         let (before, after) = (layout.view(of: slot), following.view(of: slot))
-        let isSwitched = following.groups[group].switches > layout.groups[group].switches
+        let isSwitched = following.groups[group].completedMoveCount > layout.groups[group].completedMoveCount
         #expect(before.epoch < after.epoch || before == after)
         #expect(Set(after.owners) == Set(isSwitched ? before.nextOwners ?? [] : before.owners))
         #expect(Set(after.voters).isSubset(of: following.members.map(\.member)))

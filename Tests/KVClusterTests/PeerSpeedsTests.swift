@@ -18,7 +18,7 @@ private struct Clockwork {
         for wait in waits { speeds.note(measure, of: name, waited: .milliseconds(wait), byteCount: mebibytes << 20) }
       }
       seconds += 1
-      speeds.judge(at: time(seconds), on: "own") { _ in true }
+      speeds.evaluate(at: time(seconds), on: "own") { _ in true }
     }
   }
 }
@@ -47,12 +47,12 @@ private struct Clockwork {
       clock.run(2, ["a": [2], "b": [2]])
     }
     clock.run(10, ["a": [2], "b": [100]])
-    #expect(!clock.speeds.isLasting("b"))
+    #expect(!clock.speeds.isPersistentlySlow("b"))
     clock.run(1, ["a": [2], "b": [100]])
     clock.run(2, ["a": [2], "b": [2]])
-    #expect(clock.speeds.slowNames == ["b"] && clock.speeds.isLasting("b"))
+    #expect(clock.speeds.slowNames == ["b"] && clock.speeds.isPersistentlySlow("b"))
     clock.run(1, ["a": [2], "b": [2]])
-    #expect(clock.speeds.slowNames.isEmpty && !clock.speeds.isLasting("b"))
+    #expect(clock.speeds.slowNames.isEmpty && !clock.speeds.isPersistentlySlow("b"))
   }
 
   @Test(arguments: [(3, true), (40, false)])
@@ -63,7 +63,7 @@ private struct Clockwork {
     #expect(clock.speeds.slowNames.isEmpty)
     clock.run(3, ["a": [2], "b": [100]])
     clock.run(29, ["a": [2], "b": [2]])
-    #expect(clock.speeds.slowNames.contains("b") == isRelapse && clock.speeds.isLasting("b") == isRelapse)
+    #expect(clock.speeds.slowNames.contains("b") == isRelapse && clock.speeds.isPersistentlySlow("b") == isRelapse)
     clock.run(1, ["a": [2], "b": [2]])
     #expect(clock.speeds.slowNames.isEmpty)
   }
@@ -111,7 +111,7 @@ private struct Clockwork {
   @Test func aHostThatIsDownIsNotSlow() {
     var clock = Clockwork()
     clock.run(3, ["a": [2], "b": [100]])
-    clock.speeds.judge(at: time(4), on: "own") { $0 == "a" }
+    clock.speeds.evaluate(at: time(4), on: "own") { $0 == "a" }
     #expect(clock.speeds.slowNames.isEmpty)
   }
 
@@ -119,7 +119,7 @@ private struct Clockwork {
     var clock = Clockwork()
     clock.run(1, of: .download, mebibytes: 100, ["fast": [100], "equal": [9000]])
     let crawls = { (mebibytes: Int, names: [String]) in
-      clock.speeds.isCrawling(waited: .seconds(1), byteCount: mebibytes << 20, beside: names)
+      clock.speeds.isTransferTooSlow(waited: .seconds(1), byteCount: mebibytes << 20, beside: names)
     }
     #expect(crawls(12, ["fast"]) && !crawls(200, ["fast"]) && !crawls(12, ["equal"]) && !crawls(1, []))
     #expect(crawls(4, ["unknown"]) && !crawls(12, ["unknown"]))
@@ -153,7 +153,7 @@ private struct Clockwork {
   func theCauseIsFoundOnTheSlowHost(sleptMilliseconds: Int, syncMicroseconds: Int, code: Problem.Code) {
     var own = OwnSlowness()
     own.complain(about: "a", isLasting: false, syncMicroseconds: syncMicroseconds, at: 0)
-    own.slept(.milliseconds(sleptMilliseconds), inPlaceOf: .milliseconds(50))
+    own.recordSleep(.milliseconds(sleptMilliseconds), inPlaceOf: .milliseconds(50))
     #expect(own.isSlow(at: time(1)) && own.problem(at: time(1)) == nil)
     own.complain(about: "a", syncMicroseconds: syncMicroseconds, at: 1)
     #expect(own.problem(at: time(2))?.code == code)
@@ -180,7 +180,7 @@ private struct Clockwork {
 extension OwnSlowness {
   fileprivate mutating func complain(about name: String, isLasting: Bool = true, syncMicroseconds: Int, at seconds: Int)
   {
-    let note = SlownessNote(isLasting: isLasting, syncMicroseconds: 400)
+    let note = SlownessNote(isPersistent: isLasting, syncMicroseconds: 400)
     record(note, about: name, syncMicroseconds: syncMicroseconds, at: time(seconds))
   }
 }

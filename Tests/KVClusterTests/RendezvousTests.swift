@@ -61,7 +61,7 @@ struct RendezvousTests {
   @Test func drawsLieBetweenTheirBounds() {
     #expect(RendezvousDraw.negativeLogarithm(of: 1) == RendezvousDraw.highest)
     #expect(RendezvousDraw.negativeLogarithm(of: .max) == 1)
-    let weightMax = UInt64(RendezvousMember.weights.upperBound)
+    let weightMax = UInt64(RendezvousMember.validWeights.upperBound)
     #expect(!weightMax.multipliedReportingOverflow(by: RendezvousDraw.highest).overflow)
   }
 

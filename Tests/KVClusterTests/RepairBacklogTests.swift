@@ -17,7 +17,7 @@ import Testing
     #expect(backlog.claimDueKey(at: at(5), silent: []) == nil)
     #expect(backlog.finish(sampleKey, .done, at: at(6)) == nil)
     #expect(backlog.claimDueKey(at: at(1000), silent: []) == nil)
-    #expect(backlog.behindCount == 0)
+    #expect(backlog.staleKeyCount == 0)
   }
 
   @Test mutating func whatIsNotedWhileItIsInHandIsLookedAtAgain() {
@@ -46,7 +46,7 @@ import Testing
       #expect(backlog.claimDueKey(at: at(Int64(second)), silent: []) == nil)
     }
     #expect(told == [nil, "full", nil, nil])
-    #expect(backlog.behindSince == at(0))
+    #expect(backlog.oldestStaleSince == at(0))
   }
 
   @Test mutating func whatWaitsForSomebodyIsLookedAtWhenThatOneAnswersAgain() {
@@ -79,7 +79,7 @@ import Testing
     #expect(!backlog.isIncomplete)
     for number in 4..<8 { backlog.note(try key(number), .behind, at: at(0), due: at(0)) }
     #expect(backlog.entries.count == 4)
-    #expect(backlog.behindCount == 2)
+    #expect(backlog.staleKeyCount == 2)
     #expect(backlog.isIncomplete)
     backlog.markComplete()
     #expect(!backlog.isIncomplete)
@@ -89,7 +89,7 @@ import Testing
     backlog.note(sampleKey, .behind, at: at(0), due: at(0))
     _ = backlog.claimDueKey(at: at(0), silent: [])
     #expect(backlog.finish(sampleKey, .notBefore(at(30)), at: at(1)) == nil)
-    #expect(backlog.behindCount == 0)
+    #expect(backlog.staleKeyCount == 0)
     #expect(backlog.claimDueKey(at: at(29), silent: []) == nil)
     #expect(backlog.claimDueKey(at: at(30), silent: []) == sampleKey)
   }
@@ -104,9 +104,9 @@ import Testing
     _ = backlog.finish(sampleKey, .lacksRoom(byteCount: 100, "no space"), at: start)
     _ = backlog.finish(sampleKey, .waiting(for: []), at: start)
     backlog.resumeWithFreeSpace(for: 99, at: start)
-    #expect(backlog.lackingRoomCount == 1 && backlog.nextDue != start)
+    #expect(backlog.waitingForSpaceCount == 1 && backlog.nextDue != start)
     backlog.resumeWithFreeSpace(for: 100, at: start)
-    #expect(backlog.lackingRoomCount == 0 && backlog.nextDue == start)
+    #expect(backlog.waitingForSpaceCount == 0 && backlog.nextDue == start)
   }
 
   @Test func aFewSuchValuesAreLookedAtOftenBecauseTheyMayBeDeleted() {
@@ -115,6 +115,6 @@ import Testing
     for _ in 0..<20 { _ = backlog.finish(sampleKey, .lacksRoom(byteCount: 100, "no space"), at: start) }
     #expect(backlog.nextDue == start.advanced(by: .seconds(10)))
     _ = backlog.finish(sampleKey, .notBefore(start), at: start)
-    #expect(backlog.lackingRoomCount == 0)
+    #expect(backlog.waitingForSpaceCount == 0)
   }
 }

@@ -94,7 +94,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
   }
 
   @Test func whatAQuorumHoldsAtOneBallotIsCertainWithoutMoreAdo() {
-    var play = Play(.certainty)
+    var play = Play(.settling)
     play.begin(5)
     play.promise(1, old)
     play.promise(2, old)
@@ -102,7 +102,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
   }
 
   @Test func aRenewalProposesAChosenValueAgainButNeverCreatesOne() {
-    var (play, empty) = (Play(.renewal()), Play(.renewal()))
+    var (play, empty) = (Play(.reaccepting()), Play(.reaccepting()))
     play.begin(5)
     play.promise(1, old)
     play.promise(2, old)
@@ -116,7 +116,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
   // Rule 1: no answer rests on what is not chosen.
   @Test(
     arguments: [
-      (Round.Purpose.certainty, Round.Outcome.chosen(held(5, value(1)))),
+      (Round.Purpose.settling, Round.Outcome.chosen(held(5, value(1)))),
       (write(2, if: { $0 == nil }), .refused(held(5, value(1)))),
     ] as [(Round.Purpose, Round.Outcome)])
   func whatMayBeHeldByTooFewIsProposedAgainBeforeItIsAnAnswer(purpose: Round.Purpose, outcome: Round.Outcome) {
@@ -295,7 +295,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
 
   // Rule 6: agreement is on the ballot.
   @Test func theSameUploadAtTwoBallotsIsProposedAgain() {
-    var play = Play(.certainty)
+    var play = Play(.settling)
     play.begin(9)
     play.promise(1, held(4, value(1)))
     play.promise(2, held(5, value(1)))
@@ -344,7 +344,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
 
   /// Rounds that began amid a fault are still at it.
   @Test func aReadThatIsOutbidAtEachAttemptChangesNothingAndTheNextOneSucceeds() {
-    var (first, second) = (Play(.certainty), Play(.certainty))
+    var (first, second) = (Play(.settling), Play(.settling))
     for attempt in 1...UInt64(Round.attemptsMax) {
       first.begin(10 * attempt)
       for member: UInt16 in 1...3 {
@@ -361,7 +361,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
 
   /// Two owners were restored from different backups, and the third has the newest value.
   @Test func aRepairWaitsForTheOwnerOfWhatItHasSeen() {
-    var play = Play(.certainty(ofAtLeast: ballot(6)))
+    var play = Play(.settling(ofAtLeast: ballot(6)))
     play.begin(9)
     play.promise(1, held(4, value(1)))
     play.promise(2, held(5, value(2)))
@@ -417,7 +417,7 @@ private func askToAccept(_ counter: UInt64, _ descriptor: RegisterValue) -> [Rou
   }
 
   @Test(arguments: [true, false]) func neitherRepairNorTheWriterDoesWithoutTheBytes(isWriter: Bool) {
-    var play = lacking(isWriter ? write(2) : .certainty, mayBeWritten: isWriter)
+    var play = lacking(isWriter ? write(2) : .settling, mayBeWritten: isWriter)
     play.accept(3, value(2), .unable)
     #expect(play.last == [.wantBallot(above: ballot(9), attempt: 2)])
   }

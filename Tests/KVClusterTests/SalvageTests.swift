@@ -20,8 +20,8 @@ import Testing
     return Dictionary(uniqueKeysWithValues: states)
   }
 
-  private func salvage(_ held: [UInt16: Int], unreadable: [UInt16] = [], departed: [UInt16] = []) -> Salvage? {
-    Salvage(
+  private func salvage(_ held: [UInt16: Int], unreadable: [UInt16] = [], departed: [UInt16] = []) -> SalvagedVersion? {
+    SalvagedVersion(
       view, states: states(held), unreadable: Set(unreadable.map(Member.init)),
       departed: Set(departed.map(Member.init)))
   }
@@ -46,7 +46,7 @@ import Testing
   }
 
   @Test func readOnlyOwnersGiveTheLatestIntactVersionOfAQuorum() {
-    let salvage = { Salvage(view, states: states($0), readOnly: [Member(1)]) }
+    let salvage = { SalvagedVersion(view, states: states($0), readOnly: [Member(1)]) }
     #expect(salvage([1: 5, 2: 4, 4: 0])?.holders == [Member(1)])
     #expect(salvage([1: 5, 4: 0]) == nil)
     #expect(salvage([1: 5, 2: 4, 3: 4]) == nil)

@@ -12,33 +12,33 @@ private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(secon
 
   @Test func itRunsFromTheOldestQuestionThatAMajorityNeeds() {
     var lease = SettingsLease()
-    lease.vouch("b", askedAt: at(10))
-    #expect(lease.end(among: five) == nil)
-    lease.vouch("c", askedAt: at(12))
-    #expect(lease.end(among: five) == at(15))
+    lease.recordConfirmation("b", askedAt: at(10))
+    #expect(lease.expiryTime(among: five) == nil)
+    lease.recordConfirmation("c", askedAt: at(12))
+    #expect(lease.expiryTime(among: five) == at(15))
     // An answer that was long on its way takes nothing back.
-    lease.vouch("c", askedAt: at(1))
-    lease.vouch("d", askedAt: at(13))
-    #expect(lease.end(among: five) == at(17))
-    #expect(lease.isVouched(by: "b", at: at(14.9)) && !lease.isVouched(by: "b", at: at(15)))
+    lease.recordConfirmation("c", askedAt: at(1))
+    lease.recordConfirmation("d", askedAt: at(13))
+    #expect(lease.expiryTime(among: five) == at(17))
+    #expect(lease.isConfirmed(by: "b", at: at(14.9)) && !lease.isConfirmed(by: "b", at: at(15)))
   }
 
   @Test func aHostThatOnlyRelaysNeedsAMajorityOfTheOthers() {
     var lease = SettingsLease()
     let hosts = StoringHosts(others: ["a", "b", "c"], includesOwn: false)
-    lease.vouch("a", askedAt: at(1))
-    #expect(lease.end(among: hosts) == nil)
-    lease.vouch("b", askedAt: at(2))
-    #expect(lease.end(among: hosts) == at(6))
+    lease.recordConfirmation("a", askedAt: at(1))
+    #expect(lease.expiryTime(among: hosts) == nil)
+    lease.recordConfirmation("b", askedAt: at(2))
+    #expect(lease.expiryTime(among: hosts) == at(6))
   }
 
   @Test func allAreAskedWithoutALeaseAndFewWhileItRuns() {
     var lease = SettingsLease()
-    #expect(lease.due(among: five, at: at(0)) == five.others)
-    for (index, host) in five.others.enumerated() { lease.vouch(host, askedAt: at(Double(index) / 2)) }
-    #expect(lease.due(among: five, at: at(2.9)).isEmpty)
-    #expect(lease.due(among: five, at: at(3.1)) == ["d", "c"])
-    #expect(lease.due(among: five, at: at(6)) == five.others)
+    #expect(lease.hostsToAsk(among: five, at: at(0)) == five.others)
+    for (index, host) in five.others.enumerated() { lease.recordConfirmation(host, askedAt: at(Double(index) / 2)) }
+    #expect(lease.hostsToAsk(among: five, at: at(2.9)).isEmpty)
+    #expect(lease.hostsToAsk(among: five, at: at(3.1)) == ["d", "c"])
+    #expect(lease.hostsToAsk(among: five, at: at(6)) == five.others)
   }
 
   @Test(arguments: [
@@ -59,7 +59,7 @@ private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(secon
       var readings = ClockReadings()
       let time = { (host: Int) in Self.right + (host == wrong ? error : 0) }
       for host in 1..<count { readings.note(time(host), of: "\(host)", at: at(5)) }
-      let passed = try #require(readings.passedNanoseconds(own: time(0), at: at(5), isOnlyHost: false))
+      let passed = try #require(readings.majorityTimeNanoseconds(own: time(0), at: at(5), isOnlyHost: false))
       let floor = try #require(readings.floorOffsetNanoseconds(own: time(0), at: at(5), valuesExpire: true))
       #expect(passed <= Self.right && floor + at(5).nanoseconds >= Self.right)
       if count > 2 { #expect(passed == Self.right && floor + at(5).nanoseconds == Self.right) }
@@ -69,9 +69,9 @@ private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(secon
   @Test func aHostThatHearsNoOtherKnowsNoTimeUnlessItIsTheOnlyOne() {
     var readings = ClockReadings()
     readings.note(Self.right, of: "b", at: at(0))
-    #expect(readings.passedNanoseconds(own: Self.right, at: at(30), isOnlyHost: false) == nil)
+    #expect(readings.majorityTimeNanoseconds(own: Self.right, at: at(30), isOnlyHost: false) == nil)
     #expect(readings.floorOffsetNanoseconds(own: Self.right, at: at(0), valuesExpire: false) == nil)
-    #expect(ClockReadings().passedNanoseconds(own: Self.right, at: at(30), isOnlyHost: true) == Self.right)
+    #expect(ClockReadings().majorityTimeNanoseconds(own: Self.right, at: at(30), isOnlyHost: true) == Self.right)
   }
 }
 

@@ -19,21 +19,21 @@ import Testing
     let stale = Member(.random(in: 1...5, using: &random))
     var (answers, total) = ([Member: OwnerSums](), 0)
     for _ in 0..<200 {
-      let counters = Self.layout.counters(of: Slot(number: .random(in: 0..<Slot.count, using: &random)))
+      let counters = Self.layout.countingMembers(of: Slot(number: .random(in: 0..<Slot.count, using: &random)))
       let byteCount = random.size(through: 1 << 30)
       total += byteCount
       for member in counters where member != stale || random.once(in: 2) {
         answers[member, default: OwnerSums()].add(byteCount, to: counters[0])
       }
     }
-    #expect(QuotaCount(answers, gaps: []).sums.totalBytes == total)
+    #expect(QuotaCount(answers, uncountedOwners: []).sums.totalBytes == total)
     answers[stale] = nil
-    #expect(QuotaCount(answers, gaps: []).sums.totalBytes == total)
+    #expect(QuotaCount(answers, uncountedOwners: []).sums.totalBytes == total)
   }
 
   @Test func onlyASlotWithoutBothCountersIsAGap() {
-    #expect(Self.layout.gaps(without: [Member(1), Member(3)]).isEmpty)
-    #expect(Self.layout.gaps(without: [Member(2), Member(3)]) == [Member(2)])
+    #expect(Self.layout.uncountedOwners(without: [Member(1), Member(3)]).isEmpty)
+    #expect(Self.layout.uncountedOwners(without: [Member(2), Member(3)]) == [Member(2)])
   }
 
   /// A count sees what was stored when it began, and writes end while it is under way.
@@ -43,7 +43,7 @@ import Testing
     var running = (mark: account.beginCount(at: now), seen: 0)
     func endCount() {
       now = now.advanced(by: .seconds(1))
-      account.record(QuotaCount([Member(1): Self.sums(running.seen)], gaps: []), begunAt: running.mark, at: now)
+      account.record(QuotaCount([Member(1): Self.sums(running.seen)], uncountedOwners: []), begunAt: running.mark, at: now)
       running = (account.beginCount(at: now), stored)
     }
     for _ in 0..<300 {
@@ -71,7 +71,7 @@ import Testing
     let answer = PeerResponse.sizes([nil, OwnerSums(), Self.sums(.max)])
     #expect(try PeerResponse(answer.bytes) == answer)
     let count = QuotaCount(
-      [Member(1): Self.sums(.min), Member(2): Self.sums(.max), Member(3): Self.sums(.max)], gaps: [])
+      [Member(1): Self.sums(.min), Member(2): Self.sums(.max), Member(3): Self.sums(.max)], uncountedOwners: [])
     #expect(count.sums.totalBytes == PrefixQuota.byteCounts.upperBound)
   }
 

@@ -14,7 +14,7 @@ import Testing
 
   @Test func aQuorumInOneOfTwoZonesWaitsForTheOther() {
     let (layout, slot) = (layout(zones: ["a", "a", "b"]), Slot(number: 7))
-    #expect(layout.hasMajorityInOnePlace)
+    #expect(layout.hasMajorityInOneFailureDomain)
     #expect(layout.owners(of: slot, apartFrom: [Member(1), Member(2)]) == [Member(3)])
     #expect(layout.owners(of: slot, apartFrom: [Member(1), Member(3)]).isEmpty)
     #expect(layout.hostsWithoutNewCopies(beside: "node1", writable: [Member(1), Member(2)]) == ["node3"])
@@ -23,5 +23,5 @@ import Testing
   }
 
   @Test(arguments: [[nil, nil, nil], ["a", "a", "a"], ["a", "b", "c"]] as [[String?]])
-  func otherClustersNeverWait(zones: [String?]) { #expect(!layout(zones: zones).hasMajorityInOnePlace) }
+  func otherClustersNeverWait(zones: [String?]) { #expect(!layout(zones: zones).hasMajorityInOneFailureDomain) }
 }

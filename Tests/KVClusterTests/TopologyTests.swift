@@ -65,7 +65,7 @@ import Testing
 
   /// Until there is a layout.
   @Test func aNodeThatServesOnItsOwnAnswersForEveryKeyWhateverItLists() throws {
-    let alone = Topology(nodeName: "b", peers: Self.peers, digest: MD5.digest, isAlone: true)
+    let alone = Topology(nodeName: "b", peers: Self.peers, digest: MD5.digest, isStandalone: true)
     #expect(try route("hashme", alone) == "own")
     #expect(try route("hashmetoo", alone) == "own")
     #expect(alone.otherPeers.map(\.name) == ["a", "c", "d"])
@@ -76,7 +76,7 @@ import Testing
     let refusal = "unavailable: GET hashme: a has no layout yet"
     #expect(try route("hashme", cluster("a")) == refusal)
     #expect(try route("hashmetoo", cluster("a")) == "unavailable: GET hashmetoo: a has no layout yet")
-    let alone = Topology(nodeName: "a", peers: Self.peers, digest: MD5.digest, isAlone: true)
+    let alone = Topology(nodeName: "a", peers: Self.peers, digest: MD5.digest, isStandalone: true)
     for topology in [cluster("a"), alone] {
       #expect(try route("hashme", topology, by: cluster("b").relayMark) == refusal)
     }
@@ -109,7 +109,7 @@ import Testing
     }
     let own = Self.peers.firstIndex { $0.name == name }.map { DiskID(high: 0, low: UInt64($0 + 1)) }
     var layout = Layout(first: MemberList(members, copies: 3), proposal: .none)
-    if !lost.isEmpty { layout = layout.losing(lost, proposal: .none) }
+    if !lost.isEmpty { layout = layout.givingUp(lost, proposal: .none) }
     return Topology(nodeName: name, peers: Self.peers, digest: MD5.digest, layout: layout, ownDisk: own)
   }
 

@@ -39,7 +39,7 @@ import Testing
 
   @Test func aHiddenVersionStaysForTheLongestKeepRule() {
     #expect(age(record(isNull: true), .keep(seconds: 30), .keep(seconds: 70)) == 70)
-    #expect(age(record(isNull: true), .versioning(BucketVersioning(isEnabled: false))) == VersionExpiry.unruledSeconds)
+    #expect(age(record(isNull: true), .versioning(BucketVersioning(isEnabled: false))) == VersionExpiry.ruleRemovalGraceSeconds)
   }
 
   @Test(arguments: [("b/", true), ("b", true), ("other/", false)])
@@ -52,7 +52,7 @@ import Testing
     let (hidden, now) = (record(isNull: true), HTTPDate(secondsSince1970: 2000))
     let old = ListedValue(key: [1], byteCount: 1, checksum: nil, modifiedAt: now, versionRecord: hidden)
     #expect(expiry.tagLists(removing: old, current: nil, newerCount: 0, at: now).isEmpty != isReleased)
-    #expect(expiry.removesLone(hidden, at: now) == isReleased)
+    #expect(expiry.removesLoneMarker(hidden, at: now) == isReleased)
     #expect(expiry.lacksRule(hidden, current: nil) != isReleased)
   }
 
@@ -84,17 +84,17 @@ import Testing
 
   @Test func aLoneMarkerStaysAsLongAsItsValueWouldHave() {
     let now = HTTPDate(secondsSince1970: 100 + ExpirySchedule.marginSeconds)
-    #expect(expiry([.keep(seconds: 100)]).removesLone(record(isNull: true), at: now))
-    #expect(!expiry([.keep(seconds: 101)]).removesLone(record(isNull: true), at: now))
+    #expect(expiry([.keep(seconds: 100)]).removesLoneMarker(record(isNull: true), at: now))
+    #expect(!expiry([.keep(seconds: 101)]).removesLoneMarker(record(isNull: true), at: now))
     let rule = Self.lifecycle { $0.removesLoneMarkers = true }
-    #expect(!expiry([Self.enabled, rule, .keep(seconds: 101)]).removesLone(record(), at: now))
+    #expect(!expiry([Self.enabled, rule, .keep(seconds: 101)]).removesLoneMarker(record(), at: now))
   }
 
   @Test func aLoneMarkerOfS3GoesOnlyByARule() {
     let now = HTTPDate(secondsSince1970: 100)
-    #expect(!expiry([Self.enabled]).removesLone(record(), at: now))
-    #expect(expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLone(record(), at: now))
-    #expect(!expiry([Self.enabled, .expiry(Expiry(.after(seconds: 100)))]).removesLone(record(), at: now))
-    #expect(expiry([Self.enabled, .expiry(Expiry(.after(seconds: 99)))]).removesLone(record(), at: now))
+    #expect(!expiry([Self.enabled]).removesLoneMarker(record(), at: now))
+    #expect(expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLoneMarker(record(), at: now))
+    #expect(!expiry([Self.enabled, .expiry(Expiry(.after(seconds: 100)))]).removesLoneMarker(record(), at: now))
+    #expect(expiry([Self.enabled, .expiry(Expiry(.after(seconds: 99)))]).removesLoneMarker(record(), at: now))
   }
 }

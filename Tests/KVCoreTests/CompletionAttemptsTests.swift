@@ -22,13 +22,13 @@ struct CompletionAttemptsTests {
     // An owner of an earlier release does not name the version.
     #expect(outcome(nil) == .proceed)
     #expect(Self.fence.evaluate(nil, for: .put) == .failed)
-    #expect(Preconditions.never.evaluate(nil, for: .put) == .failed)
+    #expect(Preconditions.alwaysFailing.evaluate(nil, for: .put) == .failed)
   }
 
   @Test func attemptsSurviveTheRecordAndCloseTheUpload() throws {
     var record = try record()
     record.attempts = CompletionAttempts().adding(7, fence: Self.fence).adding(8, fence: Self.fence)
-    var read = try UploadRecord(parsing: record.written)
+    var read = try UploadRecord(parsing: record.encoded)
     #expect(read.phase == .composing)
     #expect(read.attempts.contains(7) && read.attempts.contains(8) && read.attempts.fence == Self.fence)
     read.attempts = read.attempts.removing(7).removing(8)
@@ -48,7 +48,7 @@ struct CompletionAttemptsTests {
   @Test func linesThatCannotBeReadAdmitNoAttempt() throws {
     var record = try record()
     (record.phase, record.attemptLines) = (.composing, Array("If-Match: no tag\r\n".utf8))
-    #expect(!record.attempts.isEmpty && record.attempts.fence == .never)
+    #expect(!record.attempts.isEmpty && record.attempts.fence == .alwaysFailing)
   }
 
   @Test func attemptsThatAreForgottenForWantOfRoomStayOpen() {

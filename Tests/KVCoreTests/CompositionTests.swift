@@ -13,7 +13,7 @@ import Testing
       .init(of: try Key("c".utf8), Self.checksum, 7..<8),
     ])
     let text = "%00kvnode/a%20b%0A \(Self.tag) 0-4\nc \(Self.tag) 7-7\n"
-    #expect(String(decoding: composition.written, as: UTF8.self) == text)
+    #expect(String(decoding: composition.encoded, as: UTF8.self) == text)
     #expect(try Composition(parsing: Array(text.utf8)) == composition)
     #expect(composition.byteCount == 6)
     #expect(try Composition(parsing: []) == Composition([]))

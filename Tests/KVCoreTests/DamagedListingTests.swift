@@ -7,12 +7,12 @@ import Testing
 
   @Test func theMarkPassesBetweenNodesInALineThatEarlierReleasesRead() throws {
     let page = ListPage(entries: [.value(ListedValue(damaged: [97], byteCount: 0, modifiedAt: date))], next: nil)
-    let lines = page.written(as: .lines)
+    let lines = page.serialized(as: .lines)
     #expect(
       String(decoding: lines, as: UTF8.self)
         == "value\ta\t0\t1970-01-01T00:00:00Z\t-\tapplication/vnd.kvnode.damaged\nend\n")
     #expect(try ListPage(parsing: lines) == page)
-    #expect(String(decoding: page.written(as: .json), as: UTF8.self).contains(#","damaged":true}"#))
+    #expect(String(decoding: page.serialized(as: .json), as: UTF8.self).contains(#","damaged":true}"#))
   }
 
   @Test func aClientCannotStoreAValueThatLooksDamaged() {
@@ -23,8 +23,8 @@ import Testing
   }
 
   @Test func aLabelWithoutAChecksumHasZerosForEarlierReleases() {
-    let label = PartListLabel(byteCount: 5, checksum: nil, contentType: nil)
+    let label = PartListMetadata(byteCount: 5, checksum: nil, contentType: nil)
     #expect(label.text == "application/vnd.kvnode.parts; length=5; checksum=\(String(repeating: "0", count: 32))")
-    #expect(PartListLabel(parsing: label.text) == label)
+    #expect(PartListMetadata(parsing: label.text) == label)
   }
 }

@@ -25,7 +25,7 @@ struct EarlierClientTests {
       ListEntry.value(
         ListedValue(key: Array(key.utf8), byteCount: 1, checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0)))
     }
-    let page = ListPage(entries: entries, next: Array("d".utf8)).written(as: .keysAlone)
+    let page = ListPage(entries: entries, next: Array("d".utf8)).serialized(as: .keysAlone)
     #expect(String(decoding: page, as: UTF8.self) == "{\"keys\":[\"a%20b\",\"c\"],\"next\":\"at-64\"}\n")
   }
 }

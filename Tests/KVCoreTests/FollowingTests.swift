@@ -3,8 +3,8 @@ import KVHTTP
 import Testing
 
 @Suite struct FollowingTests {
-  private func terms(_ text: String) throws -> VersionTerms {
-    try VersionTerms([SourceMetadata.field: text], isRelayed: false)
+  private func terms(_ text: String) throws -> VersioningOptions {
+    try VersioningOptions([SourceMetadata.field: text], isRelayed: false)
   }
 
   @Test(arguments: [
@@ -13,7 +13,7 @@ import Testing
   func whatAFollowerStatesReachesTheOwners(text: String) throws {
     var fields = HTTPFields()
     try terms(text).append(to: &fields)
-    #expect(try VersionTerms(fields, isRelayed: true).originalText == text)
+    #expect(try VersioningOptions(fields, isRelayed: true).originalText == text)
   }
 
   @Test(arguments: [
@@ -29,7 +29,7 @@ import Testing
     var reader = ByteReader(writer.bytes)
     #expect(try SharedSettings(reading: &reader) == settings)
     #expect(settings.neededFeatures == [.following])
-    let isPending = settings.notePending(Array("photos/".utf8), since: SharedSettings())
+    let isPending = settings.markPendingIfNeeded(Array("photos/".utf8), since: SharedSettings())
     #expect(isPending)
   }
 
@@ -44,18 +44,18 @@ import Testing
     value.millisecond = fields.millisecond(storedAt: second)
     #expect(value.modifiedAtMilliseconds == mark.storedAtMilliseconds)
     let page = ListPage(entries: [.value(value)], next: nil)
-    #expect(try ListPage(parsing: page.written(as: .lines)) == page)
+    #expect(try ListPage(parsing: page.serialized(as: .lines)) == page)
     #expect(page.forClients == plain)
     #expect(page.withoutMilliseconds() == plain)
   }
 
   @Test func aSecondSiteKeepsItsTimeUntilItsSourceChanges() throws {
     let asked = Following(source: "https://first:7776").asSecondSite
-    let first = asked.granted(to: "root", after: Following(source: asked.source), atMilliseconds: 5)
+    let first = asked.storedRule(to: "root", after: Following(source: asked.source), atMilliseconds: 5)
     #expect(first.sinceMilliseconds == 5)
-    #expect(asked.granted(to: "root", after: first, atMilliseconds: 6) == first)
+    #expect(asked.storedRule(to: "root", after: first, atMilliseconds: 6) == first)
     #expect(
-      Following(source: "https://other").asSecondSite.granted(to: "root", after: first, atMilliseconds: 6)
+      Following(source: "https://other").asSecondSite.storedRule(to: "root", after: first, atMilliseconds: 6)
         .sinceMilliseconds
         == 6)
     var (settings, writer) = (SharedSettings(), ByteWriter())
@@ -75,7 +75,7 @@ import Testing
     completeSeconds: Int64?, receivedSeconds: Int64, failure: String?, isTold: Bool
   ) throws {
     var report = FollowerReport(sinceMilliseconds: 1)
-    (report.completeMilliseconds, report.receivedMilliseconds) = (
+    (report.completeUpToMilliseconds, report.receivedMilliseconds) = (
       completeSeconds.map { $0 * 1000 }, receivedSeconds * 1000
     )
     report.setFailure(failure)

@@ -5,7 +5,7 @@ import Testing
 
 struct GrantsTests {
   private static func need(_ permission: Permission, _ keys: String) -> RequiredPermission {
-    RequiredPermission(permission, keys: Array(keys.utf8))
+    RequiredPermission(permission, keyOrPrefix: Array(keys.utf8))
   }
 
   @Test(arguments: [
@@ -47,16 +47,16 @@ struct GrantsTests {
   ])
   func eachOperationNeedsAPermissionForItsKey(operation: Operation, permission: Permission) throws {
     let request = Request.value(ValueRequest(operation, try Key("k".utf8)))
-    #expect(request.need == Self.need(permission, "k"))
+    #expect(request.requiredPermission == Self.need(permission, "k"))
   }
 
   @Test func whatIsAboutNodesNeedsStatusOrNothing() {
-    #expect(Request.node(.status).need == Self.need(.status, ""))
-    #expect(Request.node(.layout(isBinary: true)).need == Self.need(.status, ""))
-    #expect(Request.node(.page).need == Self.need(.status, ""))
+    #expect(Request.node(.status).requiredPermission == Self.need(.status, ""))
+    #expect(Request.node(.layout(isBinary: true)).requiredPermission == Self.need(.status, ""))
+    #expect(Request.node(.page).requiredPermission == Self.need(.status, ""))
     for request in [NodeRequest.health, .welcome, .methods, .methodsOfNode] {
-      #expect(Request.node(request).need == nil)
+      #expect(Request.node(request).requiredPermission == nil)
     }
-    #expect(Request.list(ListRequest(prefix: Array("p".utf8))).need == Self.need(.list, "p"))
+    #expect(Request.list(ListRequest(prefix: Array("p".utf8))).requiredPermission == Self.need(.list, "p"))
   }
 }

@@ -41,7 +41,7 @@ struct KeyTests {
   func someKeysAreTheNodesOwn(text: String, isReserved: Bool, slot: Int?) throws {
     let key = try Key(text.utf8)
     #expect(key.isReserved == isReserved)
-    #expect(key.namedSlot?.number == slot)
+    #expect(key.explicitSlot?.number == slot)
     #expect((Request.value(ValueRequest(.get, key)).nodeOnlyRefusal != nil) == isReserved)
     #expect((Request.list(ListRequest(prefix: key.bytes)).nodeOnlyRefusal != nil) == isReserved)
   }

@@ -21,8 +21,8 @@ import Testing
       "keys":["a%20b/%22c","%FF"],"prefixes":["d/"],"next":"at-650a"}
 
       """
-    #expect(String(decoding: Self.page.written(as: .json), as: UTF8.self) == expected)
-    let empty = ListPage(entries: [], next: nil).written(as: .json)
+    #expect(String(decoding: Self.page.serialized(as: .json), as: UTF8.self) == expected)
+    let empty = ListPage(entries: [], next: nil).serialized(as: .json)
     #expect(String(decoding: empty, as: UTF8.self) == "{\"values\":[],\"keys\":[],\"prefixes\":[]}\n")
   }
 
@@ -34,7 +34,7 @@ import Testing
       next\tat-650a
 
       """
-    let lines = Self.page.written(as: .lines)
+    let lines = Self.page.serialized(as: .lines)
     #expect(String(decoding: lines, as: UTF8.self) == expected)
     #expect(try ListPage(parsing: lines) == Self.page)
     for count in 0..<lines.count {
@@ -46,12 +46,12 @@ import Testing
     let value = ListedValue(
       key: [0x61], byteCount: 5, checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0), tag: "\"a\t-2")
     let page = ListPage(entries: [.value(value)], next: nil)
-    let lines = page.written(as: .lines)
+    let lines = page.serialized(as: .lines)
     #expect(
       String(decoding: lines, as: UTF8.self)
         == "value\ta\t5\t1970-01-01T00:00:00Z\t-\tapplication/octet-stream\t%22a%09-2\nend\n")
     #expect(try ListPage(parsing: lines) == page)
-    #expect(String(decoding: page.written(as: .json), as: UTF8.self).contains(",\"tag\":\"\\\"a\\u0009-2\",\"type\":"))
+    #expect(String(decoding: page.serialized(as: .json), as: UTF8.self).contains(",\"tag\":\"\\\"a\\u0009-2\",\"type\":"))
   }
 
   @Test(arguments: [nil, "a-2"]) func whatIsUndecidedIsMarked(tag: String?) throws {
@@ -59,21 +59,21 @@ import Testing
       key: [0x61], byteCount: 5, checksum: nil, modifiedAt: HTTPDate(secondsSince1970: 0), tag: tag)
     value.isUndecided = true
     let page = ListPage(entries: [.value(value)], next: nil)
-    let lines = page.written(as: .lines)
+    let lines = page.serialized(as: .lines)
     #expect(
       String(decoding: lines, as: UTF8.self)
         == "value\ta\t5\t1970-01-01T00:00:00Z\t-\tapplication/octet-stream\t\(tag ?? "")\tundecided\nend\n")
     #expect(try ListPage(parsing: lines) == page)
-    #expect(String(decoding: page.written(as: .json), as: UTF8.self).contains("octet-stream\",\"undecided\":true}]"))
+    #expect(String(decoding: page.serialized(as: .json), as: UTF8.self).contains("octet-stream\",\"undecided\":true}]"))
   }
 
   @Test func aPartOfAListingTellsOfWhichDiskItIs() throws {
     var part = Self.page
     part.member = Member(65535)
-    let lines = part.written(as: .lines)
+    let lines = part.serialized(as: .lines)
     #expect(lines.starts(with: Array("member\t65535\nvalue\t".utf8)))
     #expect(try ListPage(parsing: lines) == part)
-    #expect(part.written(as: .json) == Self.page.written(as: .json))
+    #expect(part.serialized(as: .json) == Self.page.serialized(as: .json))
   }
 
   @Test(arguments: [

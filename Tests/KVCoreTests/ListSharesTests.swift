@@ -7,7 +7,7 @@ import Testing
   }
 
   @Test(arguments: [3, 5, 20, 50]) func allHostsTogetherAreAskedForLittleMoreThanTheCopies(hostCount: Int) {
-    let share = ListRequest(prefix: []).share(copies: 3, hostCount: hostCount)
+    let share = ListRequest(prefix: []).perHostRequest(copies: 3, hostCount: hostCount)
     #expect((3000...5000).contains(share.limit * hostCount))
   }
 

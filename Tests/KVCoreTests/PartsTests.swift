@@ -21,7 +21,7 @@ import Testing
   @Test func aListIsAsTheManualSays() throws {
     let text = "kvnode parts 1 5d41402abc4b2a76b9719d91\n07be55c0a1f4 5000000 99aa06d3014798d86001c324468d497f\n"
     let list = try #require(PartList(parsing: Array(text.utf8)))
-    #expect(list.written == Array(text.utf8))
+    #expect(list.encoded == Array(text.utf8))
     #expect(list.parts.map(\.offsets) == [0..<5_000_000])
     #expect(list.parts[0].checksum == checksum)
     #expect(list.parts[0].name.key.bytes == Array("\0kvnode/part/5d41402abc4b2a76b9719d91/07be55c0a1f4".utf8))
@@ -33,13 +33,13 @@ import Testing
     for _ in 0..<200 {
       var record = UploadRecord(.random(), of: try Key("key".utf8), partBytes: 1 << 30, byteCount: 7)
       record.parts = parts(of: record.handle, &generator)
-      (record.phase, record.checksum, record.digests, record.terms) = (.listing, checksum, "md5=::", [1, 2])
+      (record.phase, record.checksum, record.digests, record.creationHeaderLines) = (.listing, checksum, "md5=::", [1, 2])
       let list = PartList(record.handle, record.parts)
-      #expect(PartList(parsing: list.written) == list)
-      #expect(try UploadRecord(parsing: record.written) == record)
-      #expect(PartList(parsing: list.written.dropLast()) == nil)
-      #expect((try? UploadRecord(parsing: record.written.dropLast())) == nil)
-      var (text, bytes) = (list.written, record.written)
+      #expect(PartList(parsing: list.encoded) == list)
+      #expect(try UploadRecord(parsing: record.encoded) == record)
+      #expect(PartList(parsing: list.encoded.dropLast()) == nil)
+      #expect((try? UploadRecord(parsing: record.encoded.dropLast())) == nil)
+      var (text, bytes) = (list.encoded, record.encoded)
       text[Int.random(in: text.indices, using: &generator)] = .random(in: 0...255, using: &generator)
       bytes[Int.random(in: bytes.indices, using: &generator)] = .random(in: 0...255, using: &generator)
       #expect(PartList(parsing: text)?.parts.allSatisfy { !$0.offsets.isEmpty } ?? true)
@@ -59,7 +59,7 @@ import Testing
     #expect(record.parts.count == 5)
     #expect(record.partRange(at: 31) == 30..<35)
     let key = UploadRecord.key(of: record.handle, at: Slot(number: 0x12ab))
-    #expect(key.namedSlot?.number == 0x12ab && UploadRecord.isStored(under: key))
+    #expect(key.explicitSlot?.number == 0x12ab && UploadRecord.isStored(under: key))
   }
 
   @Test(arguments: [nil, "video/mp4; codecs=\"a, b\"", String(repeating: "x", count: 140)])
@@ -68,9 +68,9 @@ import Testing
     let fields = try ValueFields(["Content-Type": contentType ?? "", "Kvnode-Meta-A": "b"])
     let kept = fields.with([digest])
     let listed = ValueFields(
-      decoding: try fields.ofList(byteCount: .max, checksum: checksum, digests: kept.digests).encoded)
+      decoding: try fields.partListFields(byteCount: .max, checksum: checksum, digests: kept.digests).encoded)
     let head = ValueHead(byteCount: 99, checksum: nil, modifiedAt: .fixture, fields: listed)
-    #expect(head.whole == ValueHead(byteCount: .max, checksum: checksum, modifiedAt: .fixture, fields: kept))
+    #expect(head.wholeValueHead == ValueHead(byteCount: .max, checksum: checksum, modifiedAt: .fixture, fields: kept))
     #expect(listed.isPartList && !kept.isPartList && listed.s3Tag == kept.s3Tag)
     let entry = ListedValue(
       key: [1], byteCount: 99, checksum: nil, modifiedAt: .fixture, contentType: listed.contentType)
@@ -88,9 +88,9 @@ import Testing
       parts.append(ValuePart(PartName(upload, number: 1), offsets: start..<start + byteCount, checksum: checksum))
     }
     let list = PartList(upload, parts)
-    let label = PartListLabel(byteCount: list.byteCount, checksum: checksum, contentType: nil)
+    let label = PartListMetadata(byteCount: list.byteCount, checksum: checksum, contentType: nil)
     let entry = ListedValue(
-      key: [1], byteCount: list.written.count, checksum: nil, modifiedAt: .fixture, contentType: label.text)
+      key: [1], byteCount: list.encoded.count, checksum: nil, modifiedAt: .fixture, contentType: label.text)
     let whole = ListedValue(key: [1], byteCount: list.byteCount, checksum: checksum, modifiedAt: .fixture)
     #expect(ListPage(entries: [.value(entry)], next: nil).withWholeValues.entries == [.value(whole)])
   }
@@ -104,7 +104,7 @@ import Testing
     for tag in ["*", "\"other\"", "\"\(checksum.entityTag)\"", "W/\"\(checksum.entityTag)\"", "\"a\", \"\(checksum)\""]
     {
       let conditions = try Preconditions([field: tag], now: .fixture)
-      let named = conditions.naming(list, like: whole, now: .fixture)
+      let named = conditions.translatedForPartList(list, like: whole, now: .fixture)
       #expect(named.evaluate(held, for: .put) == conditions.evaluate(whole, for: .put), "\(tag)")
     }
   }
@@ -132,7 +132,7 @@ import Testing
       }
       let limit = max(sizes[0], PartSize.splitBytesMin)
       #expect(sizes[2] / PartSize.bytes(splitAboveBytes: limit, diskBytes: sizes[1], valueBytes: sizes[2]) < 9900)
-      let first = PartSize.firstFile(splitAboveBytes: limit, roomBytes: sizes[3], diskBytes: sizes[1])
+      let first = PartSize.initialFileSizes(splitAboveBytes: limit, roomBytes: sizes[3], diskBytes: sizes[1])
       #expect(first.bytes % first.partBytes == 0 && first.bytes >= PartSize.splitBytesMin)
       #expect(first.bytes < limit + PartList.partsMax)
     }

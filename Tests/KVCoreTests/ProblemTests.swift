@@ -13,7 +13,7 @@ import Testing
 
   @Test(arguments: Problem.Code.allCases.filter { $0 != .other })
   func everyCodeHasItsOwnWordsAndSurvivesTheStatus(code: Problem.Code) throws {
-    #expect(Problem.Code.allCases.filter { Wording.of($0).one == Wording.of(code).one } == [code])
+    #expect(Problem.Code.allCases.filter { Wording.of($0).singularPhrase == Wording.of(code).singularPhrase } == [code])
     #expect(!Problem(code).remedy(isManaged: true).advice.isEmpty)
     let problem = Problem(code, "why", figures: ["count": 2, "free": 3], host: "a")
     var status = try status()
@@ -51,10 +51,10 @@ import Testing
     let damage = Problem(.quarantined, figures: ["count": 2])
     status.report([Problem(.diskFull, "no space"), damage])
     #expect(status.attention == "2 damaged values lie in quarantine/")
-    #expect(status.isOnlyNoted)
+    #expect(status.isAttentionInformational)
     status.report([Problem(.certificate, "the certificate has expired"), damage])
     #expect(status.attention == "the certificate has expired; 2 damaged values lie in quarantine/")
-    #expect(!status.isOnlyNoted)
+    #expect(!status.isAttentionInformational)
   }
 
   @Test func membersOfEarlierReleasesAreProblems() throws {

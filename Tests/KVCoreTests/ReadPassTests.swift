@@ -15,7 +15,7 @@ import Testing
     (ReadPass.lifetimeSeconds, "the pass was good until 2027-01-15T12:00:00Z"),
   ])
   func itEnds(afterSeconds: Int, flaw: String?) throws {
-    let given = ReadPass(to: try Key(text: "a b"), for: "some-body", now: Self.start, code: Self.code)
+    let given = ReadPass(to: try Key(text: "a b"), for: "some-body", now: Self.start, authenticationCode: Self.code)
     let head = HTTPRequestHead(
       method: "GET", target: HTTPTarget(key: Array("a b".utf8), query: Array("pass=\(given.text)".utf8)))
     let shown = try #require(ReadPass(head))

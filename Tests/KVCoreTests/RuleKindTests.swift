@@ -9,7 +9,7 @@ import Testing
   /// One effect for each stored form, in the order of the codes, which begin at 1.
   private static var effects: [PrefixRule.Effect] {
     var (ofVersions, access) = (Expiry(nil), PublicAccess([.read]))
-    (ofVersions.oldVersionSeconds, access.isOfVersions) = (60, true)
+    (ofVersions.oldVersionSeconds, access.appliesToOldVersions) = (60, true)
     return [
       .expiry(Expiry(.after(seconds: 90))), .publicAccess(PublicAccess([.read])), .origins(AllowedOrigins(["*"])),
       .keep(seconds: 7), .versioning(BucketVersioning(isEnabled: true)), .expiry(ofVersions), .publicAccess(access),
@@ -58,7 +58,7 @@ import Testing
   @Test func aQuotaKeepsItsReleasedNameInJSONAndInTheHistory() {
     let rule = PrefixRule(prefix: Self.prefix, .size(bytes: 8192))
     #expect(rule.text == "quota 8.0 KiB")
-    let use = rule.size.map { QuotaUsage($0, usedBytes: 4096, isComplete: false) }
+    let use = rule.quota.map { QuotaUsage($0, usedBytes: 4096, isComplete: false) }
     #expect(
       rule.json(with: use).description == """
         {"prefix":"b/","kind":"size","text":"size 8.0 KiB, at least 4.0 KiB used","bytes":8192,"used":4096,\

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct SlotsTests {
   private static let prefix = Array("photos/".utf8)
-  private let request = SlotsRequest(prefix: prefix, group: 7, places: [0, 255])
+  private let request = SlotsRequest(prefix: prefix, group: 7, slotIndices: [0, 255])
 
   private var answer: SlotsResponse {
     let key = Self.prefix + [0, 255]
@@ -41,7 +41,7 @@ import Testing
     for count in 0..<bytes.count { #expect((try? SlotsResponse(Array(bytes.prefix(count)), to: request)) == nil) }
     let others = [
       SlotsRequest(prefix: Self.prefix), SlotsRequest(prefix: Self.prefix, group: 7),
-      SlotsRequest(prefix: [1], group: 7, places: [0, 1]),
+      SlotsRequest(prefix: [1], group: 7, slotIndices: [0, 1]),
     ]
     for other in others { #expect((try? SlotsResponse(bytes, to: other)) == nil) }
   }

@@ -40,7 +40,7 @@ import Testing
     #expect(ValueAttribute.name == "user.kvnode")
     #expect(ValueAttribute.byteCount == 55)
     #expect(Self.fixture.count == 55)
-    #expect(ValueAttribute.firstByteCount == 34)
+    #expect(ValueAttribute.firstVersionByteCount == 34)
     #expect(Self.firstFixture.count == 34)
   }
 

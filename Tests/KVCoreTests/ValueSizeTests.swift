@@ -19,7 +19,7 @@ import Testing
 
   @Test func withoutLimitAndStatementEverythingIsRight() throws {
     let size = try size(stated: nil, bytesMax: nil)
-    #expect(failure(size.checkStated) == nil)
+    #expect(failure(size.checkDeclaredSize) == nil)
     for byteCount in [0, 1, Int.max] {
       #expect(failure { () throws(Failure) in try size.check(byteCount) } == nil)
       #expect(failure { () throws(Failure) in try size.checkComplete(byteCount) } == nil)
@@ -31,12 +31,12 @@ import Testing
     let size = try size(stated: nil, bytesMax: 10)
     #expect(failure { () throws(Failure) in try size.check(byteCount) }?.kind == expected)
     let stated = try self.size(stated: byteCount, bytesMax: 10)
-    #expect(failure(stated.checkStated)?.kind == expected)
+    #expect(failure(stated.checkDeclaredSize)?.kind == expected)
   }
 
   @Test func tooLargeNamesKeyAndLimit() throws {
     let size = try size(stated: 11, bytesMax: 10)
-    #expect(failure(size.checkStated)?.message == "PUT k: the value has more than 10 bytes (MaxValueSize=)")
+    #expect(failure(size.checkDeclaredSize)?.message == "PUT k: the value has more than 10 bytes (MaxValueSize=)")
   }
 
   @Test func moreThanStatedIsFoundAtOnce() throws {

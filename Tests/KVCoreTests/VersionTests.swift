@@ -58,7 +58,7 @@ extension SeededGenerator {
         VersionCursor(one.key.bytes, after: one.number), VersionCursor(other.key.bytes, after: other.number)
       )
       #expect(oldOne.bytes.lexicographicallyPrecedes(oldOther.bytes) == (place < otherPlace))
-      #expect(oldOne.versionOf?.key == one.key && oldOne.versionOf?.number == one.number)
+      #expect(oldOne.clientKeyAndVersion?.key == one.key && oldOne.clientKeyAndVersion?.number == one.number)
       #expect(oldOne.slot == one.key.slot)
       #expect(
         oldOne.bytes.starts(with: Key.oldVersionsPrefix(below: other.key.bytes))
@@ -115,10 +115,10 @@ extension SeededGenerator {
 
   @Test func changesReadBack() throws {
     for round in 0..<200 {
-      var (random, terms) = (SeededGenerator(round: round, 0xC4A), VersionTerms())
+      var (random, terms) = (SeededGenerator(round: round, 0xC4A), VersioningOptions())
       let (named, bypasses) = (random.record().nullNumber, random.once(in: 2))
-      (terms.writer, terms.lock, terms.expected) = (random.record().writer, random.lock(), named)
-      (terms.amends, terms.marksAbsent) = (random.once(in: 2), random.once(in: 2))
+      (terms.writer, terms.lock, terms.expectedVersion) = (random.record().writer, random.lock(), named)
+      (terms.updatesMetadataOnly, terms.addsMarkerIfAbsent) = (random.once(in: 2), random.once(in: 2))
       let places: [VersionRemoval.Place] = [
         .old(replacedAtMilliseconds: random.record().replacedAtMilliseconds),
         .current(predecessor: random.record().nullNumber),
@@ -136,9 +136,9 @@ extension SeededGenerator {
       }
       var fields = HTTPFields()
       terms.append(to: &fields)
-      #expect(try VersionTerms(fields, isRelayed: true) == terms)
+      #expect(try VersioningOptions(fields, isRelayed: true) == terms)
       // No client names its own writer.
-      #expect(try VersionTerms(fields, isRelayed: false) == VersionTerms())
+      #expect(try VersioningOptions(fields, isRelayed: false) == VersioningOptions())
     }
   }
 }
@@ -180,7 +180,7 @@ extension SeededGenerator {
     throws -> VersionRecord
   {
     try #require(
-      policy.record(number(counter), after: previous, isMarker: isMarker, atMilliseconds: 100, VersionTerms()))
+      policy.record(number(counter), after: previous, isMarker: isMarker, atMilliseconds: 100, VersioningOptions()))
   }
 
   @Test func s3ShowsOneNullVersionAtMost() throws {
@@ -198,8 +198,8 @@ extension SeededGenerator {
   }
 
   @Test func whatS3HasNamedIsKeptByAHostWithoutTheRule() throws {
-    #expect(policy().keeps(try write(1, after: nil, policy(.versioning(BucketVersioning(isEnabled: true))))))
-    #expect(!policy().keeps(try write(1, after: nil, policy(.keep(seconds: 1)))))
+    #expect(policy().keepsWhenReplaced(try write(1, after: nil, policy(.versioning(BucketVersioning(isEnabled: true))))))
+    #expect(!policy().keepsWhenReplaced(try write(1, after: nil, policy(.keep(seconds: 1)))))
   }
 
   @Test func valuesGetTheDefaultRetentionAndMarkersDoNot() throws {

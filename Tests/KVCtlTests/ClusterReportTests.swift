@@ -19,7 +19,7 @@ import Testing
   @Test func hasNothingToSayWhereAllIsWell() throws {
     let report = ClusterReport(entries: [try entry(1), try entry(2)], fingerprint: "aaaa")
     #expect(report.problems == [])
-    #expect(report.isReached)
+    #expect(report.allNodesResponded)
   }
 
   @Test func namesTheNodesWithAnotherPeerList() throws {
@@ -76,7 +76,7 @@ import Testing
       endpoint: Endpoint(try PeerAddress(parsing: "192.0.2.9")), answer: .down(reason: "192.0.2.9:7776 is not there"))
     let report = ClusterReport(entries: [try entry(1, health: "read-only"), down], fingerprint: nil)
     #expect(report.problems == ["192.0.2.9:7776 is not there", "node1 is not healthy: read-only"])
-    #expect(!report.isReached)
+    #expect(!report.allNodesResponded)
   }
 
   @Test func isWrittenAsATable() throws {

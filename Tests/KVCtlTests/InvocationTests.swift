@@ -7,21 +7,21 @@ import Testing
     [], ["-h"], ["put", "--help"], ["put", "-h"], ["help", "put"], ["--version"], ["ls", "key", "-h"],
     ["--generate-completion-script", "bash"], ["--generate-completion-script=bash"],
   ])
-  func tellsWhoAsksForText(arguments: [String]) { #expect(Invocation.asksForText(arguments)) }
+  func tellsWhoAsksForText(arguments: [String]) { #expect(Invocation.requestsInformationalOutput(arguments)) }
 
   @Test(arguments: [["put", "-hash", "file"], ["get", "-eh", "key"], ["--node", "192.0.2.1"], ["put", "--", "-h"]])
-  func tellsWhoDoesNot(arguments: [String]) { #expect(!Invocation.asksForText(arguments)) }
+  func tellsWhoDoesNot(arguments: [String]) { #expect(!Invocation.requestsInformationalOutput(arguments)) }
 
   @Test(arguments: ["-hash", "-help", "-dash", "-x.y"])
   func namesWhatLooksLikeAKey(word: String) {
     #expect(
-      Invocation.complaint(["put", word, "file"], reason: "Unknown option")
+      Invocation.usageErrorMessage(["put", word, "file"], reason: "Unknown option")
         == "'\(word)' is not an option; a key or file that begins with a hyphen comes last, after --")
   }
 
   @Test(arguments: [["ls", "--limit", "-12"], ["put", "-x"], ["put", "--hash"], ["put", "--", "-hash"]])
   func leavesTheRestToTheLibrary(arguments: [String]) {
-    #expect(Invocation.complaint(arguments, reason: "Unknown option\nUsage: …") == "Unknown option")
+    #expect(Invocation.usageErrorMessage(arguments, reason: "Unknown option\nUsage: …") == "Unknown option")
   }
 
   @Test(arguments: [
@@ -39,5 +39,5 @@ import Testing
     #expect(Invocation.nearest(to: word, among: ["put", "ls", "sync", "status"]) == name)
   }
 
-  @Test func alwaysSaysSomething() { #expect(!Invocation.complaint([], reason: "").isEmpty) }
+  @Test func alwaysSaysSomething() { #expect(!Invocation.usageErrorMessage([], reason: "").isEmpty) }
 }

@@ -61,7 +61,7 @@ import Testing
   ])
   func addsUp(style: ListingText.Style, isForPeople: Bool, expected: String) {
     var listing = ListingText(style: style, isLong: false)
-    listing.isForPeople = isForPeople
+    listing.isHumanReadable = isForPeople
     listing.hasTotal = true
     #expect(String(decoding: text(listing, [Self.known]), as: UTF8.self) == expected)
   }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct PrefixUsageTests {
   private func lines(_ prefix: String, _ values: [(String, Int)], isForPeople: Bool = false) -> [String] {
-    var usage = PrefixUsage(prefix: Array(prefix.utf8), isForPeople: isForPeople)
+    var usage = PrefixUsage(prefix: Array(prefix.utf8), isHumanReadable: isForPeople)
     var sums = values.compactMap { usage.add(ListedValue(key: Array($0.utf8), byteCount: $1)) }
     sums += [usage.endGroup()].compactMap(\.self) + [usage.total]
     return sums.map { String(usage.line($0).drop { $0 == " " }) }

@@ -12,11 +12,11 @@ import Testing
     var plan = RangePlan(rangeCount: 9, window: 2)
     #expect(plan.assign(to: 0, at: Self.at(0)) == .fetch(0))
     #expect(plan.assign(to: 1, at: Self.at(0)) == .fetch(1))
-    plan.arrive([1], of: 1, from: 1, at: Self.at(1))
+    plan.recordArrival([1], of: 1, from: 1, at: Self.at(1))
     #expect(plan.assign(to: 1, at: Self.at(1)) == .wait)
     #expect(plan.assign(to: 1, at: Self.at(4)) == .fetch(0))
-    plan.arrive([0], of: 0, from: 1, at: Self.at(5))
-    plan.arrive([9], of: 0, from: 0, at: Self.at(6))
+    plan.recordArrival([0], of: 0, from: 1, at: Self.at(5))
+    plan.recordArrival([9], of: 0, from: 0, at: Self.at(6))
     #expect([plan.takeNext(), plan.takeNext(), plan.takeNext()] == [[0], [1], nil])
     #expect(plan.assign(to: 0, at: Self.at(6)) == .stop)
   }
@@ -34,7 +34,7 @@ import Testing
         if let fetch = fetches[connection], fetch.end == now {
           fetches[connection] = nil
           if host > 0, Int.random(in: 0..<9, using: &generator) == 0 { plan.fail(host) }
-          plan.arrive([UInt8(fetch.range)], of: fetch.range, from: host, at: Self.at(now))
+          plan.recordArrival([UInt8(fetch.range)], of: fetch.range, from: host, at: Self.at(now))
         }
         guard fetches[connection] == nil, case .fetch(let range) = plan.assign(to: host, at: Self.at(now)) else {
           continue

@@ -52,7 +52,7 @@ import Testing
     let peers = try ["a=192.0.2.1", "b=192.0.2.2", "c=192.0.2.3"].map(ClusterList.peer(parsing:))
     let moving = HostMove.command([try ClusterList.peer(parsing: "b=192.0.2.9"), peers[0]], among: peers)
     #expect(moving == "kvctl host move b=192.0.2.9 --ssh")
-    for text in [moving, try #require(SetupSettings.caution(copies: 1, peers))] {
+    for text in [moving, try #require(SetupSettings.redundancyWarning(copies: 1, peers))] {
       _ = try Kvctl.parseAsRoot(
         try #require(text.split(separator: "kvctl ").last).split(separator: " ").map(String.init))
     }

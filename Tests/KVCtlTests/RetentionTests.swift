@@ -12,13 +12,13 @@ import Testing
 
   @Test func keepsTheLatestBackupOfEachDayAndWeek() {
     let names = (4..<28).flatMap { [name(day: $0), name(day: $0, hour: 14)] }
-    let kept = Retention(lastCount: 2, dayCount: 3, weekCount: 3).kept(of: names)
+    let kept = Retention(lastCount: 2, dayCount: 3, weekCount: 3).backupsToKeep(of: names)
     #expect(kept == Set([name(day: 27)] + [27, 26, 25, 24, 17].map { name(day: $0, hour: 14) }))
   }
 
   @Test func aPauseRemovesNoMoreThanADay() {
     let names = [1, 2, 3, 400].map { name(day: $0) }
-    #expect(Retention(lastCount: 1, dayCount: 3).kept(of: names) == Set(names.dropFirst()))
+    #expect(Retention(lastCount: 1, dayCount: 3).backupsToKeep(of: names) == Set(names.dropFirst()))
   }
 
   @Test(arguments: 0..<10) func removingAfterEachBackupKeepsTheSameAsRemovingOnce(round: Int) {
@@ -27,14 +27,14 @@ import Testing
       lastCount: .random(in: 1...3, using: &random), dayCount: .random(in: 0...8, using: &random),
       weekCount: .random(in: 0...4, using: &random))
     let names = Set((0..<60).map { _ in name(day: 0, hour: .random(in: 0..<1500, using: &random)) }).sorted()
-    #expect(Set(names.reduce([]) { retention.kept(of: $0 + [$1]).sorted() }) == retention.kept(of: names))
+    #expect(Set(names.reduce([]) { retention.backupsToKeep(of: $0 + [$1]).sorted() }) == retention.backupsToKeep(of: names))
   }
 
   @Test func aStepCarriesAllOfItsOptions() throws {
     let step = BackupStep(
       kind: .plan, host: "a", place: try BackupPlace(parsing: "b:/c"), name: name(day: 1),
-      retention: Retention(lastCount: 3, dayCount: 7, weekCount: 4), hasAllHosts: false, held: name(day: 2),
-      released: name(day: 3), addresses: try ["a=192.0.2.1", "d=[2001:db8::1]:7"].map(ClusterList.peer(parsing:)),
+      retention: Retention(lastCount: 3, dayCount: 7, weekCount: 4), hasAllHosts: false, backupToHold: name(day: 2),
+      backupToRelease: name(day: 3), addresses: try ["a=192.0.2.1", "d=[2001:db8::1]:7"].map(ClusterList.peer(parsing:)),
       acceptsLostAttributes: true,
       command: UnfinishedCommand(host: "a", workingDirectory: "/", arguments: ["restore", "x y"]))
     #expect("\(try BackupStep(parsing: step.bytes))" == "\(step)")
@@ -70,7 +70,7 @@ import Testing
       random.spoil(&damaged)
       #expect(BackupInventory(parsing: damaged) ?? inventory == inventory)
       random.spoil(&other)
-      let read = BackupInventory(parsing: BackupManifest.sealed(other.settingLines))
+      let read = BackupInventory(parsing: BackupManifest.checksummedFile(other.settingLines))
       #expect(read.flatMap { BackupInventory(parsing: $0.bytes) } == read)
     }
   }

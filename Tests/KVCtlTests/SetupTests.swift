@@ -11,9 +11,9 @@ import Testing
       purpose: Bundle.Purpose.allCases.randomElement(using: &random) ?? .found, cluster: Bundle.newIdentifier(),
       host: "node2", disks: Bool.random(using: &random) ? ["/mnt/disk*", "/srv"] : [],
       settings: AgreedSettings(Configuration(nodeName: ""), digest: SHA256.digest),
-      days: .random(in: 1...3650, using: &random))
+      certificateValidityDays: .random(in: 1...3650, using: &random))
     if bundle.purpose == .takeOver { bundle.step = TakeOver.Step.allCases.randomElement(using: &random) }
-    (bundle.takesBack, bundle.layoutCluster) =
+    (bundle.mayReuseOldDisks, bundle.layoutClusterID) =
       Bool.random(using: &random) ? (true, Bundle.newIdentifier()) : (false, nil)
     for file in HostFile.shared where Bool.random(using: &random) {
       bundle.files[file] = (0..<Int.random(in: 0...40, using: &random)).map { _ in .random(in: 0...255, using: &random)
@@ -77,7 +77,7 @@ import Testing
       list = ClusterList((isListed ? list.changing(removing: host) : list.changing(adding: host)).bytes)
       peers = isListed ? peers.filter { $0 != host } : peers + [host]
       #expect(try list.peers() == peers)
-      #expect(list.removed(host.name) == (isListed ? host : nil))
+      #expect(list.removedPeer(host.name) == (isListed ? host : nil))
       #expect(list.revision == step)
     }
   }
@@ -85,8 +85,8 @@ import Testing
   @Test(arguments: [(1, 0, 1), (1, 2, 2), (1, 4, 3), (2, 0, 2), (2, 2, 3), (3, 0, 3), (5, 4, 3)])
   func makesThreeCopiesIfThereAreThreePlaces(hosts: Int, disks: Int, copies: Int) throws {
     let peers = try (1...hosts).map { try peer("node\($0)") } + [try peer("relay=relay weight=0")]
-    #expect(SetupSettings.copies(peers, ownDiskCount: disks) == copies)
-    #expect((SetupSettings.caution(copies: copies, peers) == nil) == (hosts >= 3))
+    #expect(SetupSettings.defaultCopies(peers, ownDiskCount: disks) == copies)
+    #expect((SetupSettings.redundancyWarning(copies: copies, peers) == nil) == (hosts >= 3))
   }
 }
 
@@ -111,7 +111,7 @@ import Testing
   func goesToListedHostsAlone(named: String, address: String?) throws {
     let text = Array("[Peers]\nnode1=192.0.2.1\nnode2=192.0.2.2\n".utf8)
     let configuration = try Configuration.parse(files: [("kvnode.conf", text)], hostName: "node1").configuration
-    let listed = RootToken.listed(try NodeAddress.list(parsing: named), in: configuration)
+    let listed = RootToken.configuredAddresses(try NodeAddress.list(parsing: named), in: configuration)
     #expect(listed?.map(\.address.description) == address.map { [$0] })
   }
 }

@@ -93,7 +93,7 @@ import Testing
 
   @Test func scriptsDoNotFailForNotesMissingCopiesOrANearlyFullDisk() throws {
     var status = try status("node1", free: 5)
-    status.behind = 1
+    status.staleKeyCount = 1
     status.report([Problem(.quarantined, figures: ["count": 1])])
     let report = try report([.up(status)])
     #expect(report.alarms.count == 3)
@@ -130,12 +130,12 @@ import Testing
       let report = try report([
         .up(try status("node1")), .down(reason: reason, code: .statusDenied, cause: .node(code)),
       ])
-      #expect(report.lackOfPermission == "node2 does not say how it is: \(reason)")
+      #expect(report.permissionDeniedMessage == "node2 does not say how it is: \(reason)")
     }
     // Its administrator may be about to set it up.
     let strange = "192.0.2.1 is not node2's own host, and no other is allowed yet: set Tokens= in [Access]"
-    #expect(try report([.down(reason: strange, code: .statusDenied)]).lackOfPermission == nil)
-    #expect(try report([.down(reason: "192.0.2.1:7776 cannot be reached")]).lackOfPermission == nil)
+    #expect(try report([.down(reason: strange, code: .statusDenied)]).permissionDeniedMessage == nil)
+    #expect(try report([.down(reason: "192.0.2.1:7776 cannot be reached")]).permissionDeniedMessage == nil)
   }
 
   @Test func givesNoEstimateWhileAFullDiskBlocksTheMove() throws {
@@ -148,15 +148,15 @@ import Testing
     #expect(try report([.up(healthy)]).progress == ["\(move), less than a minute left"])
     let blocked = try report([.up(healthy), .up(full)])
     #expect(blocked.progress == [move])
-    #expect(blocked.unsettled == "node2: \(move); group dd: no space")
+    #expect(blocked.reasonNotSettled == "node2: \(move); group dd: no space")
   }
 
   @Test func waitsWhileAnythingIsToBeDone() throws {
     var moving = try status("node1")
     moving.repair = "3 keys may have fewer copies than they should, for 7 s"
-    #expect(try report([.down(reason: "gone")]).unsettled == "node1 is down")
-    #expect(try report([.up(moving)]).unsettled == "node1: 3 keys may have fewer copies than they should, for 7 s")
-    #expect(try report([.up(try status("node1"))]).unsettled == nil)
-    #expect(try report([.up(try status("node1")), .up(try status("node2"))]).unsettled == "no layout yet")
+    #expect(try report([.down(reason: "gone")]).reasonNotSettled == "node1 is down")
+    #expect(try report([.up(moving)]).reasonNotSettled == "node1: 3 keys may have fewer copies than they should, for 7 s")
+    #expect(try report([.up(try status("node1"))]).reasonNotSettled == nil)
+    #expect(try report([.up(try status("node1")), .up(try status("node2"))]).reasonNotSettled == "no layout yet")
   }
 }

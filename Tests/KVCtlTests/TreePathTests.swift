@@ -36,7 +36,7 @@ import Testing
   func findsKeysInTheWay(keys: [String], expected: [String: String]) {
     var nesting = KeyNesting()
     for key in keys {
-      let obstacle = nesting.obstacle(to: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
+      let obstacle = nesting.conflictingAncestor(to: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
       #expect(obstacle == expected[key])
     }
   }
@@ -48,8 +48,8 @@ import Testing
 }
 
 @Suite struct ManyReportTests {
-  private func counts(_ outcomes: [ManyReport.Outcome: Int], bytes: Int = 0) -> ManyReport.Counts {
-    var counts = ManyReport.Counts()
+  private func counts(_ outcomes: [BulkReport.Outcome: Int], bytes: Int = 0) -> BulkReport.Counts {
+    var counts = BulkReport.Counts()
     counts.outcomes = outcomes
     counts.bytes = bytes
     return counts
@@ -60,18 +60,18 @@ import Testing
     some.failed = 3
     some.leftOut = 1
     #expect(
-      ManyReport.summary(some)
+      BulkReport.summary(some)
         == "1 value stored (1.5 KiB), 1 file removed, 2 values unchanged, 1 left out, 3 failed\n")
-    #expect(ManyReport.summary(counts([:])) == "nothing to do\n")
-    #expect(ManyReport.summary(counts([.stored: 2]), isDryRun: true) == "without --dry-run: 2 values stored\n")
+    #expect(BulkReport.summary(counts([:])) == "nothing to do\n")
+    #expect(BulkReport.summary(counts([.stored: 2]), isDryRun: true) == "without --dry-run: 2 values stored\n")
   }
 
   @Test func hasOneStatus() {
-    var failed = ManyReport.Counts()
-    #expect(ManyReport.status(failed) == nil)
+    var failed = BulkReport.Counts()
+    #expect(BulkReport.status(failed) == nil)
     failed.statuses = [.unreachable]
-    #expect(ManyReport.status(failed) == .unreachable)
+    #expect(BulkReport.status(failed) == .unreachable)
     failed.statuses = [.unreachable, .checksumMismatch]
-    #expect(ManyReport.status(failed) == .failure)
+    #expect(BulkReport.status(failed) == .failure)
   }
 }

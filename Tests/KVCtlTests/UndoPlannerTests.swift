@@ -31,7 +31,7 @@ import Testing
     }
   }
 
-  private static let weekRule = PrefixRules(seconds: [Array("d/".utf8): 7 * 86_400], now: at(1000))
+  private static let weekRule = PrefixRules(keepSecondsByPrefix: [Array("d/".utf8): 7 * 86_400], now: at(1000))
 
   private static func at(_ seconds: Int) -> Moment { Moment(milliseconds: Int64(seconds) * 1000) }
 
@@ -45,7 +45,7 @@ import Testing
   /// The last version has come at second 33, with a time that the first site has made up.
   @Test(arguments: [1, 5000])
   func aSecondSiteGoesByTheArrivalOfAMisdatedVersion(statedSeconds: Int) throws {
-    let (follower, misdated) = (VersionWriter.follower.description, VersionWriter.followerOfMisdated.description)
+    let (follower, misdated) = (VersionWriter.follower.description, VersionWriter.followerWithUnreliableTime.description)
     var history = try history((1, follower), (2, follower))
     history.write(nil, at: statedSeconds, by: misdated)
     (history.versions[0].replacedAt, history.versions[1].replacedAt) = (Self.at(22), Self.at(33))
@@ -55,7 +55,7 @@ import Testing
   }
 
   @Test func aFirstCopyDoesNotProveThatItsKeyWasNew() throws {
-    let history = try history((1, VersionWriter.followerOfMisdated.description))
+    let history = try history((1, VersionWriter.followerWithUnreliableTime.description))
     #expect([5, 10].map { history.action(.state(at: Self.at($0))) } == [.impossible(.missing), .none])
   }
 
@@ -104,7 +104,7 @@ import Testing
 
   @Test func aCreationProvesNothingBeyondTheRule() throws {
     let history = try history((1, "a"), (nil, "a"), (2, "a"))
-    let rules = PrefixRules(seconds: [Array("d/".utf8): 5], now: Self.at(31))
+    let rules = PrefixRules(keepSecondsByPrefix: [Array("d/".utf8): 5], now: Self.at(31))
     #expect(history.action(.state(at: Self.at(15)), lacking: [0, 1], rules) == .impossible(.missing))
     #expect(history.action(.state(at: Self.at(27)), lacking: [0, 1], rules) == .delete)
   }

@@ -11,7 +11,7 @@ import Testing
     (40, 9, nil), (40, 11, 60), (1, 0, 60), (60, 0, nil),
   ])
   func isDueAfterHalfOfItsTime(validDays: Int, day: Int, renewedDays: Int?) {
-    #expect(HostCertificate.daysOfRenewal(validSeconds: (0, validDays * 86_400), now: day * 86_400) == renewedDays)
+    #expect(HostCertificate.validityDaysIfRenewalDue(validSeconds: (0, validDays * 86_400), now: day * 86_400) == renewedDays)
   }
 }
 
@@ -24,7 +24,7 @@ import Testing
     return try CertificateChain(pair.certificate + pair.key, named: "site")
   }
 
-  private func names(in sites: SiteList) -> Set<[String]> { Set(sites.certificates.map(\.domainNames)) }
+  private func names(in sites: SiteCertificateList) -> Set<[String]> { Set(sites.certificates.map(\.domainNames)) }
 
   @Test func opensOnlyWithTheSameKeysAndUnchanged() {
     let offer = Offer(of: Self.keys.merging([.list: Array("list".utf8)]) { $1 })
@@ -49,7 +49,7 @@ import Testing
   @Test(arguments: 0..<10)
   func hostsComeToTheSameSites(round: Int) throws {
     var random = SeededGenerator(round: round, 0x517e)
-    var hosts = [SiteList](repeating: SiteList(nil), count: 3)
+    var hosts = [SiteCertificateList](repeating: SiteCertificateList(nil), count: 3)
     for _ in 0..<12 {
       let (host, name) = (Int.random(in: 0..<3, using: &random), "s\(Int.random(in: 0..<3, using: &random)).example")
       let (now, isAdded) = (Int.random(in: 1..<5, using: &random), Bool.random(using: &random))
@@ -59,14 +59,14 @@ import Testing
       } else {
         try? hosts[host].remove([name], atSeconds: now)
       }
-      #expect(names(in: before.merging(SiteList(hosts[host].bytes))).contains([name]) == isAdded)
+      #expect(names(in: before.merging(SiteCertificateList(hosts[host].bytes))).contains([name]) == isAdded)
       hosts[host] = hosts[host].merging(hosts[Int.random(in: 0..<3, using: &random)])
     }
-    #expect(hosts.reduce(SiteList(nil)) { $0.merging($1) } == hosts.reversed().reduce(SiteList(nil)) { $0.merging($1) })
+    #expect(hosts.reduce(SiteCertificateList(nil)) { $0.merging($1) } == hosts.reversed().reduce(SiteCertificateList(nil)) { $0.merging($1) })
   }
 
   @Test func aCertificateReplacesThoseWithoutOtherNames() throws {
-    var sites = SiteList(nil)
+    var sites = SiteCertificateList(nil)
     for each in [
       try chain("a.example"), try chain("b.example", "c.example"), try chain("d.example", "a.example", "b.example"),
     ] {
@@ -79,7 +79,7 @@ import Testing
   @Test func certificatesThatShareTheirFirstNameAreKeptApart() throws {
     // As 0.10.0 has written it.
     let cluster = try chain("example.org", "s3.example.org")
-    var sites = SiteList(Array("# Site example.org 1\n".utf8) + (try cluster.text))
+    var sites = SiteCertificateList(Array("# Site example.org 1\n".utf8) + (try cluster.text))
     for other in [try chain("example.org", "www.example.org"), try chain("example.org")] {
       #expect(!sites.isRenewed(by: other))
       try sites.add(other, atSeconds: 2)
@@ -91,7 +91,7 @@ import Testing
     #expect(names(in: sites) == [cluster.domainNames])
   }
 
-  @Test func theNodeServesTheFileThatKvctlWrites() { #expect(HostFile.offer.rawValue == ConfigurationFiles.offerName) }
+  @Test func theNodeServesTheFileThatKvctlWrites() { #expect(HostFile.offer.rawValue == ConfigurationFiles.sealedOfferFileName) }
 }
 
 @Suite struct HostReadinessTests {

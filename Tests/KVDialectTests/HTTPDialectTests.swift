@@ -307,7 +307,7 @@ private let host = "Host: node1"
     let fields = ["Kvnode-Relayed-By: node1", "Kvnode-Peers: 0123456789abcdef"]
     let asked = try anyRequest(["GET /?status HTTP/1.1", host] + fields)
     #expect(asked == .node(.status, relayed: mark))
-    #expect(asked.relayed == mark)
+    #expect(asked.relayMark == mark)
     // One of the two alone says nothing.
     #expect(throws: Failure.self) { try anyRequest(["GET /?status HTTP/1.1", host, fields[0]]) }
   }

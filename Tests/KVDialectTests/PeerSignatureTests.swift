@@ -21,8 +21,8 @@ struct PeerSignatureTests {
     let signature = try #require(PeerSignature(Self.signed()))
     let text = "PUT /a%20b\nnode1\nf\nc 7\n\n\n000102030405060708090a0b0c0d0e0f\nnode2"
     #expect(String(decoding: signature.text(for: "node2"), as: UTF8.self) == text)
-    #expect(signature.code == signature.text(for: "node2"))
-    #expect(signature.code != signature.text(for: "node3"))
+    #expect(signature.authenticationCode == signature.text(for: "node2"))
+    #expect(signature.authenticationCode != signature.text(for: "node3"))
   }
 
   @Test func whatIsChangedOnTheWayNoLongerMatches() throws {
@@ -35,7 +35,7 @@ struct PeerSignatureTests {
       var head = Self.signed()
       change(&head)
       let signature = try #require(PeerSignature(head))
-      #expect(signature.code != signature.text(for: "node2"))
+      #expect(signature.authenticationCode != signature.text(for: "node2"))
     }
   }
 

@@ -23,9 +23,9 @@ import Testing
       throw Failure(.badRequest, "no creation")
     }
     #expect(!upload.isLast && upload.valueBytes == 9 && upload.interopVersion == 6)
-    let again = try ValueRequest(put.key, terms: put.terms, now: .fixture)
+    let again = try ValueRequest(put.key, creationHeaderLines: put.creationHeaderLines, now: .fixture)
     #expect(again.options == put.options && again.preconditions == put.preconditions)
-    #expect(request.need == RequiredPermission(.create, keys: [0x61]))
+    #expect(request.requiredPermission == RequiredPermission(.create, keyOrPrefix: [0x61]))
   }
 
   @Test func theLastContentTellsTheLength() throws {
@@ -65,12 +65,12 @@ import Testing
 
   @Test func aRecordKeepsItsTokenBesideTheTerms() throws {
     var record = UploadRecord(.random(), of: try Key([0x61]), partBytes: 1, byteCount: nil)
-    record.terms = Array("Content-Type: a/b\r\n".utf8)
-    let put = try ValueRequest(record.key, terms: record.terms, now: .fixture)
+    record.creationHeaderLines = Array("Content-Type: a/b\r\n".utf8)
+    let put = try ValueRequest(record.key, creationHeaderLines: record.creationHeaderLines, now: .fixture)
     #expect(record.admits(token: "any") && record.admits(token: nil))
     record.bind(toToken: "own")
     #expect(record.admits(token: "own") && !record.admits(token: "other") && !record.admits(token: nil))
-    #expect(try ValueRequest(record.key, terms: record.terms, now: .fixture) == put)
+    #expect(try ValueRequest(record.key, creationHeaderLines: record.creationHeaderLines, now: .fixture) == put)
   }
 
   @Test func clientsReachNoKeyOfTheNodesOwn() throws {

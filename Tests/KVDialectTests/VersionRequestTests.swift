@@ -21,7 +21,7 @@ import Testing
     var list = VersionListRequest(prefix: Array("a b".utf8))
     (list.from, list.limit, list.delimiter) = (.end(of: [0xFF, 0]), 7, Array("+&".utf8))
     let all: [VersionRequest] = [
-      .list(list), .list(VersionListRequest(prefix: key.bytes, isOfOneKey: true)),
+      .list(list), .list(VersionListRequest(prefix: key.bytes, listsExactKeyOnly: true)),
       .read(ValueRequest(.head, key), name),
       .read(ValueRequest(.get, key), .null), .remove(key, name), .restore(ValueRequest(.put, key), name),
     ]

@@ -81,18 +81,18 @@ import Testing
     (99, 500, false), (100, 500, true), (999, 10_000, false), (1000, 10_000, true), (9, 9, false), (20, 20, true),
   ])
   func manyDeletionsAreNoticed(count: Int, valueCount: Int, isTooMany: Bool) {
-    var watch = DeletionWatch()
+    var watch = MassDeletionDetector()
     #expect(watch.isTooMany(count, of: valueCount, atMilliseconds: 0) == isTooMany)
   }
 
   @Test func aLockFileThatComesAndGoesIsNoAlarm() {
-    var watch = DeletionWatch()
+    var watch = MassDeletionDetector()
     let verdicts = (0..<50).map { watch.isTooMany(1, of: 3, atMilliseconds: $0 * 10_000) }
     #expect(!verdicts.contains(true))
   }
 
   @Test func deletionsAddUpForAnHour() {
-    var watch = DeletionWatch()
+    var watch = MassDeletionDetector()
     let verdicts = [0, 61, 122, 150].map { watch.isTooMany(60, of: 1000, atMilliseconds: $0 * 60_000) }
     #expect(verdicts == [false, false, false, true])
   }

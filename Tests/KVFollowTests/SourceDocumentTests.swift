@@ -15,7 +15,7 @@ import Testing
   {
     try SourcePage(
       try XMLDocument.parse(Array("<\(root)>\(content)</\(root)>".utf8)),
-      answering: SourceListRequest(bucket: "photos", prefix: Array("a".utf8), isOfVersions: isOfVersions))
+      answering: SourceListRequest(bucket: "photos", prefix: Array("a".utf8), listsVersions: isOfVersions))
   }
 
   private func text(_ target: HTTPTarget?) -> String {
@@ -40,7 +40,7 @@ import Testing
         + "\(Self.entry)</DeleteMarker><Version><Key>a</Key><VersionId>null</VersionId><IsLatest>false</IsLatest>\(Self.entry)</Version>",
       root: "ListVersionsResult", isOfVersions: true)
     #expect(page.versions.map(\.fingerprint.isMarker) == [true, false])
-    #expect(page.versions.map(\.original.isNull) == [false, true])
+    #expect(page.versions.map(\.sourceMetadata.isNull) == [false, true])
     #expect(
       text(page.next?.target)
         == "/photos?encoding-type=url&key-marker=a%20%5Bx%5D&max-keys=1000&prefix=a&version-id-marker=7&versions=")

@@ -47,7 +47,7 @@ import TestSupport
     let threads = try DigestThreads(processorCount: 4)
     let piece = DigestQueue.pieceBytes
     let sizes =
-      [0, 1, piece - 1, piece, piece + 1, DigestQueue.leadBytesMax + 3 * piece] + (1...14).map { $0 * 50_001 }
+      [0, 1, piece - 1, piece, piece + 1, DigestQueue.unhashedBytesMax + 3 * piece] + (1...14).map { $0 * 50_001 }
     try await withThrowingDiscardingTaskGroup { group in
       for size in sizes {
         let shared = try create("\(size)")
@@ -58,7 +58,7 @@ import TestSupport
           var offset = 0
           while offset < size {
             let next = bytes[offset...].prefix(
-              size > DigestQueue.leadBytesMax ? size : .random(in: 1...size, using: &generator))
+              size > DigestQueue.unhashedBytesMax ? size : .random(in: 1...size, using: &generator))
             try next.withBytes { try shared.file.write($0, at: offset) }
             offset += next.count
             await digests.advance(to: offset)
@@ -71,7 +71,7 @@ import TestSupport
 
   @Test func aFileThatCannotBeReadHasNoDigestAndHoldsNoWriter() async throws {
     let digests = FileDigests([.md5], of: try create("short"), on: DigestThreads(on: Wire.executor))
-    await digests.advance(to: 2 * DigestQueue.leadBytesMax)
-    await #expect(throws: SystemError.self) { try await digests.finish(at: 3 * DigestQueue.leadBytesMax) }
+    await digests.advance(to: 2 * DigestQueue.unhashedBytesMax)
+    await #expect(throws: SystemError.self) { try await digests.finish(at: 3 * DigestQueue.unhashedBytesMax) }
   }
 }

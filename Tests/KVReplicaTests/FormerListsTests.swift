@@ -25,8 +25,8 @@ import Testing
       .switching(groups, proposal: .none).finished(proposal: .none)
   }
 
-  private func following(_ layouts: Layout...) -> FormerLists {
-    var lists = FormerLists()
+  private func following(_ layouts: Layout...) -> FormerMemberLists {
+    var lists = FormerMemberLists()
     for layout in layouts { lists.follow(layout) }
     return lists
   }
@@ -47,20 +47,20 @@ import Testing
     try FormerListsFile(following(start).lists, upTo: start).write(in: fixture.store.dataDirectory.root)
     let saved = FormerListsFile(in: fixture.store.dataDirectory.root)
     func hasOwned(restartingAt layout: Layout, _ saved: FormerListsFile?) -> Bool {
-      var lists = FormerLists(saved, before: layout)
+      var lists = FormerMemberLists(saved, before: layout)
       lists.follow(layout)
       return lists.hasOwned(last, Self.disk(2))
     }
     let later = changed(changed(start, to: Self.list(1, 3)), to: Self.list(1, 4))
     #expect(hasOwned(restartingAt: later, saved))
     #expect(!hasOwned(restartingAt: later, nil))
-    #expect(!hasOwned(restartingAt: changed(later.losing([Member(4)], proposal: .none), to: Self.list(1)), saved))
+    #expect(!hasOwned(restartingAt: changed(later.givingUp([Member(4)], proposal: .none), to: Self.list(1)), saved))
     // The layout was restored from a backup, and the file was not.
     #expect(!hasOwned(restartingAt: later, FormerListsFile(start.lists, upTo: changed(later, to: Self.list(1)))))
   }
 
   @Test func nothingCountsOnceAHostWasGivenUp() {
-    let forced = changed(start.losing([Member(2)], proposal: .none), to: Self.list(1))
+    let forced = changed(start.givingUp([Member(2)], proposal: .none), to: Self.list(1))
     let later = changed(forced, to: Self.list(1, 3))
     #expect(!following(forced).hasOwned(last, Self.disk(2)))
     #expect(!following(start, forced).hasOwned(last, Self.disk(2)))
@@ -72,7 +72,7 @@ import Testing
     let groups = Array(0..<Slot.groupCount)
     let moved = start.changing(to: Self.list(1, 3), proposal: .none).moving(groups, proposal: .none)
       .switching(groups, proposal: .none)
-    let substituted = moved.losing([Member(3)], proposal: .none).substituting(
+    let substituted = moved.givingUp([Member(3)], proposal: .none).substituting(
       Member(3), by: Self.disk(4), proposal: .none)
     let goingOn = substituted.clearingRefused(proposal: .none)
     let finished = goingOn.finished(proposal: .none)

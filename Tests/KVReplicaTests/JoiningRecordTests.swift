@@ -4,23 +4,23 @@ import Testing
 @testable import KVReplica
 
 @Suite struct JoiningRecordTests {
-  private let record = JoiningRecord()
+  private let record = PendingImports()
 
   @Test func waitsUntilNothingIsLeftThatWasThereThen() {
-    let before = record.beginCount
-    record.begin(count: 3)
+    let before = record.additionCount
+    record.recordAddedValues(count: 3)
     // Looked at before they came.
-    record.end(since: before)
+    record.markAllImported(since: before)
     #expect(record.waitingCount == 3)
-    for _ in 0..<5 { record.countDone() }
+    for _ in 0..<5 { record.decrementWaitingCount() }
     #expect(record.waitingCount == 1)
-    record.end(since: record.beginCount)
+    record.markAllImported(since: record.additionCount)
     #expect(record.waitingCount == 0)
     #expect(record.problems.map(\.line) == [])
   }
 
   @Test func saysHowManyAreNotInTheClusterAndWhy() {
-    record.begin(count: 1)
+    record.recordAddedValues(count: 1)
     record.refusedCounts = ["damaged": 1, "the cluster has another value": 2]
     #expect(
       record.problems.map(\.line) == [
@@ -33,10 +33,10 @@ import Testing
   @Test func clientsWaitForWhatTheyAskFor() throws {
     let key = try Key(Array("key".utf8))
     let request = ValueRequest(.get, key)
-    #expect(!record.mayHave(request))
-    record.begin(count: 1)
-    #expect(record.mayHave(request))
-    JoiningRecord.$isImporting.withValue(true) { #expect(!record.mayHave(request)) }
-    #expect(!record.isAwaited(key))
+    #expect(!record.mayHavePendingImport(request))
+    record.recordAddedValues(count: 1)
+    #expect(record.mayHavePendingImport(request))
+    PendingImports.$isImporting.withValue(true) { #expect(!record.mayHavePendingImport(request)) }
+    #expect(!record.hasWaitingClient(key))
   }
 }

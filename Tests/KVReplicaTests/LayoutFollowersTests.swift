@@ -11,8 +11,8 @@ import TestSupport
 @Suite struct LayoutFollowersTests {
   private let start = Layout(first: list(1), proposal: .none)
   private var moving: Layout { start.changing(to: Self.list(2), proposal: .none).moving([3, 4], proposal: .none) }
-  private let moves = MoveTracker(news: Event(), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-  private let sweeps = SweepQueue(FormerLists())
+  private let moves = MoveTracker(progressChanged: Event(), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+  private let sweeps = SweepQueue(FormerMemberLists())
 
   private static func list(_ number: UInt16) -> MemberList {
     let disk = DiskID(high: 0, low: UInt64(number))
@@ -21,19 +21,19 @@ import TestSupport
 
   @Test func arrivalsAndTroublesEndWithTheirMoves() {
     moves.follow(moving)
-    moves.noteArrival(of: moves.awaitedGroups(moving)[0])
+    moves.noteArrival(of: moves.pendingGroups(moving)[0])
     moves.note(trouble: "no answer", group: 4)
-    #expect(moves.awaitedGroups(moving).map(\.group) == [4])
-    #expect(moves.firstTrouble?.group == 4)
+    #expect(moves.pendingGroups(moving).map(\.group) == [4])
+    #expect(moves.firstGroupFailure?.group == 4)
     moves.follow(moving.switching([3, 4], proposal: .none))
-    #expect(moves.synced.isEmpty && moves.firstTrouble == nil)
+    #expect(moves.synced.isEmpty && moves.firstGroupFailure == nil)
   }
 
   @Test func aLackOfRoomCountsOnlyForTheCurrentMove() {
-    let goals = moves.awaitedGroups(moving)
+    let goals = moves.pendingGroups(moving)
     moves.follow(moving.switching([3], proposal: .none))
     for goal in goals { moves.noteLackOfSpace("full", for: goal, roomBytes: 0, began: .now) }
-    #expect(moves.withoutSpace == [goals[1]])
+    #expect(moves.groupsLackingSpace == [goals[1]])
   }
 
   @Test func aGroupWaitsFromItsSwitchToTheEndOfItsSweep() {

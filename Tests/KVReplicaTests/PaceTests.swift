@@ -10,16 +10,16 @@ import Testing
   @Test func theSumKeepsToTheRate() {
     var pace = Pace()
     var now = start
-    for _ in 0..<100 { now = max(now, pace.due(after: 1000, bytesPerSecond: 10_000, at: now)) }
+    for _ in 0..<100 { now = max(now, pace.scheduleNextTransfer(after: 1000, bytesPerSecond: 10_000, at: now)) }
     #expect(now.since(start) == .seconds(10))
   }
 
   /// Bytes that did not come earlier do not come all at once later.
   @Test func whatWasNotUsedIsNotSaved() {
     var pace = Pace()
-    _ = pace.due(after: 1, bytesPerSecond: 1_000_000, at: start)
+    _ = pace.scheduleNextTransfer(after: 1, bytesPerSecond: 1_000_000, at: start)
     let later = start.advanced(by: .seconds(100))
-    let due = pace.due(after: 1_000_000, bytesPerSecond: 1_000_000, at: later)
+    let due = pace.scheduleNextTransfer(after: 1_000_000, bytesPerSecond: 1_000_000, at: later)
     #expect(due == later.advanced(by: .seconds(1)).advanced(by: .zero - Pace.burst))
   }
 
@@ -29,14 +29,14 @@ import Testing
     var (pace, now) = (Pace(), start)
     for _ in 0..<moveRate {
       let clientBytes = 1 << 30 + Int(now.since(start) / .seconds(1) * Double(clientRate))
-      now = pace.due(after: 100, besideClients: clientBytes, bytesPerSecond: 10_000, at: now)
+      now = pace.scheduleNextTransfer(after: 100, besideClients: clientBytes, bytesPerSecond: 10_000, at: now)
     }
     #expect(abs(now.since(start) / .seconds(100) - 1) < 0.01)
   }
 
   @Test func aLowerRateHoldsForWhatComesNext() {
     var pace = Pace()
-    let first = pace.due(after: 1000, bytesPerSecond: 1000, at: start)
-    #expect(pace.due(after: 1000, bytesPerSecond: 250, at: first).since(first) == .seconds(4))
+    let first = pace.scheduleNextTransfer(after: 1000, bytesPerSecond: 1000, at: start)
+    #expect(pace.scheduleNextTransfer(after: 1000, bytesPerSecond: 250, at: first).since(first) == .seconds(4))
   }
 }

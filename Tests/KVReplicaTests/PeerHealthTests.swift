@@ -27,7 +27,7 @@ import Testing
 
   @Test func aFailureCountsForOneDiskUntilItAnswers() {
     let peer = disk(of: "other")
-    health.watch.failed(peer)
+    health.watch.recordFailure(peer)
     #expect([peer, peer.disk(2), peer.disk(0)].map(health.state) == [.failing, .healthy, .healthy])
     health.watch.noteResponse(peer)
     #expect(health.state(of: peer) == .healthy)

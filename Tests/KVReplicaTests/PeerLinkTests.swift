@@ -26,7 +26,7 @@ import TestSupport
     try await Wire.test {
       let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
       let peers = PeerClient(
-        watch: PeerWatch(logger: logger), names: PeerNames(threads: Wire.executor), metrics: Metrics(),
+        watch: PeerWatch(logger: logger), names: PeerAddressResolver(threads: Wire.executor), metrics: Metrics(),
         backgroundTasks: BackgroundTasks(on: [Wire.executor]),
         tls: { context })
       let plain = try await Loopback.streams()
@@ -59,7 +59,7 @@ import TestSupport
         _ = try await connection.receiveHead()
         Issue.record("an answer")
       } catch {
-        #expect(error.mayBeStale, "\(error)")
+        #expect(error.mayBeStaleConnection, "\(error)")
       }
     }
   }

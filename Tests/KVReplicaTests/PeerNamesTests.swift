@@ -30,7 +30,7 @@ private final class ScriptedResolver: Sendable {
   private static let unknown = ResolveError(host: "node2.example", reason: "unknown")
 
   /// Asks, on threads that can wait, and returns the addresses or the error in words.
-  private static func ask(_ names: PeerNames, on executor: IOExecutor, within timeout: Duration) async -> String {
+  private static func ask(_ names: PeerAddressResolver, on executor: IOExecutor, within timeout: Duration) async -> String {
     await withTaskExecutorPreference(executor) {
       do throws(ResolveError) {
         return "\(try await names.addresses(of: "node2.example", address, within: timeout))"
@@ -50,7 +50,7 @@ private final class ScriptedResolver: Sendable {
 
   @Test func aNameIsLookedUpOnceForAllWhoWaitAndThenKnown() async {
     let resolver = ScriptedResolver([.success([Self.found])])
-    let names = PeerNames(threads: threads, freshness: .seconds(3600), lookUp: resolver.lookUp)
+    let names = PeerAddressResolver(threads: threads, cacheLifetime: .seconds(3600), lookUp: resolver.lookUp)
     await withTaskGroup(of: String.self) { group in
       for _ in 0..<10 { group.addTask { await Self.ask(names, on: executor, within: .seconds(60)) } }
       resolver.release()
@@ -62,7 +62,7 @@ private final class ScriptedResolver: Sendable {
 
   @Test func aNameThatStandsForNothingIsAnErrorAndLookedUpAgain() async {
     let resolver = ScriptedResolver([.failure(Self.unknown), .success([Self.found])])
-    let names = PeerNames(threads: threads, freshness: .seconds(3600), lookUp: resolver.lookUp)
+    let names = PeerAddressResolver(threads: threads, cacheLifetime: .seconds(3600), lookUp: resolver.lookUp)
     resolver.release()
     #expect(await Self.ask(names, on: executor, within: .seconds(60)) == "cannot resolve 'node2.example': unknown")
     resolver.release()
@@ -71,7 +71,7 @@ private final class ScriptedResolver: Sendable {
 
   @Test func nobodyWaitsLongerThanHeWouldAndTheAnswerIsKeptForTheNext() async {
     let resolver = ScriptedResolver([.success([Self.found])])
-    let names = PeerNames(threads: threads, freshness: .seconds(3600), lookUp: resolver.lookUp)
+    let names = PeerAddressResolver(threads: threads, cacheLifetime: .seconds(3600), lookUp: resolver.lookUp)
     #expect(
       await Self.ask(names, on: executor, within: .milliseconds(1))
         == "cannot resolve 'node2.example': no answer within 0.001 seconds (ConnectTimeout=)")
@@ -82,7 +82,7 @@ private final class ScriptedResolver: Sendable {
 
   @Test func whatIsOldIsUsedWhileTheNameIsLookedUpAnewAndKeptWhereThatFails() async {
     let resolver = ScriptedResolver([.success([Self.found]), .failure(Self.unknown)])
-    let names = PeerNames(threads: threads, freshness: .zero, lookUp: resolver.lookUp)
+    let names = PeerAddressResolver(threads: threads, cacheLifetime: .zero, lookUp: resolver.lookUp)
     resolver.release()
     #expect(await Self.ask(names, on: executor, within: .seconds(60)) == "[192.0.2.2:7776]")
     for _ in 0..<3 { #expect(await Self.ask(names, on: executor, within: .zero) == "[192.0.2.2:7776]") }
@@ -94,7 +94,7 @@ private final class ScriptedResolver: Sendable {
 
   @Test func aChangedPeerListForgetsWhatWasKnown() async {
     let resolver = ScriptedResolver([.success([Self.found]), .failure(Self.unknown)])
-    let names = PeerNames(threads: threads, freshness: .seconds(3600), lookUp: resolver.lookUp)
+    let names = PeerAddressResolver(threads: threads, cacheLifetime: .seconds(3600), lookUp: resolver.lookUp)
     resolver.release()
     #expect(await Self.ask(names, on: executor, within: .seconds(60)) == "[192.0.2.2:7776]")
     names.clear()

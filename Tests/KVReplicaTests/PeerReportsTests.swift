@@ -8,13 +8,13 @@ import Testing
   private static let other = DiskID(high: 0, low: 2)
 
   private func hosts() -> PeerReports {
-    PeerReports(ownDisk: DiskID(high: 0, low: 1), remembered: [], isWithheld: false)
+    PeerReports(ownDisk: DiskID(high: 0, low: 1), rememberedDisks: [], isWithheld: false)
   }
 
   private func hello(process: UInt64, boots: UInt64, used: UInt64 = 0) -> Hello {
     Hello(
       name: "b", disk: Self.other, process: process,
-      progress: DiskProgress(bootCount: boots, begunAbove: 0, used: used),
+      progress: DiskProgress(bootCount: boots, ballotCounterAtStart: 0, highestUsedCounter: used),
       desired: DesiredMembers(hosts: [], copies: 1, rule: .ranges))
   }
 
@@ -22,26 +22,26 @@ import Testing
     let hosts = hosts()
     #expect(hosts.receive(hello(process: 1, boots: 5), isMember: true) == nil)
     #expect(hosts.receive(hello(process: 2, boots: 5), isMember: true)?.bootCount == 5)
-    #expect(hosts.hasForgotten(Self.other))
+    #expect(hosts.hasLostVotes(Self.other))
     #expect(hosts.restoredNames == ["b"])
     #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true) == nil)
-    #expect(!hosts.hasForgotten(Self.other))
+    #expect(!hosts.hasLostVotes(Self.other))
   }
 
   @Test func onlyAReportThatMayChangeThePlanIsNews() {
     let hosts = hosts()
     func isNews(_ hello: Hello) -> Bool {
-      let subscription = Event.Subscription(to: [hosts.news])
+      let subscription = Event.Subscription(to: [hosts.reportsChanged])
       _ = hosts.receive(hello, isMember: true)
       return subscription.cancel()
     }
     var report = hello(process: 1, boots: 5)
     #expect(isNews(report))
-    (report.progress, report.valueCount) = (DiskProgress(bootCount: 5, begunAbove: 0, used: 9), 3)
+    (report.progress, report.valueCount) = (DiskProgress(bootCount: 5, ballotCounterAtStart: 0, highestUsedCounter: 9), 3)
     #expect(!isNews(report))
     report.synced = [SyncedGroup(group: 1, epoch: 2)]
     #expect(isNews(report))
-    report.isSwept = false
+    report.hasCheckedLeftoverValues = false
     #expect(isNews(report))
   }
 
@@ -50,7 +50,7 @@ import Testing
     _ = hosts.receive(hello(process: 1, boots: 5), isMember: false)
     _ = hosts.receive(hello(process: 1, boots: 1, used: 1 << 61 + 1), isMember: true)
     _ = hosts.receive(hello(process: 1, boots: 1 << 32 + 1), isMember: true)
-    #expect(hosts.remembered.isEmpty)
+    #expect(hosts.rememberedDisks.isEmpty)
   }
 
   /// As a copy of its data directory does that was started elsewhere.
@@ -60,7 +60,7 @@ import Testing
     #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true, by: .call) == nil)
     #expect(hosts.receive(hello(process: 3, boots: 5), isMember: true, by: .call)?.bootCount == 5)
     #expect(hosts.recent().map(\.process) == [1])
-    #expect(!hosts.hasForgotten(Self.other))
+    #expect(!hosts.hasLostVotes(Self.other))
     #expect(hosts.receive(hello(process: 1, boots: 5), isMember: true, by: .call) == nil)
     // The host has started anew.
     #expect(hosts.receive(hello(process: 2, boots: 6), isMember: true) == nil)
@@ -75,12 +75,12 @@ import Testing
     let layout = Layout(first: MemberList(members, copies: 2), proposal: .none)
     let hosts = hosts()
     // No peer has answered yet, so none is expected to call.
-    #expect(hosts.isFound(in: layout))
+    #expect(hosts.isReachableByPeers(in: layout))
     _ = hosts.receive(hello(process: 1, boots: 5), isMember: true)
-    #expect(!hosts.isFound(in: layout))
-    #expect(hosts.noteCall(hello(process: 1, boots: 5)))
-    #expect(!hosts.noteCall(hello(process: 1, boots: 5)))
-    #expect(hosts.isFound(in: layout))
+    #expect(!hosts.isReachableByPeers(in: layout))
+    #expect(hosts.recordIncomingMessage(hello(process: 1, boots: 5)))
+    #expect(!hosts.recordIncomingMessage(hello(process: 1, boots: 5)))
+    #expect(hosts.isReachableByPeers(in: layout))
   }
 
   @Test func forgetsDisksThatNoLayoutHasAnyMore() {

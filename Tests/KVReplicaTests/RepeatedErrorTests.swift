@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct RepeatedErrorTests {
   @Test func isLoggedWhenItIsNewOrChangesAndOnceAnHour() {
-    var error = RepeatedError()
+    var error = ErrorLogThrottle()
     let start = Instant(nanoseconds: 5)
     let steps: [(text: String?, seconds: Int, isLogged: Bool)] = [
       (nil, 0, false), ("a", 1, true), ("a", 2, false), ("a", 3599, false), ("a", 3601, true), ("a", 3602, false),
@@ -19,7 +19,7 @@ import Testing
   }
 
   @Test func theErrorsOfFiftyHostsAreLoggedOnceEach() {
-    var error = RepeatedError()
+    var error = ErrorLogThrottle()
     let logged = (0..<500).count { error.note("node\($0 % 50) is refused", at: Instant(nanoseconds: 1)) }
     #expect(logged == 50)
   }

@@ -11,7 +11,7 @@ import Testing
 
   @Test func thoseWhoseNamesStandForNothingAreFoundInTheOrderOfTheList() async throws {
     let threads = try IOExecutor(name: "names", threadCount: 2)
-    let names = PeerNames(threads: threads) { host, port throws(ResolveError) in
+    let names = PeerAddressResolver(threads: threads) { host, port throws(ResolveError) in
       if host == "host2.example" { return [SocketAddress(.v4(0xC000_0202), port: port)] }
       throw ResolveError(host: host, reason: "unknown")
     }

@@ -98,7 +98,7 @@ struct S3AnswerTests {
 
   @Test func uploadsAndTheirPartsAreListed() throws {
     let upload = S3Upload(
-      key: Array("k&".utf8), id: "u", begun: Self.date, owner: Self.owner, checksum: (.crc32, .fullObject))
+      key: Array("k&".utf8), id: "u", initiatedAt: Self.date, owner: Self.owner, checksum: (.crc32, .fullObject))
     guard case .listParts(let parts) = try Self.action("GET /bbb/k?uploadId=u&max-parts=2"),
       case .listUploads(let uploads) = try Self.action("GET /bbb?uploads")
     else { throw S3Error(.internalError) }

@@ -59,7 +59,7 @@ struct S3BucketPolicyTests {
     ] as [(String, [String], [String])])
   func aResourceOpensTheKeysThatFitIt(resource: String, open: [String], closed: [String]) throws {
     let grants = try grants(policy(Self.allow("s3:GetObject", resource)))
-    #expect((open + closed).filter { grants.permit(RequiredPermission(.read, keys: Array("bbb/\($0)".utf8))) } == open)
+    #expect((open + closed).filter { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) } == open)
   }
 
   @Test(arguments: ["s3:GetObject", "s3:Get*", "s3:*"])
@@ -68,7 +68,7 @@ struct S3BucketPolicyTests {
       Self.reading, Self.allow("s3:GetObjectVersion", "bbb/*"), Self.deny(action, "bbb/*/secret/*"))
     for grants in [try grants(policy), try grants(policy, ofVersions: true)] {
       #expect(
-        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keys: Array("bbb/\($0)".utf8))) } == [
+        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) } == [
           true, false,
         ])
     }
@@ -95,7 +95,7 @@ struct S3BucketPolicyTests {
     bucket.setACL(.publicRead, in: &settings)
     bucket.setPolicy(try S3BucketPolicy(text, for: bucket, present: settings.rules), in: &settings)
     let grants = settings.publicGrants(ofVersions: false)
-    #expect([.read, .list].map { grants.permit(RequiredPermission($0, keys: bucket.prefix)) } == [true, false])
+    #expect([.read, .list].map { grants.permit(RequiredPermission($0, keyOrPrefix: bucket.prefix)) } == [true, false])
   }
 
   @Test func aDenyOutlastsTheACLAndTheRemovalOfOtherRules() throws {
@@ -127,7 +127,7 @@ struct S3BucketPolicyTests {
 
   @Test func onlyTheActionsAboutVersionsOpenThem() throws {
     let (need, versions) = (
-      RequiredPermission(.read, keys: Array("bbb/a".utf8)), Self.allow("s3:GetObjectVersion", "bbb/*")
+      RequiredPermission(.read, keyOrPrefix: Array("bbb/a".utf8)), Self.allow("s3:GetObjectVersion", "bbb/*")
     )
     #expect(try !grants(policy(Self.reading), ofVersions: true).permit(need))
     #expect(try grants(policy(Self.reading, versions), ofVersions: true).permit(need))
@@ -198,7 +198,7 @@ struct S3BucketPolicyTests {
     #expect(bucket.acl(in: settings) == .publicReadWrite)
     bucket.setACL(.private, in: &settings)
     #expect(try bucket.policyDocument(settings) == policy(Self.reading).text)
-    #expect(S3Openness(of: bucket, settings, configured: .none) == .byPolicy)
+    #expect(S3PublicAccessMechanisms(of: bucket, settings, configured: .none) == .byPolicy)
     bucket.removeAll(from: &settings)
     #expect(settings == SharedSettings())
   }

@@ -26,7 +26,7 @@ struct S3PropertiesTests {
     #expect(S3Properties(decoding: fields["Kvnode-S3"] ?? "") == Self.full())
     #expect(try S3Properties().encoded() == "")
     var record = S3Properties()
-    record.replaced = "xxh3-00,17"
+    record.replacedValueID = "xxh3-00,17"
     #expect(S3Properties(decoding: try record.encoded()) == record)
   }
 

@@ -63,7 +63,7 @@ struct S3RequestTests {
   @Test(arguments: ["a=%ZZ", "x-amz-acl=private", "q=X-Amz-Signature=1&%ZZ"])
   func aQueryThatIsNotSignedMakesNoRequestOneOfS3(query: String) throws {
     let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: Array("k".utf8), query: Array(query.utf8)))
-    #expect(!S3Request.isOfS3(head, domain: nil))
+    #expect(!S3Request.isS3Request(head, domain: nil))
   }
 
   @Test func aFieldInAQueryThatIsNotSignedIsHonouredOrRefused() throws {

@@ -25,11 +25,11 @@ struct S3VersioningTests {
   @Test(arguments: ["<Mode>COMPLIANCE</Mode><Days>365</Days>", "<Mode>GOVERNANCE</Mode><Years>100</Years>"])
   func aDefaultRetentionComesBackAndOutlastsRepeatedRequests(retention: String) throws {
     var settings = SharedSettings()
-    bucket.beginLocks(name: "first", in: &settings)
+    bucket.enableObjectLock(name: "first", in: &settings)
     try bucket.change(Self.locks(retention), name: "second", in: &settings)
     try bucket.change(.status(isEnabled: true), name: "third", in: &settings)
     #expect(settings.rules.map(\.name) == ["first"])
-    bucket.beginLocks(name: "first", in: &settings)
+    bucket.enableObjectLock(name: "first", in: &settings)
     #expect(String(decoding: try bucket.locksDocument(settings), as: UTF8.self).contains(retention))
     #expect(settings.versioning(ofBucket: "bbb")?.hasLocks == true && settings.versioning(ofBucket: "bb") == nil)
   }
@@ -59,7 +59,7 @@ struct S3VersioningTests {
   @Test func rulesThatKeepValuesOutlastTheBucketsOtherRules() throws {
     var settings = SharedSettings()
     settings.set(.keep(seconds: 60), for: bucket.prefix)
-    bucket.beginLocks(name: "n", in: &settings)
+    bucket.enableObjectLock(name: "n", in: &settings)
     let kept = settings.rules
     settings.set(.expiry(Expiry(.after(seconds: 60))), for: bucket.prefix)
     bucket.removeAll(from: &settings)

@@ -33,10 +33,10 @@ import TestSupport
     let near = pair.near.take()
     try await near.send(Array(request.utf8))
     let cluster = Cluster(configuration)
-    guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
+    guard let place = Admission().acquirePermit(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
     var client = Client(pair.far.take(), place, CurrentCluster(cluster))
     guard case .request(let asked) = await client.nextRequest() else { return "no request" }
-    if let mark = asked.relayed { return told(access.peerRefusal(about: mark, asked, at: client, cluster)) }
+    if let mark = asked.relayMark { return told(access.peerRefusal(about: mark, asked, at: client, cluster)) }
     let caller = access.caller(client, Cluster(configuration))
     do throws(ExchangeError) { try await access.check(asked, from: caller, at: client, Cluster(configuration)) } catch {
       guard case .refused(let failure) = error else { return "\(error)" }
@@ -118,7 +118,7 @@ import TestSupport
     let access = AccessControl()
     let configuration = try Self.configuration("Tokens=/t\nAnonymous=none")
     let token = try #require(configuration.access.tokens.token(named: "backup"))
-    let answer = access.pass(to: try Key(text: "backup/a"), for: .holder(of: token), Cluster(configuration))
+    let answer = access.issueReadPass(to: try Key(text: "backup/a"), for: .holder(of: token), Cluster(configuration))
     let pass = try #require(Self.text(answer).split(separator: "\"").dropFirst(3).first)
     let request = line.replacing("PASS", with: pass) + " HTTP/1.1\r\nHost: a\r\n\r\n"
     try await Wire.test {
@@ -137,7 +137,7 @@ import TestSupport
     var configuration = try Self.configuration("Tokens=/t\nAnonymous=none")
     configuration.access.isTokensFilePublic = isFilePublic
     let (access, token) = (AccessControl(), try #require(configuration.access.tokens.token(named: "backup")))
-    let answer = access.pass(to: try Key(text: "backup/a"), for: .holder(of: token), Cluster(configuration))
+    let answer = access.issueReadPass(to: try Key(text: "backup/a"), for: .holder(of: token), Cluster(configuration))
     let pass = try #require(Self.text(answer).split(separator: "\"").dropFirst(3).first)
     let request = "GET /backup/a?pass=\(pass) HTTP/1.1\r\nHost: a\r\n\r\n"
     try await Wire.test { [configuration] in

@@ -23,52 +23,52 @@ import TestSupport
   private struct NoPlace: Error {}
 
   private func enter(_ admission: Admission, _ limits: Admission.Limits) throws -> ConnectionPermit {
-    guard let place = admission.enter(limits) else { throw NoPlace() }
+    guard let place = admission.acquirePermit(limits) else { throw NoPlace() }
     return place
   }
 
   private func hasPlace(_ admission: Admission, _ limits: Admission.Limits) -> Bool {
-    Taken(admission.enter(limits)) != nil
+    Taken(admission.acquirePermit(limits)) != nil
   }
 
   private func isUndecided(_ taken: Taken) -> Bool { taken.place.isUndecided }
 
   @Test func servesAsManyAsAllowedAndAwaitsTheNextOnesRequest() throws {
     let admission = Admission()
-    let taken = (0..<4).compactMap { _ in Taken(admission.enter(limits(3))) }
+    let taken = (0..<4).compactMap { _ in Taken(admission.acquirePermit(limits(3))) }
     #expect(taken.map(isUndecided) == [false, false, false, true])
     #expect(admission.counts == (clients: 3, peers: 0))
   }
 
   @Test func whoeverLeavesMakesRoom() {
     let admission = Admission()
-    var first = Taken(admission.enter(limits(1)))
+    var first = Taken(admission.acquirePermit(limits(1)))
     #expect(first != nil)
     first = nil
     #expect(admission.servedCount == 0)
-    #expect(Taken(admission.enter(limits(1))).map(isUndecided) == false)
+    #expect(Taken(admission.acquirePermit(limits(1))).map(isUndecided) == false)
   }
 
   @Test func aClientIsToldThatThereAreTooManyWhileThereAre() throws {
     let admission = Admission()
-    var first = Taken(admission.enter(limits(1)))
+    var first = Taken(admission.acquirePermit(limits(1)))
     var second = try enter(admission, limits(1))
     #expect(first != nil)
-    let isAdmittedFirst = second.settle(asPeer: false)
+    let isAdmittedFirst = second.assignRole(asPeer: false)
     first = nil
-    let isAdmittedThen = second.settle(asPeer: false)
+    let isAdmittedThen = second.assignRole(asPeer: false)
     #expect([isAdmittedFirst, isAdmittedThen] == [false, true])
     #expect(admission.counts == (clients: 1, peers: 0))
   }
 
   @Test func clientsDoNotShutOutOtherNodes() throws {
     let admission = Admission()
-    let clients = (0..<10).compactMap { _ in Taken(admission.enter(limits(4))) }
+    let clients = (0..<10).compactMap { _ in Taken(admission.acquirePermit(limits(4))) }
     #expect(clients.count == 10)
     var first = try enter(admission, limits(4))
     var second = try enter(admission, limits(4))
     var third = try enter(admission, limits(4))
-    let admitted = [first.settle(asPeer: true), second.settle(asPeer: true), third.settle(asPeer: true)]
+    let admitted = [first.assignRole(asPeer: true), second.assignRole(asPeer: true), third.assignRole(asPeer: true)]
     #expect(admitted == [true, true, false])
     #expect(admission.counts == (clients: 4, peers: 2))
   }
@@ -76,20 +76,20 @@ import TestSupport
   @Test func otherNodesTakeNoPlaceOfAClient() throws {
     let admission = Admission()
     var peer = try enter(admission, limits(1))
-    let isAdmitted = peer.settle(asPeer: true)
+    let isAdmitted = peer.assignRole(asPeer: true)
     #expect(isAdmitted)
     #expect(admission.counts == (clients: 0, peers: 1))
-    let client = Taken(admission.enter(limits(1)))
+    let client = Taken(admission.acquirePermit(limits(1)))
     #expect(client.map(isUndecided) == false)
   }
 
   @Test func theNewestComerTakesThePlaceOfWhoeverHasKeptHisWaitingForLongest() throws {
     let admission = Admission()
-    let client = Taken(admission.enter(limits(1)))
-    var silent = (0..<32).compactMap { _ in Taken(admission.enter(limits(1))) }
+    let client = Taken(admission.acquirePermit(limits(1)))
+    var silent = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1))) }
     #expect(client != nil && silent.count == 32)
     // Each may come for as long as those that had to give up their places are on their way out.
-    let more = (0..<32).compactMap { _ in Taken(admission.enter(limits(1))) }
+    let more = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1))) }
     #expect(more.count == 32)
     #expect(!hasPlace(admission, limits(1)))
     silent = []
@@ -98,16 +98,16 @@ import TestSupport
 
   @Test func anotherNodesConnectionTakesThePlaceOfOneThatIsIdle() throws {
     let admission = Admission()
-    let client = Taken(admission.enter(limits(1)))
+    let client = Taken(admission.acquirePermit(limits(1)))
     var idle = try enter(admission, limits(1))
     var busy = try enter(admission, limits(1))
     var next = try enter(admission, limits(1))
     var tooMany = try enter(admission, limits(1))
-    var admitted = [idle.settle(asPeer: true), busy.settle(asPeer: true)]
+    var admitted = [idle.assignRole(asPeer: true), busy.assignRole(asPeer: true)]
     idle.markIdle()
-    admitted += [next.settle(asPeer: true), tooMany.settle(asPeer: true)]
+    admitted += [next.assignRole(asPeer: true), tooMany.assignRole(asPeer: true)]
     #expect(admitted == [true, true, true, false])
-    let isStillThere = idle.settle(asPeer: true)
+    let isStillThere = idle.assignRole(asPeer: true)
     #expect(!isStillThere)
     #expect(admission.counts == (clients: 1, peers: 2))
     #expect(client != nil)
@@ -123,10 +123,10 @@ import TestSupport
     var tooMany = try enter(admission, limits(2))
     second.markIdle(at: time(10))
     first.markIdle(at: time(11))
-    var admitted = [newcomer.settle(asPeer: false, at: time(13)), tooMany.settle(asPeer: true, at: time(13))]
+    var admitted = [newcomer.assignRole(asPeer: false, at: time(13)), tooMany.assignRole(asPeer: true, at: time(13))]
     #expect(admitted == [true, true])
     #expect([first.resume(), second.resume()] == [true, false])
-    admitted = [first.settle(asPeer: false, at: time(13)), second.settle(asPeer: false, at: time(13))]
+    admitted = [first.assignRole(asPeer: false, at: time(13)), second.assignRole(asPeer: false, at: time(13))]
     #expect(admitted == [true, false])
     #expect(admission.counts == (clients: 2, peers: 1))
   }
@@ -136,10 +136,10 @@ import TestSupport
     var busy = try enter(admission, limits(1))
     var newcomer = try enter(admission, limits(1))
     busy.markIdle(at: time(10))
-    let isAdmittedAtOnce = newcomer.settle(asPeer: false, at: time(10.9))
+    let isAdmittedAtOnce = newcomer.assignRole(asPeer: false, at: time(10.9))
     #expect(!isAdmittedAtOnce && busy.resume())
     busy.markIdle(at: time(11))
-    let isAdmittedLater = newcomer.settle(asPeer: false, at: time(12))
+    let isAdmittedLater = newcomer.assignRole(asPeer: false, at: time(12))
     #expect(isAdmittedLater && !busy.resume())
   }
 
@@ -152,10 +152,10 @@ import TestSupport
     var fifth = try enter(admission, limits(2))
     first.markIdle(at: time(10))
     second.markIdle(at: time(11))
-    var admitted = [third.settle(asPeer: false, at: time(20))]
+    var admitted = [third.assignRole(asPeer: false, at: time(20))]
     _ = consume second
-    admitted.append(fourth.settle(asPeer: false, at: time(20)))
-    admitted.append(fifth.settle(asPeer: false, at: time(20)))
+    admitted.append(fourth.assignRole(asPeer: false, at: time(20)))
+    admitted.append(fifth.assignRole(asPeer: false, at: time(20)))
     #expect(admitted == [true, true, false])
     #expect(admission.counts == (clients: 2, peers: 0))
   }
@@ -169,12 +169,12 @@ import TestSupport
     var fifth = try enter(admission, limits(3))
     first.markIdle(at: time(10))
     second.markIdle(at: time(11))
-    var admitted = [fourth.settle(asPeer: false, at: time(20))]
+    var admitted = [fourth.assignRole(asPeer: false, at: time(20))]
     // Those that were found idle then are others by now.
     third.markIdle(at: time(25))
-    admitted.append(second.settle(asPeer: false))
+    admitted.append(second.assignRole(asPeer: false))
     second.markIdle(at: time(28))
-    admitted.append(fifth.settle(asPeer: false, at: time(30)))
+    admitted.append(fifth.assignRole(asPeer: false, at: time(30)))
     #expect(admitted == [true, true, true])
     #expect([first.resume(), second.resume(), third.resume()] == [false, true, false])
   }
@@ -183,9 +183,9 @@ import TestSupport
     let admission = Admission()
     var guest = try enter(admission, limits(2, peers: 0))
     var newcomer = try enter(admission, limits(2, peers: 0))
-    var admitted = [guest.settle(asPeer: true)]
+    var admitted = [guest.assignRole(asPeer: true)]
     guest.markIdle()
-    admitted += [guest.settle(asPeer: false), newcomer.settle(asPeer: false)]
+    admitted += [guest.assignRole(asPeer: false), newcomer.assignRole(asPeer: false)]
     #expect(admitted == [true, true, true])
     #expect(admission.counts == (clients: 2, peers: 0))
   }
@@ -193,19 +193,19 @@ import TestSupport
   @Test(arguments: [false, true]) func anIdleNodeInAClientsPlaceGivesWayAtOnce(toPeer isPeer: Bool) throws {
     let admission = Admission()
     var guest = try enter(admission, limits(1, peers: 0))
-    var admitted = [guest.settle(asPeer: true)]
+    var admitted = [guest.assignRole(asPeer: true)]
     var early = try enter(admission, limits(1, peers: 0))
-    admitted.append(early.settle(asPeer: isPeer))
+    admitted.append(early.assignRole(asPeer: isPeer))
     guest.markIdle()
     var late = try enter(admission, limits(1, peers: 0))
-    admitted += [late.settle(asPeer: isPeer), guest.resume()]
+    admitted += [late.assignRole(asPeer: isPeer), guest.resume()]
     #expect(admitted == [true, false, true, false])
   }
 
   @Test func aLowerLimitHoldsForNewcomersOnly() {
     let admission = Admission()
-    let taken = (0..<5).compactMap { _ in Taken(admission.enter(limits(5))) }
-    #expect(Taken(admission.enter(limits(2))).map(isUndecided) == true)
+    let taken = (0..<5).compactMap { _ in Taken(admission.acquirePermit(limits(5))) }
+    #expect(Taken(admission.acquirePermit(limits(2))).map(isUndecided) == true)
     #expect(admission.servedCount == 5)
     #expect(taken.count == 5)
   }
@@ -232,11 +232,11 @@ import TestSupport
       for number in 0..<8 {
         group.addTask {
           for _ in 0..<500 {
-            guard var place = admission.enter(Admission.Limits(clientsMax: 4, peersMax: 2)) else { continue }
-            guard place.settle(asPeer: number % 2 == 0, at: time(10)) else { continue }
+            guard var place = admission.acquirePermit(Admission.Limits(clientsMax: 4, peersMax: 2)) else { continue }
+            guard place.assignRole(asPeer: number % 2 == 0, at: time(10)) else { continue }
             place.markIdle(at: time(1))
             _ = place.resume()
-            _ = place.settle(asPeer: number % 2 == 0, at: time(10))
+            _ = place.assignRole(asPeer: number % 2 == 0, at: time(10))
             place.markIdle(at: time(1))
             let counts = admission.counts
             #expect(counts.clients <= 4 && counts.peers <= 2)

@@ -10,10 +10,10 @@ import Testing
 
   @Test func aClassicConnectionServesOneRequest() {
     var life = ConnectionState()
-    let recognised = life.recognised(.classic)
+    let recognised = life.recordDialect(.classic)
     life.receivedRequest(ConnectionState.Exchange(dialect: .classic))
     let answer = life.beginResponse(isBodyRead: true, isFollowed: false)
-    let sent = life.sent()
+    let sent = life.responseSent()
     let (isOpen, ending) = (life.isOpen, life.ending)
     // Until the answer is out, whatever ends the connection resets it.
     #expect(recognised == nil)
@@ -24,12 +24,12 @@ import Testing
 
   @Test func anHTTPConnectionGoesOn() {
     var life = ConnectionState()
-    let recognised = [life.recognised(.http), life.recognised(.http)]
+    let recognised = [life.recordDialect(.http), life.recordDialect(.http)]
     #expect(recognised == [.setResetOnClose(false), nil])
     for _ in 0..<3 {
       life.receivedRequest(Self.http())
       _ = life.beginResponse(isBodyRead: true, isFollowed: false)
-      let (sent, isOpen) = (life.sent(), life.isOpen)
+      let (sent, isOpen) = (life.responseSent(), life.isOpen)
       #expect(sent == nil)
       #expect(isOpen)
     }
@@ -38,9 +38,9 @@ import Testing
   /// However the empty lines come, each counts.
   @Test func forgivesTwoEmptyLinesBeforeEachRequest() {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     for _ in 0..<2 {
-      let forgiven = [life.forgivesEmptyLine(), life.forgivesEmptyLine(), life.forgivesEmptyLine()]
+      let forgiven = [life.tolerateEmptyLine(), life.tolerateEmptyLine(), life.tolerateEmptyLine()]
       #expect(forgiven == [true, true, false])
       life.receivedRequest(Self.http())
       _ = life.beginResponse(isBodyRead: true, isFollowed: false)
@@ -50,7 +50,7 @@ import Testing
   @Test(arguments: [(true, true, true), (true, false, false), (false, true, false)])
   func goesOnOnlyIfTheClientWantsAndTheBodyWasRead(keepsAlive: Bool, isBodyRead: Bool, isOpen: Bool) {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     life.receivedRequest(Self.http(keepsAlive: keepsAlive))
     let answer = life.beginResponse(isBodyRead: isBodyRead, isFollowed: false)
     let isOpenThen = life.isOpen
@@ -60,10 +60,10 @@ import Testing
 
   @Test func aValueThatIsNotWholeEndsInAReset() {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     life.receivedRequest(Self.http())
     _ = life.beginResponse(isBodyRead: true, isFollowed: true)
-    let begun = life.sent()
+    let begun = life.responseSent()
     life.abandon()
     let (isOpen, ending) = (life.isOpen, life.ending)
     #expect(begun == .setResetOnClose(true))
@@ -72,10 +72,10 @@ import Testing
 
   @Test func aWholeValueEndsCleanly() {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     life.receivedRequest(Self.http())
     _ = life.beginResponse(isBodyRead: true, isFollowed: true)
-    let actions = [life.sent(), life.sentValue(), life.sentValue()]
+    let actions = [life.responseSent(), life.sentValue(), life.sentValue()]
     let isOpen = life.isOpen
     #expect(actions == [.setResetOnClose(true), .setResetOnClose(false), nil])
     #expect(isOpen)
@@ -83,17 +83,17 @@ import Testing
 
   @Test func aHeadAloneIsFollowedByNothing() {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     life.receivedRequest(Self.http(headOnly: true))
     _ = life.beginResponse(isBodyRead: true, isFollowed: true)
-    let (sent, isOpen) = (life.sent(), life.isOpen)
+    let (sent, isOpen) = (life.responseSent(), life.isOpen)
     #expect(sent == nil)
     #expect(isOpen)
   }
 
   @Test func aRefusalCloses() {
     var life = ConnectionState()
-    _ = life.recognised(.http)
+    _ = life.recordDialect(.http)
     life.receivedRequest(Self.http())
     life.closeAfterAnswer()
     let answer = life.beginResponse(isBodyRead: true, isFollowed: false)
@@ -114,7 +114,7 @@ import Testing
   @Test func whoAskedForNothingTakesNothingForAnAnswer() {
     var orderly = ConnectionState()
     var broken = ConnectionState()
-    let actions = [orderly.left(inOrder: true), broken.left(inOrder: false)]
+    let actions = [orderly.recordDisconnect(inOrder: true), broken.recordDisconnect(inOrder: false)]
     #expect(actions == [.setResetOnClose(false), nil])
     let endings = [orderly.ending, broken.ending]
     #expect(endings == [.atOnce, .atOnce])

@@ -18,7 +18,7 @@ import TestSupport
       try await wire.send("HEAD /mykey HTTP/1.1\r\nHost: a\r\n\r\n")
       let socket = far.take()
       let number = socket.descriptor.number
-      guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { throw Missing() }
+      guard let place = Admission().acquirePermit(Admission.Limits(clientsMax: 1, peersMax: 1)) else { throw Missing() }
       var client = Client(
         Stream(socket, idleTimeout: .seconds(60)), place, CurrentCluster(Cluster(Configuration(nodeName: "node1"))))
       guard case .request = await client.nextRequest() else { throw Missing() }

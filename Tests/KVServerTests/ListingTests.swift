@@ -150,7 +150,7 @@ import TestSupport
       try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       #expect(sizes(page) == [keys[0]: 5, keys[2]: 7, keys[3]: 5])
-      #expect(page.missing.isEmpty && page.next == nil && page.member == nil)
+      #expect(page.missingNodes.isEmpty && page.next == nil && page.member == nil)
     }
   }
 
@@ -191,7 +191,7 @@ import TestSupport
       #expect(told?.message.prefix(message.utf8.count) == message[...])
       var request = ListRequest(prefix: [])
       request.isPartial = true
-      #expect(try await listing.page(request, Self.copiedCluster()).missing.count == 2)
+      #expect(try await listing.page(request, Self.copiedCluster()).missingNodes.count == 2)
     }
   }
 
@@ -223,7 +223,7 @@ import TestSupport
       try await fixture.store.indexer.build()
       let page = try await listing.page(ListRequest(prefix: []), Self.copiedCluster())
       #expect(sizes(page).keys.sorted() == keys)
-      #expect(page.missing.isEmpty)
+      #expect(page.missingNodes.isEmpty)
       let undecided = page.entries.filter { if case .value(let value) = $0 { value.isUndecided } else { false } }
       #expect(undecided.map(\.name) == [Array(keys[1].utf8)])
     }
@@ -232,7 +232,7 @@ import TestSupport
   /// Another node is not told of a disk whose votes do not count.
   @Test func aPartIsOfADiskThatVotes() async throws {
     var request = ListRequest(prefix: [])
-    request.relayed = Self.copiedCluster().topology.relayMark
+    request.relayMark = Self.copiedCluster().topology.relayMark
     let (voter, other) = (listing([:]), listing([:], Decided(mayVote: false)))
     let relayed = request
     try await Wire.test {

@@ -32,10 +32,10 @@ import TestSupport
     let (cluster, access, pair) = (Cluster(configuration), AccessControl(), try await Loopback.streams())
     let near = pair.near.take()
     try await near.send(Array("GET /?status HTTP/1.1\r\nHost: a\r\n\(headers)\r\n".utf8))
-    guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return nil }
+    guard let place = Admission().acquirePermit(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return nil }
     var client = Client(pair.far.take(), place, CurrentCluster(cluster))
     guard case .request(let request) = await client.nextRequest() else { return nil }
-    if let mark = request.relayed { return access.peerRefusal(about: mark, request, at: client, cluster) }
+    if let mark = request.relayMark { return access.peerRefusal(about: mark, request, at: client, cluster) }
     let caller = access.caller(client, cluster)
     do throws(ExchangeError) { try await access.check(request, from: caller, at: client, cluster) } catch {
       if case .refused(let failure) = error { return failure }

@@ -115,11 +115,11 @@ struct S3RightsTests {
   /// Returns the permissions that a request requires, followed by a word for each other input to the access check.
   private static func rights(_ request: String, _ settings: SharedSettings = SharedSettings()) throws -> String {
     let exchange = try exchange(request, settings)
-    let needs = exchange.needs.map { "\($0.permission)\($0.keys.isEmpty ? "" : " ")\(text($0.keys))" }
-    let anyKey = exchange.needForAnyKey.map { ["\($0.permission) any key in \(text($0.keys))"] } ?? []
+    let needs = exchange.needs.map { "\($0.permission)\($0.keyOrPrefix.isEmpty ? "" : " ")\(text($0.keyOrPrefix))" }
+    let anyKey = exchange.permissionForAnyKey.map { ["\($0.permission) any key in \(text($0.keyOrPrefix))"] } ?? []
     let flags = [
       ("public", exchange.mayBePublic), ("rules", exchange.isAboutRules),
-      ("old versions", exchange.reachesOldVersions), ("overrides", exchange.overridesResponse),
+      ("old versions", exchange.mayAccessOldVersions), ("overrides", exchange.overridesResponse),
     ]
     return (needs + anyKey + flags.filter(\.1).map(\.0)).joined(separator: ", ")
   }
@@ -221,7 +221,7 @@ struct S3RightsTests {
   ])
   func versioningAffectsTheRights(request: String, rights: String) throws {
     var settings = SharedSettings()
-    S3BucketRules(of: "bbb").beginLocks(name: "first", in: &settings)
+    S3BucketRules(of: "bbb").enableObjectLock(name: "first", in: &settings)
     #expect(try Self.rights(request, settings) == rights)
   }
 

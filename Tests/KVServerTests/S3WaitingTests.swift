@@ -18,7 +18,7 @@ import TestSupport
     var wire = Wire(near.take())
     let usual = "Host: a\r\nContent-Length: 0\r\nx-amz-date: x\r\nConnection: close\r\n"
     try await wire.send("\(request)\r\n\(usual)\(fields)\r\n")
-    guard let place = Admission().enter(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
+    guard let place = Admission().acquirePermit(Admission.Limits(clientsMax: 1, peersMax: 1)) else { return "no place" }
     let configuration = try Configuration.parse(files: [("kvnode.conf", Array("[Node]\nName=a\n".utf8))], hostName: "a")
     var client = Client(far.take(), place, CurrentCluster(Cluster(configuration.configuration)))
     guard case .s3 = await client.nextRequest() else { return "no request of S3" }

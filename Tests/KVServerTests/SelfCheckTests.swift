@@ -29,7 +29,7 @@ import TestSupport
 private final class StandInStore: CheckedStore {
   private let state = Mutex((error: StoreError?.none, progress: 0))
 
-  var progress: Int { state.withLock { $0.progress } }
+  var progressCounter: Int { state.withLock { $0.progress } }
 
   func fail(_ error: StoreError?) { state.withLock { $0.error = error } }
 

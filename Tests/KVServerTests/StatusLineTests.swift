@@ -32,7 +32,7 @@ import TestSupport
   private func status() -> NodeStatus {
     OwnStatus(
       version: "test", startedAt: .now, store: fixture.store, health: health, admission: Admission(), notices: notices
-    ).now(Cluster(Configuration(nodeName: "node1")))
+    ).currentStatus(Cluster(Configuration(nodeName: "node1")))
   }
 
   private func count() throws {
@@ -46,7 +46,7 @@ import TestSupport
     try await fixture.put(try Key(text: "k"), [1])
     try count()
     #expect(line() == "Serving this host alone, as single node: 1 value, 0 connections, 0 GiB free")
-    #expect(!status().isCounting)
+    #expect(!status().isCountingValues)
     #expect(!status().json.description.contains("counting"))
     #expect(try NodeStatus(parsing: status().json.bytes) == status())
   }
@@ -61,14 +61,14 @@ import TestSupport
   }
 
   @Test func tellsOfARefusedConfigurationUntilOneIsLoaded() throws {
-    record.refused("kvnode.conf:1: bad\n" + String(repeating: "x", count: 1000))
+    record.recordRefusal("kvnode.conf:1: bad\n" + String(repeating: "x", count: 1000))
     #expect(line().contains(". Attention: configuration refused at 20"))
     #expect(line().utf8.count < 600)
     let attention = try #require(status().attention)
     #expect(attention.contains(": kvnode.conf:1: bad\\x0ax"))
     #expect(status().health != attention)
     #expect(try NodeStatus(parsing: status().json.bytes).attention?.hasPrefix("configuration refused at ") == true)
-    record.loaded()
+    record.recordLoad()
     #expect(status().attention == nil)
     #expect(record.refusalCount == 1)
   }

@@ -24,9 +24,9 @@ import Testing
   @Test func aDiskThatWasRestoredDoesNotCountOn() throws {
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
-    try votes.withhold()
+    try votes.withholdVotes()
     try votes.extendHorizon(1)
-    try votes.noteVotes()
+    try votes.advanceBootCountIfVoted()
     #expect(votes.record.bootCount == 1)
   }
 
@@ -36,12 +36,12 @@ import Testing
     let votes = fixture.store.votes
     let key = try Key(text: "a")
     _ = votes.step(.read, key, group: 0, nil, isStaged: false)
-    try votes.noteVotes()
+    try votes.advanceBootCountIfVoted()
     #expect(votes.record.bootCount == 1)
     let backup = try directory.read("data/node")
     _ = votes.step(.prepare(try votes.ballot(above: .none)), key, group: 0, nil, isStaged: false)
-    try votes.noteVotes()
-    try votes.noteVotes()
+    try votes.advanceBootCountIfVoted()
+    try votes.advanceBootCountIfVoted()
     #expect(votes.record.bootCount == 2)
     let told = votes.progress()
     let killed = try directory.read("data/node")
@@ -49,7 +49,7 @@ import Testing
       let other = try TemporaryDirectory()
       _ = try StoreFixture(other)
       try other.write(file, to: "data/node")
-      #expect(try StoreFixture(other).store.votes.progress().follows(told) == isLater)
+      #expect(try StoreFixture(other).store.votes.progress().canBeSuccessorOf(told) == isLater)
     }
   }
 
@@ -59,14 +59,14 @@ import Testing
     do {
       let store = try StoreFixture(directory).store
       #expect(store.disk != disk)
-      try store.votes.withhold()
+      try store.votes.withholdVotes()
       try store.votes.resetIdentity(as: disk)
       #expect(store.disk == disk)
     }
     let later = try StoreFixture(directory).store
     #expect(later.disk == disk)
     #expect(!later.votes.record.isWithheld)
-    #expect(try LayoutFile.found(inDataDirectory: directory.path + "/data")?.disk == disk)
+    #expect(try LayoutFile.readWithDiskID(inDataDirectory: directory.path + "/data")?.disk == disk)
   }
 
   /// What a restored disk has promised is not known: it begins above all that it may have promised, and a peer that
@@ -75,16 +75,16 @@ import Testing
     let fixture = try StoreFixture()
     let votes = fixture.store.votes
     let far = Ballot(counter: Instant.wallMicroseconds + (1 << 40), member: Member(1))
-    let remembered = DiskProgress(bootCount: 7, begunAbove: 5, used: far.counter)
-    #expect(!votes.progress().follows(remembered))
-    try votes.withhold()
+    let remembered = DiskProgress(bootCount: 7, ballotCounterAtStart: 5, highestUsedCounter: far.counter)
+    #expect(!votes.progress().canBeSuccessorOf(remembered))
+    try votes.withholdVotes()
     #expect(votes.record.isWithheld)
     try votes.skipBallotsAfterRestore(remembered)
-    #expect(votes.begunAbove > far.counter)
+    #expect(votes.ignoredRoundCounterMax > far.counter)
     #expect(try votes.ballot(above: .none) > far)
-    #expect(!votes.progress().follows(remembered))
-    try votes.renew(after: remembered)
-    #expect(votes.progress().follows(remembered))
+    #expect(!votes.progress().canBeSuccessorOf(remembered))
+    try votes.resumeVoting(after: remembered)
+    #expect(votes.progress().canBeSuccessorOf(remembered))
     #expect(!votes.record.isWithheld)
   }
 
@@ -122,9 +122,9 @@ import Testing
 
   @Test func stampsRise() throws {
     let votes = try StoreFixture().store.votes
-    var last = try votes.stamp()
+    var last = try votes.nextSoleOwnerBallot()
     for _ in 0..<1000 {
-      let next = try votes.stamp()
+      let next = try votes.nextSoleOwnerBallot()
       #expect(next > last)
       last = next
     }
@@ -138,7 +138,7 @@ import Testing
     for boot in 1...3 as ClosedRange<UInt64> {
       let fixture = try StoreFixture(directory)
       #expect(fixture.store.votes.record.bootCount == boot)
-      let stamp = try fixture.store.votes.stamp()
+      let stamp = try fixture.store.votes.nextSoleOwnerBallot()
       #expect(stamp > last)
       last = stamp
       if isClosed { try fixture.store.close() }
@@ -148,7 +148,7 @@ import Testing
   @Test func whatIsClosedGoesOnWhereItWas() throws {
     let directory = try TemporaryDirectory()
     let fixture = try StoreFixture(directory)
-    let stamp = try fixture.store.votes.stamp()
+    let stamp = try fixture.store.votes.nextSoleOwnerBallot()
     try fixture.store.close()
     #expect(try directory.read("data/node") == Array("kvnode node 1\nboots 1\nhorizon \(stamp.counter)\n".utf8))
   }
@@ -158,7 +158,7 @@ import Testing
     let votes = try StoreFixture().store.votes
     let record = votes.record
     try votes.raiseHorizonIfNear()
-    _ = try votes.stamp()
+    _ = try votes.nextSoleOwnerBallot()
     try votes.raiseHorizonIfNear()
     #expect(votes.record == record)
   }
@@ -166,9 +166,9 @@ import Testing
   @Test func aValueBearsItsStamp() async throws {
     let fixture = try StoreFixture()
     let key = try Key(text: "hashme")
-    let before = try fixture.store.votes.stamp()
+    let before = try fixture.store.votes.nextSoleOwnerBallot()
     let stored = try await fixture.put(key, [1])
-    let after = try fixture.store.votes.stamp()
+    let after = try fixture.store.votes.nextSoleOwnerBallot()
     #expect(before < stored.ballot && stored.ballot < after)
     #expect(stored.blob == BlobID(member: stored.ballot.member, counter: stored.ballot.counter))
     guard let value = try fixture.store.files.open(key) else { return #expect(Bool(false), "the value is gone") }
@@ -208,7 +208,7 @@ import Testing
     let store = fixture.store
     try await withTaskExecutorPreference(Wire.executor) { try await store.indexer.build() }
     #expect(try fixture.store.indexPage(ListRequest(prefix: [])) { _ in true }.entries == [])
-    var stranded = Stranded()
+    var stranded = StrandedValueCounts()
     try stranded.add(shard: 0x12, of: fixture.store.dataDirectory.values) { _ in "node2" }
     #expect(stranded.total == 0)
   }

@@ -74,7 +74,7 @@ import Testing
       guard key.slot.group == group else { continue }
       try await fixture.put(key, [1])
       guard key.slot.number % 2 == 0 else { continue }
-      slots.insert(key.slot.place)
+      slots.insert(key.slot.indexInGroup)
       keys.append(key)
     }
     keys.sort { $0.bytes.lexicographicallyPrecedes($1.bytes) }
@@ -113,12 +113,12 @@ import Testing
   @Test func aDamagedValueThatIsLearntAgainLeavesNothingInQuarantine() async throws {
     let stored = try await fixture.put(key, [1, 2, 3])
     try await quarantine()
-    let held = try #require(try await store.records.held(key))
+    let held = try #require(try await store.records.acceptedValue(key))
     #expect(held == AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false))
     #expect(await ask(.learn(held.ballot, held.registerValue)) == .lacksBytes)
     #expect(await ask(.learn(held.ballot, held.registerValue)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
-    #expect(try await store.records.held(key)?.hasBytes == true)
+    #expect(try await store.records.acceptedValue(key)?.hasBytes == true)
     #expect(try fixture.directory.files(in: "data/quarantine") == [])
   }
 
@@ -128,7 +128,7 @@ import Testing
     let name = try #require(try fixture.directory.files(in: "data/quarantine").first)
     _ = try Directory(path: fixture.directory.path + "/data/quarantine").removeFile(name)
     let held = AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false)
-    #expect(try await store.records.held(key) == held)
+    #expect(try await store.records.acceptedValue(key) == held)
     #expect(await ask(.learn(held.ballot, held.registerValue)) { await seal([1, 2, 3], as: $0) != nil } == .done)
     #expect(try fixture.get(key) == [1, 2, 3])
   }

@@ -35,9 +35,9 @@ import Testing
     let found = fixture.store.index.unreadable
     #expect(found.named.map(\.path) == [["values", "12", "hashme"]])
     #expect(found.text?.hasPrefix("1 file or directory of values cannot be read: values/12/hashme (openat: ") == true)
-    #expect(!found.hidesKeys && !fixture.store.indexer.hasReadable(found))
+    #expect(!found.hidesKeys && !fixture.store.indexer.hasAnyBecomeReadable(found))
     #expect(unlink("\(values)/12/hashme") == 0)
-    #expect(fixture.store.indexer.hasReadable(found))
+    #expect(fixture.store.indexer.hasAnyBecomeReadable(found))
     fixture.store.indexer.retryUnreadable()
     try await build()
     #expect(fixture.store.index.unreadable == UnreadableFiles())
@@ -51,7 +51,7 @@ import Testing
     #expect(try listed() == ["a", "z"])
     let found = fixture.store.index.unreadable
     #expect(found.named.map(\.path) == [["values", "12"]])
-    #expect(found.hidesKeys && !fixture.store.indexer.hasReadable(found))
+    #expect(found.hidesKeys && !fixture.store.indexer.hasAnyBecomeReadable(found))
     // The next start looks at it again.
     fixture.store.indexer.closeIndex()
     let next = ValueIndex(in: fixture.store.dataDirectory.root, path: "\(fixture.directory.path)/data")

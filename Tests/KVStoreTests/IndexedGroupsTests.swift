@@ -58,14 +58,14 @@ import Testing
 
   @Test func listsOfPartsAreFoundWithoutTheOtherValues() async throws {
     let fixture = try await filled()
-    let type = "\(PartListLabel.mediaType); length=9; checksum=\(ValueChecksum(high: 1, low: 2).entityTag)"
+    let type = "\(PartListMetadata.mediaType); length=9; checksum=\(ValueChecksum(high: 1, low: 2).entityTag)"
     for key in keys.prefix(3) {
       var value = try fixture.store.writer.stage(key, byteCount: nil)
       try value.append([1])
       _ = try await value.commit(fields: ValueFields(["Content-Type": type]))
     }
     var request = ListRequest(prefix: [])
-    request.isOfPartLists = true
+    request.listsPartListsOnly = true
     #expect(try await fixture.store.page(request) { _ in true }.entries.count == 3)
     try await fixture.put(keys[0], [1])
     _ = try await fixture.store.writer.delete(keys[1])
@@ -86,7 +86,7 @@ import Testing
     #expect(try await store.groupFiles.summary(of: Self.group).digest == digest)
     try store.indexer.count(shard: Self.group)
     #expect(store.usage.total.count == StoreUsage.Count(values: 4, bytes: 13))
-    var stranded = Stranded()
+    var stranded = StrandedValueCounts()
     try await stranded.add(shard: Self.group, of: store.indexer) { $0 == keys[2].slot ? "node2" : nil }
     #expect(stranded.valueCount == 4 && stranded.countsByOwner == ["node2": 1])
     #expect(try await store.groupFiles.keys(of: Self.group) { $0 == keys[2].slot } == [keys[2]])
@@ -136,7 +136,7 @@ import Testing
   @Test func aVoteThatFindsDamageCorrectsTheIndex() async throws {
     let store = try await filled().store
     for key in keys { try cutShort(key) }
-    #expect(try await store.records.held(keys[0])?.hasBytes == false)
+    #expect(try await store.records.acceptedValue(keys[0])?.hasBytes == false)
     #expect(try await lacking(store) == [keys[0]])
   }
 
@@ -190,7 +190,7 @@ import Testing
     let fixture = try StoreFixture(directory, durability: .relaxed)
     try File(writingPath: path(of: keys[0])).write(([9] as [UInt8]).span.bytes, at: 0)
     let indexed = try await states(fixture.store)
-    let held = try #require(try await fixture.store.records.held(keys[0]))
+    let held = try #require(try await fixture.store.records.acceptedValue(keys[0]))
     #expect(indexed == [KeyState(key: keys[0], ballot: held.ballot, hasBytes: true)])
   }
 
@@ -229,7 +229,7 @@ import Testing
     #expect(!store.audit.isDue)
     for isRequested in [true, false] {
       try store.audit.begin()
-      if isRequested { try IndexPlace.requestAudit(in: store.dataDirectory.root) }
+      if isRequested { try IndexLocation.requestAudit(in: store.dataDirectory.root) }
       try store.audit.end()
       #expect(store.audit.isDue == isRequested)
     }

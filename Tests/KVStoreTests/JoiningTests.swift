@@ -22,8 +22,8 @@ import TestSupport
 
   private func waiting(_ store: Store) throws -> [Key] {
     var keys: [Key] = []
-    for group in try store.shelves.groups(in: StoreName.joining) {
-      var walk = try #require(try store.shelves.walk(group, in: StoreName.joining))
+    for group in try store.holdingDirectories.groups(in: StoreName.joining) {
+      var walk = try #require(try store.holdingDirectories.walk(group, in: StoreName.joining))
       while let entry = walk.next() { if case .value(let key, _, _) = entry { keys.append(key) } }
     }
     return keys.sorted { $0.description < $1.description }
@@ -34,7 +34,7 @@ import TestSupport
     let (together, other) = try Self.keys()
     for key in together + [other] { try await fixture.put(key, key.bytes) }
     let kept = together[1].slot
-    let hasLeft = try fixture.store.joining.leaveForCluster { $0 == kept }
+    let hasLeft = try fixture.store.joining.moveValuesToJoining { $0 == kept }
     #expect(hasLeft)
     let left = (together + [other]).filter { $0.slot != kept }
     let expected = left.sorted { $0.description < $1.description }
@@ -44,15 +44,15 @@ import TestSupport
     for shard in ValuePath.shards.indices { try fixture.store.indexer.count(shard: shard) }
     #expect(fixture.store.usage.total.count.values == 1)
 
-    try fixture.store.joining.returnFromJoining()
+    try fixture.store.joining.moveValuesBackFromJoining()
     for key in together + [other] { #expect(try fixture.get(key) == key.bytes) }
     #expect(try waiting(fixture.store) == [])
-    #expect(try fixture.store.shelves.groups(in: StoreName.joining) == [])
+    #expect(try fixture.store.holdingDirectories.groups(in: StoreName.joining) == [])
   }
 
   @Test func movesNothingOfAnEmptyStore() throws {
     let fixture = try StoreFixture()
-    let hasLeft = try fixture.store.joining.leaveForCluster { _ in false }
+    let hasLeft = try fixture.store.joining.moveValuesToJoining { _ in false }
     #expect(!hasLeft)
     let data = try Directory(path: fixture.directory.path + "/data")
     #expect(try !data.names().contains(StoreName.joining))
@@ -62,21 +62,21 @@ import TestSupport
     let fixture = try StoreFixture()
     let (together, _) = try Self.keys()
     for key in together { try await fixture.put(key, key.bytes) }
-    _ = try fixture.store.joining.leaveForCluster { _ in false }
+    _ = try fixture.store.joining.moveValuesToJoining { _ in false }
     for key in together {
-      let (place, name) = try #require(try await fixture.store.shelves.place(of: key, in: StoreName.joining))
-      try fixture.store.shelves.refuse(key, name, in: place, because: "a reason")
-      #expect(try await fixture.store.shelves.place(of: key, in: StoreName.joining) == nil)
+      let (place, name) = try #require(try await fixture.store.holdingDirectories.place(of: key, in: StoreName.joining))
+      try fixture.store.holdingDirectories.refuse(key, name, in: place, because: "a reason")
+      #expect(try await fixture.store.holdingDirectories.place(of: key, in: StoreName.joining) == nil)
     }
-    #expect(try fixture.store.shelves.refusals() == ["a reason": together.count])
+    #expect(try fixture.store.holdingDirectories.refusalCountsByReason() == ["a reason": together.count])
     // One that comes later under the same key does not take its place.
     try await fixture.put(together[0], [1])
-    _ = try fixture.store.joining.leaveForCluster { _ in false }
-    let (place, name) = try #require(try await fixture.store.shelves.place(of: together[0], in: StoreName.joining))
-    try fixture.store.shelves.refuse(together[0], name, in: place, because: "a reason")
-    #expect(try fixture.store.shelves.refusals() == ["a reason": together.count])
+    _ = try fixture.store.joining.moveValuesToJoining { _ in false }
+    let (place, name) = try #require(try await fixture.store.holdingDirectories.place(of: together[0], in: StoreName.joining))
+    try fixture.store.holdingDirectories.refuse(together[0], name, in: place, because: "a reason")
+    #expect(try fixture.store.holdingDirectories.refusalCountsByReason() == ["a reason": together.count])
     #expect(try fixture.directory.files(in: "data/aside").count == 1)
-    try fixture.store.shelves.pruneJoining()
-    #expect(try fixture.store.shelves.groups(in: StoreName.joining) == [])
+    try fixture.store.holdingDirectories.pruneJoining()
+    #expect(try fixture.store.holdingDirectories.groups(in: StoreName.joining) == [])
   }
 }

@@ -46,10 +46,10 @@ import Testing
 
   @Test(arguments: Reason.allCases) func allThatIsKnownOfAKeyFollowsItsRemoval(reason: Reason) async throws {
     try expectUnchanged()
-    #expect(store.files.knownValues.contains(key))
+    #expect(store.files.valueFileCache.contains(key))
     let place = try await store.files.makePlace(of: key)
     let made = try store.writer.changes.change(key, in: place, for: reason.made()) { .remove }
-    #expect(!store.files.knownValues.contains(key))
+    #expect(!store.files.valueFileCache.contains(key))
     #expect(try listedCount() == 0)
     #expect(store.usage.total.count == StoreUsage.Count())
     #expect(store.files.pendingSyncs.contains(key) == reason.isAcknowledged)

@@ -50,11 +50,11 @@ import Testing
 
   @Test func itIsFilledOnceValuesHaveOneCopy() async throws {
     try await fixture.store.indexer.build()
-    fixture.store.features.hasCopies = true
+    fixture.store.features.isReplicated = true
     try await storeAll()
     #expect(fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().isEmpty)
     #expect(try File.status(ofPath: path) == nil)
-    fixture.store.features.hasCopies = false
+    fixture.store.features.isReplicated = false
     fixture.store.keyLogWriter.takeGroupsWithIncompleteKeyLogs().forEach(fixture.store.keyLogWriter.completeKeyLog)
     #expect(log.keys(of: Self.group) == Set(keys))
   }
@@ -66,7 +66,7 @@ import Testing
     if areRefused {
       try fixture.store.groupFiles.refuseValues(of: Set(keys.map(\.slot)))
     } else {
-      _ = try fixture.store.joining.leaveForCluster { _ in false }
+      _ = try fixture.store.joining.moveValuesToJoining { _ in false }
     }
     #expect(log.keys(of: Self.group).isEmpty)
   }

@@ -40,7 +40,7 @@ import Testing
     case .put: try await fixture.put(key, [3, 4])
     case .delete: _ = try await store.writer.delete(key)
     case .vote:
-      let held = try #require(try await store.records.held(key))
+      let held = try #require(try await store.records.acceptedValue(key))
       let ballot = try store.votes.ballot(above: held.ballot)
       let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
         .accept(ballot, held.registerValue), key, isCurrent: { true }, from: nil
@@ -59,14 +59,14 @@ import Testing
 
   @Test func whatWasReadBesideAChangeIsNotKept() async throws {
     try await fixture.put(key, [1])
-    let records = KnownValues(openCountMax: 1)
+    let records = ValueFileCache(openCountMax: 1)
     guard let value = try store.files.open(key) else {
       Issue.record("it is not there")
       return
     }
     let (status, record) = (value.status, value.record)
     let before = records.changeStamp(of: key)
-    records.changing(key) {
+    records.withInvalidation(key) {
       records.keep(record, of: key, since: before)
       let amid = records.changeStamp(of: key)
       records.keep(record, of: key, since: amid)
@@ -80,11 +80,11 @@ import Testing
 
   @Test func aVoteKnowsNotEnoughForAReader() async throws {
     try await fixture.put(key, [1])
-    #expect(try await store.records.held(key)?.hasBytes == true)
-    #expect(store.records.recordedAtOnce(key) != nil)
+    #expect(try await store.records.acceptedValue(key)?.hasBytes == true)
+    #expect(store.records.recordedStateWithoutIO(key) != nil)
     #expect(cachedBytes == nil)
     #expect(try fixture.get(key) == [1])
-    #expect(try await store.records.held(key)?.hasBytes == true)
+    #expect(try await store.records.acceptedValue(key)?.hasBytes == true)
     #expect(cachedBytes == 1)
   }
 }

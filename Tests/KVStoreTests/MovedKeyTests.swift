@@ -27,7 +27,7 @@ import Testing
   }
 
   private func movedNames(_ directory: String) throws -> [String] {
-    try fixture.directory.files(in: "data/\(directory)").filter { !MovedKey.isSidecarFile($0) }
+    try fixture.directory.files(in: "data/\(directory)").filter { !MovedFileKeyRecord.isSidecarFile($0) }
   }
 
   @Test(arguments: [1, 150, Key.bytesMax]) func isKnownOfWhatIsSetAside(length: Int) async throws {
@@ -38,7 +38,7 @@ import Testing
     let name = try #require(names.first)
     #expect(names.count == 1)
     #expect(try fixture.directory.read("data/aside/\(name)") == [1, 2])
-    #expect(try MovedKey.read(of: name, in: Directory(path: "\(fixture.directory.path)/data/aside")) == key)
+    #expect(try MovedFileKeyRecord.read(of: name, in: Directory(path: "\(fixture.directory.path)/data/aside")) == key)
   }
 
   @Test(arguments: [1, 150, Key.bytesMax]) func isKnownOfWhatIsDamaged(length: Int) async throws {
@@ -50,7 +50,7 @@ import Testing
     let names = try movedNames("quarantine")
     let name = try #require(names.first)
     #expect(names.count == 1)
-    #expect(try MovedKey.read(of: name, in: fixture.store.dataDirectory.quarantine) == key)
+    #expect(try MovedFileKeyRecord.read(of: name, in: fixture.store.dataDirectory.quarantine) == key)
     // The next check leaves both files as they are.
     let files = try fixture.directory.files(in: "data/quarantine")
     #expect(try await repair().lost == 1)
@@ -65,6 +65,6 @@ import Testing
     #expect(try fixture.store.groupFiles.setAside(group: key.slot.group) { _ in true } == 1)
     #expect(try fixture.valuePaths().isEmpty)
     let name = try #require(try movedNames("aside").first)
-    #expect(try MovedKey.read(of: name, in: Directory(path: "\(fixture.directory.path)/data/aside")) == key)
+    #expect(try MovedFileKeyRecord.read(of: name, in: Directory(path: "\(fixture.directory.path)/data/aside")) == key)
   }
 }

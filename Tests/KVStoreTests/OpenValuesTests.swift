@@ -12,7 +12,7 @@ import TestSupport
   private let fixture: StoreFixture
   private let path: String
   private let countMax = 16
-  private let values: KnownValues
+  private let values: ValueFileCache
   /// When what was just written counts as old.
   private var later: Int64 { Instant.wallNanoseconds + 60_000_000_000 }
 
@@ -20,7 +20,7 @@ import TestSupport
     key = try Key(text: "hashme")
     fixture = try StoreFixture(durability: .relaxed)
     path = fixture.directory.path + "/data/values/12/hashme"
-    values = KnownValues(openCountMax: countMax, trust: .zero)
+    values = ValueFileCache(openCountMax: countMax, revalidationInterval: .zero)
   }
 
   private func keep(openedAt nanoseconds: Int64) throws {
@@ -54,7 +54,7 @@ import TestSupport
   }
 
   @Test func whatIsLargeIsNotKept() async throws {
-    try await fixture.put(key, [UInt8](repeating: 1, count: KnownValues.openBytesMax + 1))
+    try await fixture.put(key, [UInt8](repeating: 1, count: ValueFileCache.openBytesMax + 1))
     try keep(openedAt: later)
     #expect(values.openValue(of: key) == nil)
   }
@@ -82,7 +82,7 @@ import TestSupport
   /// After one reader has checked the file, others skip the check for a moment, unless this node changes the value.
   @Test func whatWasSeenIsTrustedUntilItIsForgotten() async throws {
     try await fixture.put(key, Array("content".utf8))
-    let values = KnownValues(openCountMax: countMax, trust: .seconds(3600))
+    let values = ValueFileCache(openCountMax: countMax, revalidationInterval: .seconds(3600))
     func keep() {
       if let value = fixture.store.openRead(key) { values.keepRead(value, of: key, openedAt: later) }
     }
@@ -90,7 +90,7 @@ import TestSupport
     #expect(values.openValue(of: key) != nil)
     #expect(rename(path, path + ".old") == 0)
     #expect(values.openValue(of: key) != nil)
-    #expect(values.changing(key) { values.openValue(of: key) == nil })
+    #expect(values.withInvalidation(key) { values.openValue(of: key) == nil })
     #expect(values.openValue(of: key) == nil)
     // What was opened before and comes now is looked at.
     #expect(rename(path + ".old", path) == 0)
@@ -113,8 +113,8 @@ import TestSupport
       if let value = fixture.store.openRead(key) { values.keepOpen(value, of: key, openedAt: later) }
     }
     switch when {
-    case .duringChange: values.changing(key, keepOpen)
-    case .afterChange: values.changing(key) {}
+    case .duringChange: values.withInvalidation(key, keepOpen)
+    case .afterChange: values.withInvalidation(key) {}
     case .afterRemovingAll: values.removeAll()
     }
     if when != .duringChange { keepOpen() }
@@ -155,7 +155,7 @@ import TestSupport
         values.keepRead(value, of: key, openedAt: later)
       }
       #expect(keys.allSatisfy { values.openValue(of: $0) != nil })
-      for key in keys { values.changing(key) {} }
+      for key in keys { values.withInvalidation(key) {} }
       #expect(keys.allSatisfy { values.openValue(of: $0) == nil })
     }
   }
@@ -169,7 +169,7 @@ extension Store {
   }
 }
 
-extension KnownValues {
+extension ValueFileCache {
   /// Keeps a value open whose record has just been read.
   fileprivate func keepRead(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
     keep(value.record, of: key, since: changeStamp(of: key))

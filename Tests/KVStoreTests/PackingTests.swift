@@ -54,13 +54,13 @@ import TestSupport
   func everyRangeIsReadAsItWasStored(byteCount: Int) async throws {
     let bytes = text(byteCount)
     try await fixture.put(key, bytes)
-    let (head, held) = (try fixture.store.files.open(key)?.head, try await fixture.store.records.held(key))
+    let (head, held) = (try fixture.store.files.open(key)?.head, try await fixture.store.records.acceptedValue(key))
     #expect(try await run().values == 1)
     #expect(try fixture.store.files.open(key)?.head == head)
-    #expect(try await fixture.store.records.held(key) == held)
-    let label = try fixture.store.files.open(key)?.label
+    #expect(try await fixture.store.records.acceptedValue(key) == held)
+    let label = try fixture.store.files.open(key)?.compressionLabel
     #expect(label != nil)
-    let reader = PlainReader(label)
+    let reader = DecompressingReader(label)
     let opened = try File(path: path)
     var generator = SeededGenerator(seed: UInt64(byteCount))
     for _ in 0..<20 {
@@ -88,7 +88,7 @@ import TestSupport
     for length in packed.indices.reversed() {
       try File(writingPath: path).truncate(byteCount: length)
       #expect(throws: StoreError.self) { try fixture.get(key) }
-      #expect(try await fixture.store.records.held(key)?.hasBytes == false)
+      #expect(try await fixture.store.records.acceptedValue(key)?.hasBytes == false)
     }
   }
 
@@ -105,7 +105,7 @@ import TestSupport
     try await run()
     try File(writingPath: path).removeAttribute(ValueAttribute.name)
     #expect(try fixture.get(key) == text(20_000))
-    let held = try #require(try await fixture.store.records.held(key))
+    let held = try #require(try await fixture.store.records.acceptedValue(key))
     #expect(held.hasBytes && held.registerValue.checksum == stored.checksum && held.registerValue.valueBytes == 20_000)
   }
 
@@ -160,7 +160,7 @@ import TestSupport
     let stored = try await fixture.put(key, text(20_000))
     try await run()
     #expect(try fixture.store.groupFiles.setAside(group: 0x12) { _ in true } == 1)
-    #expect(try await fixture.store.blobs.recall(RegisterValue(stored), of: key))
+    #expect(try await fixture.store.blobs.restageFromAside(RegisterValue(stored), of: key))
     #expect(try fixture.store.blobs.open(stored.blob, of: key)?.bytes(0..<20_000) == text(20_000))
   }
 }

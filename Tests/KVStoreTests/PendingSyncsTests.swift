@@ -109,7 +109,7 @@ import Testing
     let registers = Registers(store.acceptor, store.groupFiles, store.records, store.votes)
     try await fixture.put(key, [1])
     let change = pending.begin(key)
-    #expect(registers.readNow(key) { true } == nil)
+    #expect(registers.readIfUncontended(key) { true } == nil)
     let vote = await reading { [self] in
       await registers.answer(.read, key, isCurrent: { true }, from: nil) { _ in false }
     }

@@ -38,9 +38,9 @@ import Testing
     }
     try await build()
     try await store(count: 400)
-    sums.keep(Self.prefixes)
+    sums.setTrackedPrefixes(Self.prefixes)
     #expect(await totals() == [nil, nil, nil, nil])
-    while Self.prefixes.map(sums.fill).contains(true) { try await store(count: 60) }
+    while Self.prefixes.map(sums.sumNextBatch).contains(true) { try await store(count: 60) }
     try await store(count: 60)
     let expected = Self.prefixes.map { prefix in
       lengths.filter { $0.key.bytes.starts(with: prefix) }.values.reduce(0) { $0 + max($1, 4096) }
@@ -51,12 +51,12 @@ import Testing
   @Test func anIndexThatIsIncompleteOrDamagedGivesNoSum() async throws {
     try await fixture.put(Key(text: "a"), [1])
     for _ in 0..<2 {
-      sums.keep(Self.prefixes)
-      while sums.fill(Self.prefixes[0]) {}
+      sums.setTrackedPrefixes(Self.prefixes)
+      while sums.sumNextBatch(Self.prefixes[0]) {}
       #expect(await totals()[0] == nil)
       try await build()
-      sums.keep(Self.prefixes)
-      while sums.fill(Self.prefixes[0]) {}
+      sums.setTrackedPrefixes(Self.prefixes)
+      while sums.sumNextBatch(Self.prefixes[0]) {}
       #expect(await totals()[0] == 4096)
       try fixture.damageIndex()
       try await fixture.put(Key(text: "b"), [1])

@@ -14,10 +14,10 @@ import Testing
     #expect(failures.keys(dueAt: start).isEmpty)
     for retry in 1...3 {
       let now = start.advanced(by: ReadFailures.retryPause * retry)
-      #expect(!failures.isBad(key) && failures.keys(dueAt: now) == [key])
+      #expect(!failures.isPersistentlyUnreadable(key) && failures.keys(dueAt: now) == [key])
       failures.noteFailedRetry(of: key, at: now)
     }
-    #expect(failures.isBad(key))
+    #expect(failures.isPersistentlyUnreadable(key))
     #expect(failures.text == "1 value returns read errors, such as 'a'")
   }
 

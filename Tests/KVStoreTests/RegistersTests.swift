@@ -51,9 +51,9 @@ import Testing
   /// A disk must not forget its votes in a power cut.
   @Test func votesAreDurableWhateverTheSettingIs() async throws {
     let relaxed = try StoreFixture(durability: .relaxed)
-    let before = relaxed.store.progress
+    let before = relaxed.store.progressCounter
     try await relaxed.put(key, [1])
-    #expect(relaxed.store.progress == before)
+    #expect(relaxed.store.progressCounter == before)
     relaxed.store.set((0..<256).map { _ in GroupOwnership(epoch: 1, isShared: true) })
     let ballot = try relaxed.store.votes.ballot(above: .none)
     let answer = await Registers(
@@ -61,7 +61,7 @@ import Testing
     ).answer(
       .accept(ballot, deletion(ballot)), key, isCurrent: { true }, from: nil, fetch: { _ in false })
     #expect(answer == .done)
-    #expect(relaxed.store.progress > before)
+    #expect(relaxed.store.progressCounter > before)
   }
 
   @Test func aSalvagedMarkDoesNotReplaceIntactBytes() async throws {
@@ -71,14 +71,14 @@ import Testing
     let mark = AcceptedValue(ballot: try ballot(), registerValue: descriptor, hasBytes: false)
     #expect(await registers.salvage(mark, of: key) { true })
     #expect(
-      try await store.records.held(key) == AcceptedValue(ballot: mark.ballot, registerValue: descriptor, hasBytes: true)
+      try await store.records.acceptedValue(key) == AcceptedValue(ballot: mark.ballot, registerValue: descriptor, hasBytes: true)
     )
   }
 
   // MARK: Without the disk
 
   private func atOnce(_ request: RegisterRequest, isCurrent: Bool = true) async -> RegisterResponse? {
-    registers.answerAtOnce(request, key, isCurrent: { isCurrent })
+    registers.respondWithoutIO(request, key, isCurrent: { isCurrent })
   }
 
   @Test func whatTheKernelKnowsIsAnsweredAtOnceAndAlike() async throws {
@@ -115,7 +115,7 @@ import Testing
     let far = Ballot(counter: store.votes.record.horizon + 1, member: Member(1))
     #expect(await atOnce(.prepare(far)) == nil)
     #expect(store.votes.record.horizon < far.counter)
-    #expect(store.votes.ballotAtOnce(above: far) == nil)
+    #expect(store.votes.ballotWithoutIO(above: far) == nil)
     #expect(try store.votes.ballot(above: far) > far)
     #expect(store.votes.record.horizon > far.counter)
   }
@@ -129,7 +129,7 @@ import Testing
     #expect(await atOnce(.read) != .unable)
     _ = store.syncs.recordFailure(SystemError(call: "fsync", code: EIO))
     #expect(await atOnce(.read) == .unable)
-    #expect(registers.readNow(key, isCurrent: { true }) == .unable)
+    #expect(registers.readIfUncontended(key, isCurrent: { true }) == .unable)
     #expect(await ask(.read) == .unable)
     #expect(await ask(.prepare(try self.ballot())) == .unable)
   }
@@ -192,7 +192,7 @@ import Testing
       return true
     }
     #expect(await ask(.accept(ballot, descriptor), isCurrent: isCurrent) == .done)
-    #expect(try await store.records.held(key)?.ballot == ballot)
+    #expect(try await store.records.acceptedValue(key)?.ballot == ballot)
   }
 
   @Test func whatBeganUnderThePresentEpochIsDone() async throws {
@@ -215,7 +215,7 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try fixture.stagedNames() == [])
     let held = AcceptedValue(ballot: ballot, registerValue: descriptor, hasBytes: true)
-    #expect(try await store.records.held(key) == held)
+    #expect(try await store.records.acceptedValue(key) == held)
     // The same once more changes nothing, and a lower one is told what is held.
     #expect(await ask(.accept(ballot, descriptor)) == .done)
     let lower = Ballot(counter: ballot.counter - 1, member: ballot.member)
@@ -267,7 +267,7 @@ import Testing
     let (descriptor, ballot) = (try await seal([1]), try #require(await store.ballot(above: .none)))
     #expect(await ask(.accept(ballot, descriptor)) == .done)
     #expect(try await store.acceptor.setAside(key, holding: ballot) { true })
-    #expect(try await store.blobs.findBytes(of: descriptor, key))
+    #expect(try await store.blobs.stageLocalBytes(of: descriptor, key))
     var waiting = WaitingUploads()
     for now in [Instant.now, .after(.seconds(3600))] {
       try store.staging.scan(for: &waiting, at: now)
@@ -300,7 +300,7 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try store.files.open(key)?.head.fields.contentType == "text/plain")
     #expect(
-      try await store.records.held(key) == AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true))
+      try await store.records.acceptedValue(key) == AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
     #expect(await ask(.accept(second, descriptor), SmallContent(bytes: [], fields: fields)) == .done)
@@ -351,7 +351,7 @@ import Testing
     await store.blobs.dropUpload(descriptor.blob, of: key)
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, descriptor)) == .lacksBytes)
-    #expect(try await store.records.held(key) == nil)
+    #expect(try await store.records.acceptedValue(key) == nil)
     let fetch: (KVCluster.RegisterValue) async -> Bool = { wanted in
       do throws(StoreError) {
         var value = try store.writer.stage(key, byteCount: nil)
@@ -387,7 +387,7 @@ import Testing
     let inode = try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode
     let ballot = try ballot()
     #expect(await ask(.accept(ballot, KVCluster.RegisterValue(stored))) == .done)
-    #expect(try await store.records.held(key)?.ballot == ballot)
+    #expect(try await store.records.acceptedValue(key)?.ballot == ballot)
     #expect(try File(path: fixture.directory.path + "/data/values/12/hashme").status().inode == inode)
   }
 
@@ -425,17 +425,17 @@ import Testing
   /// A file that another process put there gets what it lacks before the disk votes about it.
   @Test func aFileWithoutAnAttributeIsDescribed() async throws {
     try fixture.directory.write([1, 2], to: "data/values/12/hashme")
-    let held = try #require(try await store.records.held(key))
+    let held = try #require(try await store.records.acceptedValue(key))
     #expect(held.hasBytes)
     #expect(held.registerValue.checksum == Checksum.of([1, 2] as [UInt8]))
-    #expect(try await store.records.held(key) == held)
+    #expect(try await store.records.acceptedValue(key) == held)
   }
 
   @Test func aFileThatWasCutVotesButHasNoBytes() async throws {
     let stored = try await fixture.put(key, [1, 2, 3])
     try File(writingPath: fixture.directory.path + "/data/values/12/hashme").truncate(byteCount: 1)
     #expect(
-      try await store.records.held(key)
+      try await store.records.acceptedValue(key)
         == AcceptedValue(ballot: stored.ballot, registerValue: RegisterValue(stored), hasBytes: false))
   }
 
@@ -452,13 +452,13 @@ import Testing
     var told: [Key] = []
     var isLast = false
     while !isLast {
-      let page = try await registers.held(of: group, behind: told.last, limit: 3) { _ in true }
+      let page = try await registers.acceptedValuesPage(of: group, behind: told.last, limit: 3) { _ in true }
       told += page.page.map(\.key)
       isLast = page.isLast
       try #require(told.count <= keys.count)
     }
     #expect(told == keys)
-    #expect(try await registers.held(of: group, behind: nil, limit: 3) { _ in false }.page == [])
+    #expect(try await registers.acceptedValuesPage(of: group, behind: nil, limit: 3) { _ in false }.page == [])
   }
 
   /// Until its turn is over a vote may not be durable, although its file is there.
@@ -467,7 +467,7 @@ import Testing
     let (registers, group) = (registers, group)
     let (page, last) = try await #require(
       registers.keyLocks.withLock(of: key) {
-        let page = Task { try await registers.held(of: group, behind: nil, limit: 3) { _ in true }.page }
+        let page = Task { try await registers.acceptedValuesPage(of: group, behind: nil, limit: 3) { _ in true }.page }
         // Long enough for a page that does not wait.
         for _ in 0..<100 { await Task.yield() }
         return (page, try? await fixture.put(key, [2]))
@@ -480,7 +480,7 @@ import Testing
     try await fixture.put(key, [1])
     _ = store.syncs.recordFailure(SystemError(call: "fsync", code: EIO))
     await #expect(throws: StoreError.self) {
-      _ = try await registers.held(of: group, behind: nil, limit: 3) { _ in true }
+      _ = try await registers.acceptedValuesPage(of: group, behind: nil, limit: 3) { _ in true }
     }
   }
 
@@ -509,12 +509,12 @@ import Testing
   @Test func whatWasPutAsideIsTakenBackOnceItIsDecided() async throws {
     let stored = try await fixture.put(key, [1, 2])
     let descriptor = RegisterValue(stored)
-    #expect(try await !store.blobs.recall(descriptor, of: key))
+    #expect(try await !store.blobs.restageFromAside(descriptor, of: key))
     #expect(try store.groupFiles.setAside(group: group) { _ in true } == 1)
     let other = try Key(text: "other")
-    #expect(try await !store.blobs.recall(descriptor, of: other))
-    #expect(try await store.blobs.recall(descriptor, of: key))
-    #expect(try await !store.blobs.recall(descriptor, of: key))
+    #expect(try await !store.blobs.restageFromAside(descriptor, of: other))
+    #expect(try await store.blobs.restageFromAside(descriptor, of: key))
+    #expect(try await !store.blobs.restageFromAside(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [])
     #expect(try fixture.get(key) == nil)
     open(epoch: 1, isShared: true)
@@ -531,7 +531,7 @@ import Testing
     let name = try #require(try fixture.directory.files(in: "data/aside").first)
     let file = try File(writingPath: "\(fixture.directory.path)/data/aside/\(name)")
     try [UInt8(3)].withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }
-    #expect(try await !store.blobs.recall(descriptor, of: key))
+    #expect(try await !store.blobs.restageFromAside(descriptor, of: key))
     #expect(try fixture.directory.files(in: "data/aside") == [name])
   }
 
@@ -539,11 +539,11 @@ import Testing
 
   @Test func whatIsHeldIsToldAtOnce() async throws {
     let absent = try #require(await ask(.read))
-    #expect(registers.readNow(key) { true } == absent)
+    #expect(registers.readIfUncontended(key) { true } == absent)
     try await fixture.put(key, [1])
     let told = try #require(await ask(.read))
-    #expect(registers.readNow(key) { true } == told)
-    #expect(registers.readNow(key) { false } == nil)
+    #expect(registers.readIfUncontended(key) { true } == told)
+    #expect(registers.readIfUncontended(key) { false } == nil)
   }
 
   /// To read all of a large value takes longer than others who ask at the same time should wait.
@@ -551,9 +551,9 @@ import Testing
     try await fixture.put(key, [1])
     let file = try File(writingPath: "\(fixture.directory.path)/data/values/12/hashme")
     try file.removeAttribute(ValueAttribute.name)
-    #expect(registers.readNow(key) { true } == nil)
+    #expect(registers.readIfUncontended(key) { true } == nil)
     let told = try #require(await ask(.read))
-    #expect(registers.readNow(key) { true } == told)
+    #expect(registers.readIfUncontended(key) { true } == told)
   }
 
   @Test func thoseWhoLookDoSoTogetherAndNotWhileSomethingIsDone() async throws {

@@ -204,7 +204,7 @@ import TestSupport
     try directory.write([], to: "data/quarantine/unfinished")
     try directory.write([], to: "data/quarantine/unused")
     let unused = try File(path: "\(dataDirectory)/quarantine/unused")
-    try unused.setAttribute(StoreName.markAttribute, Array("unused".utf8))
+    try unused.setAttribute(StoreName.quarantineMarkAttribute, Array("unused".utf8))
     _ = try await scrub()
     #expect(try directory.files(in: "data/quarantine").count == 3)
     _ = try await scrub(repairs: true)
@@ -254,7 +254,7 @@ import TestSupport
       while try await Scrub(dataDirectory: path, repairs: true).run({ _ in }).quarantined == 0 { await Task.yield() }
     }
     while try directory.files(in: "data/quarantine").isEmpty { await Task.yield() }
-    let held = try #require(try await store.records.held(key))
+    let held = try #require(try await store.records.acceptedValue(key))
     let later = try store.votes.ballot(above: held.ballot)
     let answer = await Registers(store.acceptor, store.groupFiles, store.records, store.votes).answer(
       .accept(later, held.registerValue), key, isCurrent: { true }, from: Member(9), fetch: { _ in false })
@@ -262,7 +262,7 @@ import TestSupport
     close(lock)
     try await check.value
     #expect(
-      try await store.records.held(key)
+      try await store.records.acceptedValue(key)
         == AcceptedValue(ballot: later, registerValue: held.registerValue, hasBytes: false))
   }
 

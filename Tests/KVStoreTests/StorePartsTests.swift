@@ -18,7 +18,7 @@ import TestSupport
     data = try DataDirectory.open(path: directory.path + "/data")
     features = try StoreFeatures(data)
     files = ValueFiles(
-      data, Syncs(.relaxed, isOrdered: false, threads: nil), KnownValues(openCountMax: 1), threads: nil)
+      data, Syncs(.relaxed, isOrdered: false, threads: nil), ValueFileCache(openCountMax: 1), threads: nil)
   }
 
   private func copyIn(_ key: Key) async throws {
@@ -44,25 +44,25 @@ import TestSupport
     var space = try data.values.space()
     (space.freeBytes, space.totalInodes, space.freeInodes) = (250, 1600, 99)
     #expect(reserve.availableBytes(in: space) == 150)
-    features.hasCopies = true
+    features.isReplicated = true
     #expect(reserve.availableBytes(in: space) == 0)
-    features.hasCopies = false
+    features.isReplicated = false
     try features.allowVersions()
     #expect(reserve.availableBytes(in: space) == 0)
   }
 
   @Test(arguments: [false, true]) func aFileThatIsCopiedInLosesOnlyAmongCopies(hasCopies: Bool) async throws {
-    features.hasCopies = hasCopies
+    features.isReplicated = hasCopies
     let records = KeyRecords(files, features, ValueIndex(in: data.root, path: directory.path), OwnershipFence())
     let key = try Key(text: "by-hand")
     try await copyIn(key)
-    let held = try #require(try await records.held(key))
+    let held = try #require(try await records.acceptedValue(key))
     #expect(held.registerValue.checksum == Checksum.of(key.bytes))
     #expect((held.ballot.counter < Instant.wallMicroseconds / 2) == hasCopies)
   }
 
   @Test(arguments: [false, true]) func aVanishedFileIsALossOnlyWithoutCopies(hasCopies: Bool) throws {
-    features.hasCopies = hasCopies
+    features.isReplicated = hasCopies
     let vanished = VanishedValues(data, features, path: directory.path)
     vanished.add(try Key(text: "gone"))
     #expect(vanished.record())

@@ -47,14 +47,14 @@ import Testing
   }
 
   @Test func oneFileHasAVoteForEachOfItsNames() async throws {
-    let current = try await store.records.held(key)?.ballot
+    let current = try await store.records.acceptedValue(key)?.ballot
     let kept = try await accept(version, for: old)
     #expect(try store.files.open(key)?.status.inode == store.files.open(old)?.status.inode)
-    #expect(try await store.records.held(key)?.ballot == current)
+    #expect(try await store.records.acceptedValue(key)?.ballot == current)
     let confirmed = try await accept(version, for: key)
-    #expect(try await store.records.held(old)?.ballot == kept)
+    #expect(try await store.records.acceptedValue(old)?.ballot == kept)
     try await accept(version, for: old)
-    #expect(try await store.records.held(key)?.ballot == confirmed)
+    #expect(try await store.records.acceptedValue(key)?.ballot == confirmed)
     #expect(try fixture.stagedNames().isEmpty)
   }
 
@@ -64,14 +64,14 @@ import Testing
     #expect(try fixture.get(key) == nil)
     try await accept(version, for: key)
     #expect(try fixture.get(key) == [1, 2, 3])
-    #expect(try await store.records.held(old)?.ballot == kept)
+    #expect(try await store.records.acceptedValue(old)?.ballot == kept)
   }
 
   @Test func aMarkerIsNoTombstone() async throws {
     let ballot = try await accept(marker(), for: key)
     #expect(await ask(.purge(ballot), key) == .done)
     try await store.groupFiles.forgetDeletions(of: key.slot.group) { true }
-    #expect(try await store.records.held(key)?.registerValue == marker())
+    #expect(try await store.records.acceptedValue(key)?.registerValue == marker())
     #expect(try await store.groupFiles.summary(of: key.slot.group).deletions.isEmpty)
   }
 

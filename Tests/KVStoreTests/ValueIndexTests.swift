@@ -133,7 +133,7 @@ import Testing
       try await Self.build(fixture.store)
       #expect(try Self.all(fixture.store, ListRequest(prefix: [])).map(\.name) == [key.bytes])
       // Closed, but after a change that the index has missed.
-      fixture.store.index.suspect([key.slot.group])
+      fixture.store.index.markForComparison([key.slot.group])
       fixture.store.indexer.closeIndex()
     }
     #expect(try StoreFixture(directory).store.index.needsBuilding)
@@ -199,7 +199,7 @@ import Testing
     let fixture = try StoreFixture(durability: .relaxed)
     let store = fixture.store
     Self.breakMap(of: store)
-    #expect(store.index.failure != nil && store.index.lastingFailure == nil)
+    #expect(store.index.failure != nil && store.index.persistentFailure == nil)
     // The build cannot end while the test has the turn of a group.
     let building = await store.index.comparisons.withLock(of: 0) {
       let building = Task { try await Self.build(store) }
@@ -208,7 +208,7 @@ import Testing
       return building
     }
     try await building?.value
-    #expect(store.index.lastingFailure == "a test")
+    #expect(store.index.persistentFailure == "a test")
     try await Self.build(store)
     #expect(fixture.store.index.failure == nil)
   }

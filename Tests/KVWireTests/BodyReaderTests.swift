@@ -27,7 +27,7 @@ import TestSupport
     var pieces = generator.pieces(of: bytes.count)[...]
     while true {
       do throws(BodyError) {
-        let count = try reader.pass(from: &far) { reading.body.append(copying: $0) }
+        let count = try reader.consumeAvailable(from: &far) { reading.body.append(copying: $0) }
         precondition(count != 0 || reader.isComplete, "a step that moved nothing")
         if count == nil {
           if let piece = pieces.popFirst() {
@@ -83,7 +83,7 @@ import TestSupport
       repeat {
         if reader.isPaused { reader.resume() }
         while !reader.isComplete {
-          if try reader.pass(from: &far, to: { body.append(copying: $0) }) == nil { try await far.wait(.readable) }
+          if try reader.consumeAvailable(from: &far, to: { body.append(copying: $0) }) == nil { try await far.wait(.readable) }
         }
         ends.append(body.count)
       } while reader.isPaused
@@ -181,11 +181,11 @@ import TestSupport
       var byteCount = 0
       try await near.send("12345")
       while byteCount < 5 {
-        let count = try reader.pass(from: &far) { byteCount += $0.byteCount }
+        let count = try reader.consumeAvailable(from: &far) { byteCount += $0.byteCount }
         if count == nil { try await far.wait(.readable) }
       }
       // Nothing has come behind them yet, and the value is not whole yet.
-      let early = try reader.pass(from: &far) { _ in }
+      let early = try reader.consumeAvailable(from: &far) { _ in }
       #expect(early == nil)
       #expect(!reader.isComplete)
       switch behind {
@@ -194,7 +194,7 @@ import TestSupport
       case .silence: break
       }
       while !reader.isComplete, byteCount == 5 {
-        let count = try reader.pass(from: &far) { byteCount += $0.byteCount }
+        let count = try reader.consumeAvailable(from: &far) { byteCount += $0.byteCount }
         // Without a word of the client's this wait ends by itself.
         if count == nil { try await far.wait(.readable) }
       }
@@ -214,7 +214,7 @@ import TestSupport
       var reader = BodyReader(framing)
       var isStreamToBlame = false
       do throws(BodyError) {
-        _ = try reader.pass(from: &far) { _ in }
+        _ = try reader.consumeAvailable(from: &far) { _ in }
       } catch {
         if case .stream(.failed) = error { isStreamToBlame = true }
       }

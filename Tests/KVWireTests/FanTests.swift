@@ -10,7 +10,7 @@ import TestSupport
   /// What the far ends got, and how the fan ended.
   private struct Run: Sendable {
     var received: [[UInt8]] = []
-    var result: Result<Int, Fan.Failure> = .success(0)
+    var result: Result<Int, BodyBroadcaster.Failure> = .success(0)
     var tapped: [UInt8] = []
     var failedCount = 0
   }
@@ -55,16 +55,16 @@ import TestSupport
     countMin: Int, lagMax: Duration, stopsAfter bytesMax: Int
   ) async throws -> Run {
     var run = Run()
-    var sinks: [Fan.Sink] = []
+    var sinks: [BodyBroadcaster.Sink] = []
     for (index, near) in nears.enumerated() {
       let wire = near.take()
       if slow.contains(index) { wire.stream.socket.shrink(SO_SNDBUF, to: 4096) }
-      sinks.append(Fan.Sink(wire.stream, pipes: pipes))
+      sinks.append(BodyBroadcaster.Sink(wire.stream, pipes: pipes))
     }
     var body = BodyReader(.untilEnd)
     var tapped: [UInt8] = []
-    let fan = Fan(to: sinks, pipes: pipes, framesChunks: framesChunks, countMin: countMin, lagMax: lagMax)
-    do throws(Fan.Failure) {
+    let fan = BodyBroadcaster(to: sinks, pipes: pipes, framesChunks: framesChunks, sinkCountMin: countMin, lagMax: lagMax)
+    do throws(BodyBroadcaster.Failure) {
       run.result = .success(
         try await fan.run(&body, from: &source.stream) {
           tapped.append(copying: $0)

@@ -20,9 +20,9 @@ struct LagTests {
   func oneThatKeepsTheOthersFromGettingAnywhereIsLeftOut(
     held: Double, elapsed: Double, mebibytes: Int, isTooMuch: Bool
   ) {
-    var lag = Lag()
-    lag.waited(.seconds(held) / 2)
-    lag.waited(.seconds(held) / 2)
+    var lag = SinkLagTracker()
+    lag.recordWait(.seconds(held) / 2)
+    lag.recordWait(.seconds(held) / 2)
     #expect(lag.isTooSlow(of: mebibytes << 20, in: .seconds(elapsed), lagMax: Self.lagMax) == isTooMuch)
   }
 }

@@ -24,7 +24,7 @@ import TestSupport
       Issue.record("no pipe")
       return
     }
-    #expect(pipe.capacityBytes >= Pipe.usefulBytes)
+    #expect(pipe.capacityBytes >= Pipe.capacityBytesMin)
     #expect(pipe.byteCount == 0)
   }
 

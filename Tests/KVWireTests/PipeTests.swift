@@ -17,7 +17,7 @@ import TestSupport
   @Test func isEmptyAndOfAUsefulSize() throws {
     let pipe = try makePipe()
     #expect(pipe.byteCount == 0)
-    #expect(pipe.capacityBytes >= Pipe.usefulBytes)
+    #expect(pipe.capacityBytes >= Pipe.capacityBytesMin)
   }
 
   @Test func takesAtMostWhatIsAllowed() async throws {

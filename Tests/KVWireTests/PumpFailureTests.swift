@@ -8,7 +8,7 @@ import TestSupport
   private static let largeBytes = 24 << 20
 
   private static func pump(_ pipes: PipePool?, watchesSinkResponse: Bool, framesChunks: Bool = true) -> Pump {
-    Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: watchesSinkResponse, size: nil)
+    Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: watchesSinkResponse, sizeCheck: nil)
   }
 
   /// Runs a transfer whose source ends too early, by a reset or in order.

@@ -15,7 +15,7 @@ import TestSupport
       for watchesSinkResponse in [false, true] {
         let pipes = variant.makePool()
         var run = PumpRun(
-          pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil),
+          pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, sizeCheck: nil),
           framing: .length(payload.byteCount))
         run.idleTimeout = .milliseconds(100)
         run.readAheadBytes = 2 << 20
@@ -40,7 +40,7 @@ import TestSupport
       let port = try ListeningPort()
       let pipes = variant.makePool()
       var run = PumpRun(
-        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, size: nil),
+        pump: Pump(pipes: pipes, framesChunks: true, watchesSinkResponse: watchesSinkResponse, sizeCheck: nil),
         framing: .untilEnd)
       run.idleTimeout = .milliseconds(100)
       run.readAheadBytes = 4
@@ -68,7 +68,7 @@ import TestSupport
         let request = ValueRequest(operation: .put, key: key, body: .untilEnd, valueBytes: stated)
         let pump = Pump(
           pipes: pipes, framesChunks: true, watchesSinkResponse: true,
-          size: ValueSizeCheck(of: request, limits: Limits()))
+          sizeCheck: ValueSizeCheck(of: request, limits: Limits()))
         let (outcome, received) = try await PumpRun(pump: pump, framing: .untilEnd).run(port) { wire in
           try await wire.send(payload.bytes)
         } read: { wire in

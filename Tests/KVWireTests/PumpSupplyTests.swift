@@ -13,13 +13,13 @@ import Testing
       let sink = ends.near.take()
       let owner = ends.far.take()
       var pieces: [ArraySlice<UInt8>] = [[1, 2, 3]]
-      var body = BodyReader { () async -> BodyReader.Supply in
+      var body = BodyReader { () async -> BodyReader.SupplierEvent in
         if let piece = pieces.popLast() { return .bytes(piece) }
         try? await owner.send("stored")
         try? await sink.stream.wait(.readable)
         return .end
       }
-      let pump = Pump(pipes: nil, framesChunks: false, watchesSinkResponse: true, size: nil)
+      let pump = Pump(pipes: nil, framesChunks: false, watchesSinkResponse: true, sizeCheck: nil)
       let end = try await pump.run(&body, from: &source.stream, to: sink.stream)
       #expect(end == .complete(byteCount: 3))
     }

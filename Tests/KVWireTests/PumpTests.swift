@@ -58,7 +58,7 @@ struct PumpCase: CustomTestStringConvertible, Sendable {
     let following = test.shape == .untilEnd ? 0 : generator.size(through: 30_000)
     let rest = Payload(byteCount: following, &generator).bytes
     var run = PumpRun(
-      pump: Pump(pipes: pipes, framesChunks: test.framesChunks, watchesSinkResponse: generator.once(in: 2), size: nil),
+      pump: Pump(pipes: pipes, framesChunks: test.framesChunks, watchesSinkResponse: generator.once(in: 2), sizeCheck: nil),
       framing: test.shape.framing(payload.byteCount))
     // What is read along with a head never goes past the body here, or it would not be known for the next message's.
     if generator.once(in: 3) { run.readAheadBytes = min(generator.size(through: 16 << 10), body.count) }
@@ -122,7 +122,7 @@ struct PumpCase: CustomTestStringConvertible, Sendable {
       let payload = Payload(byteCount: byteCount, &generator)
       for framesChunks in [false, true] {
         let run = PumpRun(
-          pump: Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: false, size: nil),
+          pump: Pump(pipes: pipes, framesChunks: framesChunks, watchesSinkResponse: false, sizeCheck: nil),
           framing: .length(byteCount))
         let (outcome, received) = try await run.run(port) { wire in
           try await wire.send(payload.bytes + [1, 2, 3])

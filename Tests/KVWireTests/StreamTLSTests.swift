@@ -54,8 +54,8 @@ import TestSupport
         let pair = try await pair(context, server, resuming: earlier)
         let far = pair.far.take()
         var near = pair.near.take()
-        #expect(far.isFrom([.name("second")]) == isNode)
-        #expect(far.isFrom([.name("third")]) == false)
+        #expect(far.hasPeerCertificateFor([.name("second")]) == isNode)
+        #expect(far.hasPeerCertificateFor([.name("third")]) == false)
         #expect(far.clientName == client)
         #expect(far.session?.isResumed == isResumed)
         // The ticket comes with the first bytes.

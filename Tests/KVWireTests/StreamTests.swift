@@ -80,7 +80,7 @@ import TestSupport
         do throws(StreamError) { try await near.send([UInt8](repeating: 0, count: 1 << 24)) } catch { caught = error }
       }
       #expect(caught == .timedOut)
-      #expect(far.hasArrived == true)
+      #expect(far.hasPendingInput == true)
     }
   }
 
@@ -125,18 +125,18 @@ import TestSupport
       let far = pair.far.take()
       var passed: [UInt8] = []
       let consume = { (bytes: RawSpan) in passed.append(copying: bytes) }
-      #expect(try near.pass(bytesMax: 100, to: consume) == .wouldBlock)
+      #expect(try near.consumeAvailable(bytesMax: 100, to: consume) == .wouldBlock)
       try await far.send(Array("0123".utf8))
       #expect(try await near.fill(bytesMax: 100))
       try await far.send(Array("456".utf8))
       try await near.wait(.readable)
-      #expect(try near.pass(bytesMax: 3, to: consume) == .moved(3))
-      #expect(try near.pass(bytesMax: 3, to: consume) == .moved(1))
-      #expect(try near.pass(bytesMax: 2, to: consume) == .moved(2))
-      #expect(try near.pass(bytesMax: 2, to: consume) == .moved(1))
+      #expect(try near.consumeAvailable(bytesMax: 3, to: consume) == .moved(3))
+      #expect(try near.consumeAvailable(bytesMax: 3, to: consume) == .moved(1))
+      #expect(try near.consumeAvailable(bytesMax: 2, to: consume) == .moved(2))
+      #expect(try near.consumeAvailable(bytesMax: 2, to: consume) == .moved(1))
       try far.shutdownSending()
       try await near.wait(.readable)
-      #expect(try near.pass(bytesMax: 2, to: consume) == .end)
+      #expect(try near.consumeAvailable(bytesMax: 2, to: consume) == .end)
       #expect(passed == Array("0123456".utf8))
     }
   }
@@ -149,7 +149,7 @@ import TestSupport
       try await near.wait(.readable)
       var caught: StreamError?
       do throws(StreamError) {
-        _ = try near.pass(bytesMax: 10) { _ in }
+        _ = try near.consumeAvailable(bytesMax: 10) { _ in }
       } catch {
         caught = error
       }
@@ -174,7 +174,7 @@ import TestSupport
       var result = TransferResult.wouldBlock
       while result != .end {
         if result == .wouldBlock { try await stream.wait(.readable) }
-        result = try stream.pass(bytesMax: .max) { received.update($0) }
+        result = try stream.consumeAvailable(bytesMax: .max) { received.update($0) }
       }
       try await sending.value
       #expect(received.value == expected.value)
@@ -233,17 +233,17 @@ import TestSupport
       let pair = try await Loopback.streams()
       var near = pair.near.take()
       let far = pair.far.take()
-      #expect(near.hasArrived == false)
+      #expect(near.hasPendingInput == false)
       try await far.send([1])
       try await near.wait(.readable)
-      #expect(near.hasArrived == true)
+      #expect(near.hasPendingInput == true)
       #expect(try await near.fill(bytesMax: 1))
-      #expect(near.hasArrived == true)
+      #expect(near.hasPendingInput == true)
       near.dropUnread(1)
-      #expect(near.hasArrived == false)
+      #expect(near.hasPendingInput == false)
       try far.shutdownSending()
       try await near.wait(.readable)
-      #expect(near.hasArrived == true)
+      #expect(near.hasPendingInput == true)
     }
   }
 
@@ -253,7 +253,7 @@ import TestSupport
       let near = pair.near.take()
       reset(pair.far.take())
       try await near.wait(.readable)
-      #expect(near.hasArrived == true)
+      #expect(near.hasPendingInput == true)
     }
   }
 
@@ -265,8 +265,8 @@ import TestSupport
       let sender = isFirst ? first.far : second.far
       async let sent: Void = sendOne(sender)
       try await firstNear.waitReadable(or: secondNear)
-      #expect(firstNear.hasArrived == isFirst)
-      #expect(secondNear.hasArrived == !isFirst)
+      #expect(firstNear.hasPendingInput == isFirst)
+      #expect(secondNear.hasPendingInput == !isFirst)
       try await sent
       close((isFirst ? second.far : first.far).take())
     }
@@ -282,7 +282,7 @@ import TestSupport
       _ = try Loopback.stuff(near.socket)
       try await far.send([1])
       try await near.wait(.readableOrWritable)
-      #expect(near.hasArrived == true)
+      #expect(near.hasPendingInput == true)
     }
   }
 

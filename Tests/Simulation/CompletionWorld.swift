@@ -62,7 +62,7 @@ final class CompletionWorld {
     guard !isComplete else { return }
     nameCount += 1
     counts[.operations] += 1
-    drive(Completion(name: nameCount, after: attempts, restates: false, rules: rules), knowing: attempts)
+    drive(Completion(attemptID: nameCount, after: attempts, hasOwnConditions: false, rules: rules), knowing: attempts)
   }
 
   /// Carries out the next step of a request, which has last seen those attempts in the record.
@@ -71,15 +71,15 @@ final class CompletionWorld {
     soon { [self] in
       var (completion, known) = (completion, known)
       switch completion.step {
-      case .readKey: completion.found(finding())
+      case .readKey: completion.handleFinding(finding())
       case .save(let next):
         if attempts == known { attempts = next }
         known = attempts
-        completion.saved(isComplete ? .complete : .open(attempts))
+        completion.handleSaveResult(isComplete ? .complete : .open(attempts))
       case .write(let conditions):
         let isHeard = !fails(0.3)
         if !isHeard { after(random.ticks(0...40)) { [self] in _ = write(if: conditions) } }
-        completion.wrote(isHeard ? write(if: conditions) : .unknown)
+        completion.handleWriteResult(isHeard ? write(if: conditions) : .unknown)
       case .end(let outcome): return end(outcome)
       }
       drive(completion, knowing: known)

@@ -14,7 +14,7 @@ final class DecidedLayout {
     self.layout = layout
     views = slots.map { slot in
       let view = layout.view(of: slot)
-      if view.lost.isEmpty || rules.contains(.countsTheLost) { return view }
+      if view.lost.isEmpty || rules.contains(.countsLostOwnersInQuorumSize) { return view }
       let left = { (owners: [Member]) in owners.filter { !view.lost.contains($0) } }
       return View(epoch: view.epoch, owners: left(view.owners), nextOwners: view.nextOwners.map(left))
     }

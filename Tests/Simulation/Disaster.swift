@@ -126,8 +126,8 @@ final class Disaster {
   private func goBack() {
     let host = world.hosts.filter { $0.isUp }.max { $0.known?.version ?? 0 < $1.known?.version ?? 0 }
     if let host, let known = host.known?.layout, let hello = host.planning?.lastHello {
-      let plan = LayoutPlan(known: known, own: hello, heartbeats: [], digest: { $0 })
-      if plan.isImpassable(known), let order = try? AdministratorCommand.callingOff(known) { carryOut(order, host) }
+      let plan = LayoutPlan(known: known, ownHeartbeat: hello, heartbeats: [], digest: { $0 })
+      if plan.isChangeImpossible(known), let order = try? AdministratorCommand.cancellingChange(known) { carryOut(order, host) }
     }
     world.after(world.network.random.ticks(60...120)) { [self] in goBack() }
   }

@@ -58,7 +58,7 @@ final class DiskWorld {
   }
 
   func run() -> String? {
-    guard let list = plan(of: voters[0]).founding() else { return "there is no first layout" }
+    guard let list = plan(of: voters[0]).foundingMemberList() else { return "there is no first layout" }
     note(Layout(first: list, proposal: .none))
     settle()
     for _ in 0..<3 where problem == nil {
@@ -97,7 +97,7 @@ final class DiskWorld {
 
   private func plan(of own: Voter) -> LayoutPlan {
     let others = living.filter { $0 !== own }.map(hello)
-    return LayoutPlan(known: own.acceptor.record.known, own: hello(of: own), heartbeats: others) {
+    return LayoutPlan(known: own.acceptor.record.known, ownHeartbeat: hello(of: own), heartbeats: others) {
       $0 + [UInt8](repeating: 1, count: 16)
     }
   }
@@ -111,7 +111,7 @@ final class DiskWorld {
       synced: (known?.groups ?? []).enumerated().map { SyncedGroup(group: UInt8($0), epoch: $1.epoch) })
     hello.space = DiskSpace(mebibytes: voter.mebibytes)
     let own = voter.number == 0 ? voters.filter { $0.host == voter.host } : []
-    (hello.leaving, hello.overdue) = (
+    (hello.leavingDiskNumbers, hello.overdueDiskNumbers) = (
       Set(own.filter(\.isLeaving).map(\.number)), Set(own.filter(\.hasFailed).map(\.number))
     )
     return hello
@@ -125,7 +125,7 @@ final class DiskWorld {
     guard let known = voter.acceptor.record.known else { return }
     counter += 1
     let ballot = Ballot(counter: counter, member: Member(1))
-    let following = plan(of: voter).following(known, ballot)
+    let following = plan(of: voter).nextLayout(known, ballot)
     if known.next == nil, let next = following?.next { checkGivingUp(from: known.current, to: next) }
     let proposal = Proposal(ballot, voter, LayoutRound(at: ballot, from: known) { _, _ in following })
     perform(proposal.round.start(), proposal)

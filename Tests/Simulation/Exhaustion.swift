@@ -133,7 +133,7 @@ struct Exhaustion {
       switch effect {
       case .raiseHorizon(let horizon):
         moment.horizons[flight.owner] = horizon
-        moment.acceptors[flight.owner].raised(to: horizon)
+        moment.acceptors[flight.owner].recordHorizonRaised(to: horizon)
       case .store(let held, from: _): moment.held[flight.owner] = held
       case .answer(let answer): return answer
       case .raiseFloor, .remove: break

@@ -81,7 +81,7 @@ final class FoundingWorld {
 
   /// A client stores a value at a host that serves on its own.
   private func store(at host: Int) {
-    guard acceptors[host].record.known == nil, !holds[host].isOn, holders.insert(host).inserted else { return }
+    guard acceptors[host].record.known == nil, !holds[host].blocksWrites, holders.insert(host).inserted else { return }
     if let decided, founders[host] == disks[host] { check(decided) }
   }
 

@@ -16,7 +16,7 @@ final class GroupSync {
     self.known = known
     self.member = member
     self.done = done
-    let (slots, bringsAllUp) = (world.slots, world.options.rules.contains(.bringsAllUp))
+    let (slots, bringsAllUp) = (world.slots, world.options.rules.contains(.catchesUpRemainingOwners))
     let change = GroupChange(of: group, known.layout, rules: world.layoutRules)
     keys = slots.indices.filter { key in
       slots[key].group == group && change.sources(of: slots[key], for: member) != nil
@@ -42,7 +42,7 @@ final class GroupSync {
 
   /// The round's quorum may be without this owner, so it reads what was decided.
   private func settle(_ key: Int, _ then: @escaping () -> Void) {
-    RoundRun(host, key, .certainty) { [self] outcome, _ in
+    RoundRun(host, key, .settling) { [self] outcome, _ in
       guard case .chosen = outcome else { return }
       ReadingRun(host, key) { [self] outcome, _ in
         if case .chosen(let held, _, _) = outcome { take(held, key, then) }

@@ -116,7 +116,7 @@ final class Host {
     go(by: newer)
     if world.options.rules.contains(.rejoinsEmpty), newer.version > 1, let member {
       for (key, slot) in world.slots.enumerated() where disk.seen.files[key] != nil {
-        if let earlier, newer.layout.keeps(slot, at: member, since: earlier) { continue }
+        if let earlier, newer.layout.mayKeepCopies(slot, at: member, since: earlier) { continue }
         disk.writeSynced(.file(key, nil))
       }
     }
@@ -149,10 +149,10 @@ final class Host {
   }
 
   private func raiseHorizon(to counter: UInt64) {
-    acceptor.saw(counter)
+    acceptor.observeCounter(counter)
     guard counter > disk.durable.horizon else { return }
     disk.writeSynced(.horizon(counter + 10))
-    acceptor.raised(to: disk.seen.horizon)
+    acceptor.recordHorizonRaised(to: disk.seen.horizon)
   }
 
   // MARK: Ballots and uploads
@@ -203,11 +203,11 @@ final class Host {
     let inquiry = asked.inquiry
     let key = inquiry.key
     guard let known else { return goOn(key) }
-    if known.views[key].epoch != inquiry.known.views[key].epoch, world.options.rules.contains(.fences) {
+    if known.views[key].epoch != inquiry.known.views[key].epoch, world.options.rules.contains(.fencesOtherLayouts) {
       answer(refusal(of: inquiry) ?? .layout(known), to: asked)
       return goOn(key)
     }
-    guard let member, known.views[key].hasVoter(member) || !world.options.rules.contains(.fences) else {
+    guard let member, known.views[key].hasVoter(member) || !world.options.rules.contains(.fencesOtherLayouts) else {
       answer(.answer(.unable, member: member ?? Member(0)), to: asked)
       return goOn(key)
     }
@@ -278,13 +278,13 @@ final class Host {
     case (.answer(let reply), _): return answer(reply)
     case (.raiseHorizon(let horizon), _): write = .horizon(horizon)
     case (.raiseFloor(let floor), let key?) where !world.options.writesFloors:
-      floors.forget(group: UInt8(world.slots[key].group), upTo: floor)
+      floors.raiseFloor(group: UInt8(world.slots[key].group), upTo: floor)
       return perform(effects.dropFirst(), key, answer)
     case (.raiseFloor(let floor), let key?): write = .floor(world.groups[key], floor)
     case (.remove, let key?): write = .file(key, nil)
     case (.store(var held, from: let source), let key?):
       // What was in place may have been damaged since.
-      if source == .place, held.registerValue.kind == .value, world.options.rules.contains(.acceptsOnlyBytes) {
+      if source == .place, held.registerValue.kind == .value, world.options.rules.contains(.acceptsOnlyWithBytes) {
         held.hasBytes = disk.seen.files[key]?.hasBytes ?? false
       }
       write = .file(key, held)
@@ -297,7 +297,7 @@ final class Host {
       if isLast, world.network.random.chance(0.5) { return world.crash(self, cutsPower: false) }
       disk.sync(token)
       if isLast { return world.crash(self, cutsPower: false) }
-      if case .raiseHorizon(let horizon) = effect { acceptor.raised(to: horizon) }
+      if case .raiseHorizon(let horizon) = effect { acceptor.recordHorizonRaised(to: horizon) }
       perform(effects.dropFirst(), key, answer)
     }
   }

@@ -118,7 +118,7 @@ final class PartsWorld {
   /// Ends the upload if its record is still that one. The record of a cancelled one goes after the parts.
   private func end(_ record: UploadRecord) {
     guard records[record.handle]?.record == record else { return }
-    guard !record.mayBeListed(rules: rules) else { return records[record.handle] = nil }
+    guard !record.mayHaveReferencedParts(rules: rules) else { return records[record.handle] = nil }
     records[record.handle] = (record.cancelled, now)
     if fails(0.3) { return counts[.kills] += 1 }
     let found = parts.filter { $0.upload == record.handle }

@@ -221,7 +221,7 @@ final class PlanDriver: Government {
     let stranded = held.count { wish.names[placement.owner(of: world.slots[$0])] != name }
     return Hello(
       name: name, disk: host.disk.id, process: UInt64(host.boot), cluster: known?.cluster, version: known?.version ?? 0,
-      desired: wish, valueCount: UInt64(held.count), strandedCount: UInt64(stranded),
+      desired: wish, valueCount: UInt64(held.count), misplacedValueCount: UInt64(stranded),
       synced: (host.planning?.synced ?? []).filter { known?.groups[Int($0.group)].epoch == $0.epoch }
         .sorted { $0.group < $1.group })
   }
@@ -232,12 +232,12 @@ final class PlanDriver: Government {
     guard proposingUntil[host.index] <= world.now else { return }
     let plan = plan(host)
     if let known = host.known?.layout {
-      guard plan.isProposer, plan.following(known, .none) != nil else { return }
+      guard plan.isProposer, plan.nextLayout(known, .none) != nil else { return }
       begin(host) { [self] ballot in
-        let round = LayoutRound(at: ballot, from: known, rules: rules) { plan.following($0, $1) }
+        let round = LayoutRound(at: ballot, from: known, rules: rules) { plan.nextLayout($0, $1) }
         LayoutRun(host, round, ballot) { [self] in end(host, $0, $1) }.start()
       }
-    } else if let list = plan.founding() {
+    } else if let list = plan.foundingMemberList() {
       let founders = plan.foundingHosts
       lastCluster += 1
       let cluster = ClusterID(high: 1, low: lastCluster)
@@ -255,7 +255,7 @@ final class PlanDriver: Government {
 
   private func plan(_ host: Host) -> LayoutPlan {
     LayoutPlan(
-      known: host.known?.layout, own: hello(host), heartbeats: host.planning?.hellos(at: world.now) ?? [],
+      known: host.known?.layout, ownHeartbeat: hello(host), heartbeats: host.planning?.hellos(at: world.now) ?? [],
       movingMax: Slot.groupCount, digest: { $0 })
   }
 
@@ -265,7 +265,7 @@ final class PlanDriver: Government {
     var missing = Set(targets).subtracting([host.index])
     let end = { [self] in
       guard missing.isEmpty else { return }
-      take(plan(host).founding().map { Layout(first: $0, of: layout.cluster, proposal: layout.proposal) })
+      take(plan(host).foundingMemberList().map { Layout(first: $0, of: layout.cluster, proposal: layout.proposal) })
     }
     for target in missing {
       world.send(from: host, to: target) { [self] other in
@@ -286,7 +286,7 @@ final class PlanDriver: Government {
     begin(host) { [self] ballot in
       let rules = rules
       let round = LayoutRound(at: ballot, from: known, without: order.lost, rules: rules) { layout, ballot in
-        order.following(layout, ballot, rules: rules)
+        order.nextLayout(layout, ballot, rules: rules)
       }
       LayoutRun(host, round, ballot) { [self] in end(host, $0, $1) }.start()
     }

@@ -29,7 +29,7 @@ struct RecoveringHost {
   private(set) var heard: [String: Hello] = [:]
   /// The disks that are older than this host remembers them.
   private(set) var olderDisks: Set<DiskID> = []
-  var round: (ballot: Ballot, renewal: LayoutRenewal)?
+  var round: (ballot: Ballot, renewal: VoteRecoveryRound)?
 
   init(_ name: String, _ disk: Disk, rules: LayoutRules) { (self.name, self.disk, self.rules) = (name, disk, rules) }
 
@@ -38,7 +38,7 @@ struct RecoveringHost {
 
   var hello: Hello {
     let history = DiskProgress(
-      bootCount: disk.bootCount, begunAbove: begunAbove, used: disk.horizon, accepted: disk.record.accepted.counter)
+      bootCount: disk.bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: disk.horizon, acceptedLayoutCounter: disk.record.accepted.counter)
     return Hello(
       name: name, disk: disk.id, process: process, progress: history, cluster: disk.record.known?.cluster,
       desired: DesiredMembers(hosts: [], copies: 3, rule: .ranges))
@@ -67,7 +67,7 @@ struct RecoveringHost {
   }
 
   mutating func noteRestored(_ remembered: DiskProgress) {
-    doubt = doubt?.joined(with: remembered) ?? remembered
+    doubt = doubt?.merged(with: remembered) ?? remembered
     disk.isWithheld = true
   }
 
@@ -78,11 +78,11 @@ struct RecoveringHost {
   }
 
   /// Begins a round in which the disk asks for what it has forgotten.
-  mutating func beginRenewal(at ballot: Ballot, from known: Layout) -> [LayoutRenewal.Effect] {
+  mutating func beginRenewal(at ballot: Ballot, from known: Layout) -> [VoteRecoveryRound.Effect] {
     (disk.horizon, begunAbove) = (ballot.counter, ballot.counter)
-    var renewal = LayoutRenewal(
+    var renewal = VoteRecoveryRound(
       at: ballot, of: disk.id, known: [known] + [disk.record.layout].compactMap(\.self), lostVotes: lostVotes,
-      heard: hellos, rules: rules)
+      heartbeats: hellos, rules: rules)
     defer { round = (ballot, renewal) }
     return renewal.start()
   }
@@ -90,12 +90,12 @@ struct RecoveringHost {
   /// Ends it. If the others can do without the disk, it begins empty under the new id.
   mutating func endRenewal(at ballot: Ballot, accepted: Ballot, _ layout: Layout?, newID: DiskID) {
     guard let remembered = doubt, let known = disk.record.known else { return }
-    if lostVotes.canSpare(disk.id, in: known, heard: hellos) {
+    if lostVotes.keepsQuorumWithout(disk.id, in: known, heard: hellos) {
       (disk.id, disk.values) = (newID, disk.values.map { _ in 0 })
       acceptor = LayoutAcceptor(.init(), horizon: disk.horizon, rules: rules)
       _ = vote { $0.learn(known) }
     } else {
-      guard vote(at: ballot, { $0.renew(at: ballot, accepted: accepted, layout) }) else { return }
+      guard vote(at: ballot, { $0.regainVote(at: ballot, accepted: accepted, layout) }) else { return }
       disk.bootCount = max(disk.bootCount, remembered.bootCount) + 1
     }
     (doubt, disk.isWithheld, lostVotes) = (nil, false, LostVotes(rules: rules))

@@ -9,7 +9,7 @@ import SimulationSupport
 /// and it must be possible to decide the next layout.
 final class RecoveryWorld {
   private enum Message {
-    case ask(RenewalRequest)
+    case ask(VoteRecoveryRequest)
     case answer(Ballot, LayoutResponse, from: DiskID, isRestored: Bool)
   }
 
@@ -177,11 +177,11 @@ final class RecoveryWorld {
     perform(hosts[host].beginRenewal(at: ballot, from: known), ballot, at: host)
   }
 
-  private func perform(_ effects: [LayoutRenewal.Effect], _ ballot: Ballot, at host: Int) {
+  private func perform(_ effects: [VoteRecoveryRound.Effect], _ ballot: Ballot, at host: Int) {
     for effect in effects {
       switch effect {
       case .prepare(let members):
-        let question = RenewalRequest(
+        let question = VoteRecoveryRequest(
           ballot: ballot, disk: hosts[host].disk.id, givenUp: hosts[host].lostVotes.givenUp)
         for other in members.compactMap({ Int($0.name) }) where !hosts[other].isGone {
           greet(other, from: host)

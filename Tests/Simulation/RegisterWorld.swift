@@ -165,7 +165,7 @@ final class RegisterWorld {
       var random = Randomness(seed: seed)
       if isForced {
         let open = lost.intersection(layout.members.map(\.member)).subtracting(layout.lost)
-        return open.isEmpty ? nil : layout.losing(open, proposal: ballot, rules: rules)
+        return open.isEmpty ? nil : layout.givingUp(open, proposal: ballot, rules: rules)
       }
       return random.chance(0.8) ? Self.successor(of: layout, ballot, disks, rules, &random) : nil
     }
@@ -287,7 +287,7 @@ final class RegisterWorld {
   /// Whether a layout is decided is for those who accepted it to say, not for the round.
   private func note(_ ballot: Ballot, _ layout: Layout, _ host: Int) {
     acceptances[ballot, default: Acceptance(layout: layout)].disks.insert(disks[host])
-    guard let acceptance = acceptances[ballot], layout.isQuorum(acceptance.disks), layout.isAgreed(acceptance.disks)
+    guard let acceptance = acceptances[ballot], layout.isQuorum(acceptance.disks), layout.isQuorumOfPreviousLayout(acceptance.disks)
     else { return }
     guard let other = decided[layout.version] else {
       counts[.layouts] += 1

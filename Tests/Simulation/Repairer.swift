@@ -46,7 +46,7 @@ struct Repairer {
     var isOver = false
     let inquiry = Inquiry(host, boot: host.boot, .prepare(ballot), key, layout) { reply, asked in
       guard case .answer(.promised(let testimony), let member) = reply, testimony.ballot == deletion else { return }
-      promised.insert(world.options.rules.contains(.countsDisks) ? member : asked)
+      promised.insert(world.options.rules.contains(.countsVotesByDisk) ? member : asked)
       let rules = world.options.rules
       let isEnough =
         rules.contains(.purgesFromAll)
@@ -69,7 +69,7 @@ struct Repairer {
     world.options.rules.contains(.fencesRepairs) ? asked : host.known
   }
 
-  private func settle(_ key: Int) { RoundRun(host, key, .certainty) { _, _ in }?.start() }
+  private func settle(_ key: Int) { RoundRun(host, key, .settling) { _, _ in }?.start() }
 
   /// Who lacks the bytes fetches them; who has forgotten so much that it cannot tell needs a round.
   private func teach(

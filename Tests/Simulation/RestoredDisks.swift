@@ -8,7 +8,7 @@ struct RestoredDisks {
     let ballot: Ballot
     let host: Int
     let boot: Int
-    var renewal: LayoutRenewal
+    var renewal: VoteRecoveryRound
   }
 
   /// A copy of what a disk had.
@@ -39,7 +39,7 @@ extension RegisterWorld {
     boots[host] += 1
     counters[host] = backup.counter
     acceptors[host] = LayoutAcceptor(backup.record, horizon: backup.counter, rules: rules)
-    if rules.contains(.renewsVotes) { restored.putBack = host }
+    if rules.contains(.recoversVotesAfterRestore) { restored.putBack = host }
   }
 
   private var mayDecideAlone: Bool {
@@ -70,7 +70,7 @@ extension RegisterWorld {
     guard let known = record.known else { return }
     counters[host] = (counters.max() ?? 0) + 1
     let ballot = Ballot(counter: counters[host], member: Member(UInt16(host + 1)))
-    let renewal = LayoutRenewal(
+    let renewal = VoteRecoveryRound(
       at: ballot, of: disks[host], known: [known] + [record.layout].compactMap { $0 }, rules: rules)
     restored.renewers.append(
       RestoredDisks.Renewer(ballot: ballot, host: host, boot: boots[host], renewal: renewal))
@@ -78,7 +78,7 @@ extension RegisterWorld {
     perform(restored.renewers[number].renewal.start(), renewal: number)
   }
 
-  func perform(_ effects: [LayoutRenewal.Effect], renewal number: Int) {
+  func perform(_ effects: [VoteRecoveryRound.Effect], renewal number: Int) {
     let renewer = restored.renewers[number]
     for effect in effects {
       switch effect {
@@ -86,7 +86,7 @@ extension RegisterWorld {
       case .failed: break
       case .renewed(let accepted, let layout):
         guard restored.putBack == renewer.host else { continue }
-        _ = acceptors[renewer.host].renew(at: renewer.ballot, accepted: accepted, layout)
+        _ = acceptors[renewer.host].regainVote(at: renewer.ballot, accepted: accepted, layout)
         restored.putBack = nil
       }
     }

@@ -136,7 +136,7 @@ struct SimulatedClient {
 
   private func settle(_ key: Int, at host: Host, _ take: @escaping (Decision) -> Void) {
     world.count(.slowReads)
-    let run = RoundRun(host, key, .certainty) { outcome, _ in
+    let run = RoundRun(host, key, .settling) { outcome, _ in
       if case .chosen(let held) = outcome { take(.chosen(held)) } else { take(.none) }
     }
     run?.start() ?? take(.none)
@@ -244,7 +244,7 @@ struct SimulatedClient {
     world.after(world.network.random.ticks(5...60), at: host) { [self] in
       guard !isOver else { return }
       isOver = true
-      let mayBeWritten = mayBeWritten || world.options.rules.contains(.marksHandovers)
+      let mayBeWritten = mayBeWritten || world.options.rules.contains(.marksReforwardedWrites)
       order(
         operation, key, descriptor, at: host, to: Array(owners.dropFirst()), mayBeWritten: mayBeWritten, end)
     }

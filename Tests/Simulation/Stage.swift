@@ -94,7 +94,7 @@ final class Stage {
   func giveUp(_ lost: Int...) {
     let members = Set(lost.compactMap { hosts[$0].member })
     for host in lost { hosts[host].vanish() }
-    decide { $0.losing(members, proposal: .none, rules: world.layoutRules) }
+    decide { $0.givingUp(members, proposal: .none, rules: world.layoutRules) }
   }
 
   private func decide(_ successor: (Layout) -> Layout) {

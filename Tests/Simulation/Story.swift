@@ -17,7 +17,7 @@ struct Story: Sendable {
     stage.without(2) { _ = stage.operate(.delete, at: 0) }
     stage.reach("one owner has missed a deletion", if: stage.kind(at: 2) == .value)
     stage.holdMessages { $0.source.index == 3 && $0.target.index != 2 }
-    RoundRun(stage.hosts[3], 0, .certainty) { _, _ in }?.start()
+    RoundRun(stage.hosts[3], 0, .settling) { _, _ in }?.start()
     stage.run(forTicks: 15)
     stage.reach("a round waits for its second promise", if: stage.heldCount == 2)
     stage.hold { if case .process(let host, _, _) = $0 { host.index == 3 } else { false } }

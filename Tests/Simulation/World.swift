@@ -230,7 +230,7 @@ final class World {
   private func restoreDisk(of host: Host, _ files: [AcceptedValue?]) {
     count(.restoredDisks)
     host.stop(cutsPower: false)
-    guard options.rules.contains(.forgetsBackups) else {
+    guard options.rules.contains(.startsRestoredDisksEmpty) else {
       host.disk.putBack(files)
       return host.start()
     }
@@ -283,7 +283,7 @@ final class World {
     guard layout.lists.allSatisfy({ View.isMajority(holders, of: $0.owners(of: slots[key])) }) else { return }
     isWhole = false
     count(.damages)
-    host.disk.damage(key, keepingVote: options.rules.contains(.keepsVotes))
+    host.disk.damage(key, keepingVote: options.rules.contains(.keepsVotesWithoutBytes))
   }
 
   /// Whether all members know the layout, and all owners of all keys hold the same, with its bytes, on disk.

@@ -100,7 +100,7 @@ if words.first == "mutants" {
   exit(0)
 }
 let (worlds, isMutant) = takeWorlds()
-if case .disks = worlds { Geometry.shrink() }
+if case .disks = worlds { Geometry.useSimulationSizes() }
 if words.first == "exhaust" {
   guard words.count == 1, case .clusters(let rules, _, _) = worlds else { fail(usage) }
   exit(exhaust(rules) ? 0 : 1)

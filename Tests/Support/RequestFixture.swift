@@ -9,7 +9,7 @@ extension ValueRequest {
     self.init(operation, key)
     self.body = body
     self.valueBytes = valueBytes
-    self.relayed = relayed
+    self.relayMark = relayed
   }
 }
 

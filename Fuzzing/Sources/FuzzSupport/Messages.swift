@@ -38,7 +38,7 @@ package func responseHead(_ bytes: [UInt8]) -> (head: HTTPResponseHead, byteCoun
 }
 
 /// The head that our own bytes are.
-package func requestHead(_ bytes: [UInt8], limits: HTTPHeadLimits = .ofClients) -> HTTPRequestHead {
+package func requestHead(_ bytes: [UInt8], limits: HTTPHeadLimits = .forClientRequests) -> HTTPRequestHead {
   let parsed = mustSucceed("our own request is well-formed") { () throws(HTTPSyntaxError) in
     try HTTPRequestHead.parse(bytes.span, limits: limits)
   }

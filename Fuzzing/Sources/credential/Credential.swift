@@ -22,7 +22,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 private func credential(_ values: [[UInt8]]) -> Credential? {
   let fields = values.flatMap { Array("\r\nAuthorization: ".utf8) + $0 }
   let bytes = Array("GET /key HTTP/1.1\r\nHost: a".utf8) + fields + Array("\r\n\r\n".utf8)
-  guard case .head(let head, bytes.count)? = try? HTTPRequestHead.parse(bytes.span, limits: .ofClients) else {
+  guard case .head(let head, bytes.count)? = try? HTTPRequestHead.parse(bytes.span, limits: .forClientRequests) else {
     return nil
   }
   return Credential(head.fields)

@@ -51,7 +51,7 @@ private func checkTarget(of key: Key) {
   let listRead = mustSucceed("a listing of our own is one") { () throws(Failure) in
     try HTTPDialect.request(listHead, now: Fixture.now)
   }
-  list.relayed = Fixture.mark
+  list.relayMark = Fixture.mark
   list.format = .lines
   require(listRead == .list(list), "a listing is read back from its head")
   require(ListToken.decode(Array(ListToken.encode(key.bytes).utf8)) == key.bytes, "and where a page begins")

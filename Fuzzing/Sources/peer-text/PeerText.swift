@@ -40,7 +40,7 @@ private func checkFollowing(_ bytes: [UInt8]) {
 
 private func checkWritten(_ page: ListPage) {
   let again = mustSucceed("a page of our own can be read") { () throws(HTTPSyntaxError) in
-    try ListPage(parsing: page.written(as: .lines))
+    try ListPage(parsing: page.serialized(as: .lines))
   }
   require(again == page, "a page is read as it was written")
 }

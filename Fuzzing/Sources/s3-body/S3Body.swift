@@ -155,7 +155,7 @@ private func checkLocks(_ document: XMLElement) {
   }
   guard let change = try? S3VersioningChange(locks: document) else { return }
   var settings = SharedSettings()
-  bucket.beginLocks(name: "name", in: &settings)
+  bucket.enableObjectLock(name: "name", in: &settings)
   mayFail { () throws(S3Error) in try bucket.change(change, name: "name", in: &settings) }
   let shown = (try? bucket.locksDocument(settings)).flatMap(read)
   require(shown.flatMap { try? S3VersioningChange(locks: $0) } == change, "a default retention comes back")

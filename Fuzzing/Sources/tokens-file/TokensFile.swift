@@ -13,7 +13,7 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     require(!error.problems.isEmpty, "what is refused is told")
     for problem in error.problems {
       require(isOneLine(problem.description), "a problem is told in one line: \(problem.description.debugDescription)")
-      require(!problem.description.contains(Token.opening), "no token that was put there is told")
+      require(!problem.description.contains(Token.textPrefix), "no token that was put there is told")
     }
   }
   return 0

@@ -10,14 +10,14 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
   if let attribute = try? ValueAttribute(decoding: bytes) { check(attribute, bytes) }
   check(ValueFields(decoding: bytes))
-  if let label = PackedLabel(decoding: Array(bytes.prefix(PackedLabel.byteCount))) { check(label, bytes) }
+  if let label = CompressedFileHeader(decoding: Array(bytes.prefix(CompressedFileHeader.byteCount))) { check(label, bytes) }
   return 0
 }
 
-private func check(_ label: PackedLabel, _ bytes: [UInt8]) {
+private func check(_ label: CompressedFileHeader, _ bytes: [UInt8]) {
   require(bytes.starts(with: label.encoded), "a label is written as read")
-  require(label.framesEnd > PackedLabel.byteCount, "the table lies behind the label")
-  let (last, entry) = (label.table.frameCount - 1, bytes.dropFirst(PackedLabel.byteCount))
+  require(label.framesEnd > CompressedFileHeader.byteCount, "the table lies behind the label")
+  let (last, entry) = (label.table.frameCount - 1, bytes.dropFirst(CompressedFileHeader.byteCount))
   require(label.table.content(ofFrame: last).upperBound == label.valueBytes, "the frames hold the value")
   guard let frameBytes = label.table.frameBytes(ofFrame: last, entry: entry) else { return }
   require(label.table.entry(ofFrame: last, frameBytes: frameBytes)[...] == entry, "an entry is written as read")
@@ -30,7 +30,7 @@ private func check(_ attribute: ValueAttribute, _ bytes: [UInt8]) {
     try ValueAttribute(decoding: attribute.encoded)
   }
   require(again == attribute, "an attribute is read as it was written")
-  require(bytes.count == ValueAttribute.firstByteCount || attribute.encoded == bytes, "an attribute is written as read")
+  require(bytes.count == ValueAttribute.firstVersionByteCount || attribute.encoded == bytes, "an attribute is written as read")
   require(attribute.checksum.bytes == Array(bytes[18..<34]), "the checksum has its place")
   let modifiedAt = HTTPDate(secondsSince1970: Int(attribute.committedAtNanoseconds / 1_000_000_000))
   require(HTTPDate.parse(modifiedAt.formatted, now: modifiedAt) == modifiedAt, "a time of commit is read as written")

@@ -53,9 +53,9 @@ package struct TransferSource: Hashable, Sendable {
 /// missing or stale entries cost time, but never make a read wrong.
 package struct FanOut: Sendable {
   /// The number of concurrent transfers that an owner serves before caches are used as sources too.
-  private static let sendingMax = 2
+  private static let transfersPerOwnerMax = 2
   /// A version is cached only if it is requested a second time within this period.
-  private static let memory = Duration.seconds(3600)
+  private static let repeatRequestWindow = Duration.seconds(3600)
 
   private struct Transfer {
     var source: TransferSource
@@ -84,7 +84,7 @@ package struct FanOut: Sendable {
   package mutating func source(for host: String, owners: [String], valueBytes: Int, at now: Instant) -> TransferSource?
   {
     expire(at: now)
-    let isRepeated = readers[host]?.askedAt.map { now.since($0) < Self.memory } ?? false
+    let isRepeated = readers[host]?.askedAt.map { now.since($0) < Self.repeatRequestWindow } ?? false
     var reader = Reader(askedAt: now, relay: readers[host]?.relay)
     readers[host] = reader
     defer { readers[host] = reader }
@@ -129,7 +129,7 @@ package struct FanOut: Sendable {
     let loads = Dictionary(transfers.map { ($0.source.host, 1) }, uniquingKeysWith: +)
     let rank = { (source: TransferSource) in (loads[source.host] ?? 0, source.depth) }
     var sources = owners.map { TransferSource(host: $0, depth: 0) }
-    if sources.allSatisfy({ rank($0).0 >= Self.sendingMax }) {
+    if sources.allSatisfy({ rank($0).0 >= Self.transfersPerOwnerMax }) {
       sources += readers.filter(\.value.isSource).keys.sorted().compactMap { name in
         depth(of: name, avoiding: host).map { TransferSource(host: name, depth: $0) }
       }

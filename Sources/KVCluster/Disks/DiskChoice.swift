@@ -7,7 +7,7 @@ import KVCore
 struct DiskChoice {
   /// A file system's recorded size is updated only once it has changed by more than one part in this many, because the
   /// size of a ZFS file system changes constantly.
-  private static let growthPart = 10
+  private static let sizeChangeDivisor = 10
 
   private let plan: LayoutPlan
   private let desired: DesiredMembers
@@ -22,13 +22,13 @@ struct DiskChoice {
   /// Makes the choice, or throws the obstacle that prevents it. `layout` is nil before the first layout is decided.
   init(_ plan: LayoutPlan, _ desired: DesiredMembers, _ layout: Layout?) throws(LayoutPlan.Obstacle) {
     (self.plan, self.desired, self.layout) = (plan, desired, layout)
-    let isAnyListed = plan.all.contains {
-      ($0.diskNumber > 0 || !$0.leaving.isEmpty) && desired.names.contains($0.host)
+    let isAnyListed = plan.allHeartbeats.contains {
+      ($0.diskNumber > 0 || !$0.leavingDiskNumbers.isEmpty) && desired.names.contains($0.host)
     }
     guard layout?.current.hasDisks == true || isAnyListed else { return }
-    let earlier = plan.all.filter { $0.space == nil }.map(\.name).sorted()
+    let earlier = plan.allHeartbeats.filter { $0.space == nil }.map(\.name).sorted()
     if earlier.contains(where: { layout?.current.hasDisks != true || desired.names.contains($0) }) {
-      let text = "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.listing(earlier))"
+      let text = "Disks= takes effect once all hosts can use it: upgrade \(LayoutPlan.abbreviatedList(earlier))"
       guard layout?.current.hasDisks == false else { throw .init(text: text) }
       hindrance = text
       return
@@ -36,7 +36,7 @@ struct DiskChoice {
     let present = Dictionary(zip(layout?.current.desired.names ?? [], layout?.current.hostDisks ?? [])) { first, _ in
       first
     }
-    for name in desired.names { chosen.append(try reported(by: name, present[name])) }
+    for name in desired.names { chosen.append(try updatedDisks(by: name, present[name])) }
     guard storingCount >= desired.copies else {
       throw .init(text: "Replicas=\(desired.copies) needs as many disks, and the hosts have \(storingCount)")
     }
@@ -59,7 +59,7 @@ struct DiskChoice {
     let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
     guard !names.isEmpty, !idle.areMinority(of: desired.copies, on: chosen) else { return }
     let remedy = Layout.adviceToRemove(disk: names[0])
-    throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.listing(names)) cannot write: \(remedy)")
+    throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.abbreviatedList(names)) cannot write: \(remedy)")
   }
 
   /// Throws if removing hosts or adding copies would overfill a disk. Other changes of the hosts add capacity, so they
@@ -67,7 +67,7 @@ struct DiskChoice {
   private func checkRoomForHosts(_ layout: Layout) throws(LayoutPlan.Obstacle) {
     let present = layout.current.desired
     // Removing a lost host needs no free space if it held the only copies.
-    let isShrinking = desired.names.count < present.names.count && (layout.hasCopies || layout.lost.isEmpty)
+    let isShrinking = desired.names.count < present.names.count && (layout.isReplicated || layout.lost.isEmpty)
     guard isShrinking || desired.copies > present.copies, let reason = spaceShortage(layout) else { return }
     throw .init(text: "\(reason); or put the earlier list back on the hosts", cause: .moveBlocked)
   }
@@ -75,18 +75,18 @@ struct DiskChoice {
   private var storingCount: Int { chosen.reduce(0) { $0 + $1.storingCount } }
 
   /// Returns the disks that a host has in the current list (`present`), updated with those that it has reported.
-  private mutating func reported(by name: String, _ present: HostDisks?) throws(LayoutPlan.Obstacle) -> HostDisks {
+  private mutating func updatedDisks(by name: String, _ present: HostDisks?) throws(LayoutPlan.Obstacle) -> HostDisks {
     guard let hello = plan.hello(name) else {
       guard let present else { throw .init(text: "no answer from \(name)", cause: .waitingForHost) }
       return present
     }
-    var host = present ?? HostDisks(ownMebibytes: 0)
-    if !hello.leaving.contains(0)
+    var host = present ?? HostDisks(dataDirectoryMebibytes: 0)
+    if !hello.leavingDiskNumbers.contains(0)
       || layout?.current.members.contains(where: { $0.name == name && $0.storesValues }) == true
     {
-      host.ownMebibytes = Self.size(of: hello, recorded: host.ownMebibytes)
+      host.dataDirectoryMebibytes = Self.size(of: hello, recorded: host.dataDirectoryMebibytes)
     }
-    for number in MemberName.diskNumbers where !hello.leaving.contains(number) {
+    for number in MemberName.diskNumbers where !hello.leavingDiskNumbers.contains(number) {
       guard let disk = plan.hello(MemberName.of(name, disk: number)) else { continue }
       guard disk.cluster == nil || disk.cluster == layout?.cluster else {
         hindrance = "\(disk.name) belongs to another cluster: unmount it, or empty it"
@@ -103,18 +103,18 @@ struct DiskChoice {
 
   private static func size(of hello: Hello, recorded: Int) -> Int {
     let reported = hello.space?.mebibytes ?? recorded
-    return abs(reported - recorded) * growthPart > recorded ? reported : recorded
+    return abs(reported - recorded) * sizeChangeDivisor > recorded ? reported : recorded
   }
 
   private mutating func dropLeaving(_ layout: Layout) {
     for member in layout.current.members where member.storesValues && !isReplaced(member) {
       let isLost = layout.lost.contains(member.member)
-      guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leaving.contains(member.diskNumber) == true
+      guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leavingDiskNumbers.contains(member.diskNumber) == true
       else { continue }
       let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
       // Removing a lost disk needs no free space if it held the only copies.
-      let (before, needsRoom) = (chosen, !isLost || layout.hasCopies)
-      guard let reason = hasSources ? drop(member) ?? (needsRoom ? spaceShortage(layout) : nil) : Self.fewCopies else {
+      let (before, needsRoom) = (chosen, !isLost || layout.isReplicated)
+      guard let reason = hasSources ? drop(member) ?? (needsRoom ? spaceShortage(layout) : nil) : Self.tooFewCopiesReason else {
         continue
       }
       (chosen, hindrance) = (before, "\(member.name) cannot leave: \(reason)")
@@ -131,14 +131,14 @@ struct DiskChoice {
       let before = chosen
       let isSafe = keepsMajorities(without: member, layout)
       let reason =
-        isSafe ? commonFault(of: member, layout) ?? drop(member) ?? spaceShortage(layout) : Self.fewCopies
+        isSafe ? sharedFailureReason(of: member, layout) ?? drop(member) ?? spaceShortage(layout) : Self.tooFewCopiesReason
       hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
       if reason == nil { return }
       chosen = before
     }
   }
 
-  private static let fewCopies = "too few of the disks with its values answer"
+  private static let tooFewCopiesReason = "too few of the disks with its values answer"
 
   private func isReplaced(_ member: LayoutMember) -> Bool {
     member.diskNumber > 0 && !chosen.contains { $0.disks.contains { $0.id == member.disk } }
@@ -154,7 +154,7 @@ struct DiskChoice {
 
   /// Returns a reason to keep the disk if most disks of its host have failed. A shared cause such as a cable is then
   /// more likely than a loss of data.
-  private func commonFault(of member: LayoutMember, _ layout: Layout) -> String? {
+  private func sharedFailureReason(of member: LayoutMember, _ layout: Layout) -> String? {
     let disks = layout.current.members.filter { $0.storesValues && $0.host == member.host }
     let isCommon = disks.count > 1 && 2 * disks.count { plan.hello($0.name) == nil } > disks.count
     return isCommon ? "most disks of its host have failed" : nil
@@ -191,7 +191,7 @@ struct DiskChoice {
     // Exclude the other failed disks too, since their share will later move to the remaining ones.
     var rest = chosen
     for (index, name) in desired.names.enumerated() {
-      for number in plan.hello(name)?.overdue ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
+      for number in plan.hello(name)?.overdueDiskNumbers ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
     }
     return loads(desired, rest).first {
       ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.freeBytes)
@@ -204,14 +204,14 @@ extension LayoutPlan {
   /// Returns whether the disk's host responds, and reports that the disk has failed for `DiskGrace=`.
   func isOverdue(_ member: LayoutMember) -> Bool {
     member.diskNumber > 0 && hello(member.name) == nil
-      && hello(member.host)?.overdue.contains(member.diskNumber) == true
+      && hello(member.host)?.overdueDiskNumbers.contains(member.diskNumber) == true
   }
 
   /// Returns whether the running change only adds or removes disks, and their hosts have since requested the opposite.
   func isDiskChangeReverted(_ layout: Layout) -> Bool {
-    guard let next = layout.next, !layout.leavesLostMember else { return false }
+    guard let next = layout.next, !layout.removesLostMembers else { return false }
     let (joining, leaving) = (next.storing(notIn: layout.current), layout.current.storing(notIn: next))
-    let isLeaving = { (member: LayoutMember) in hello(member.host)?.leaving.contains(member.diskNumber) }
+    let isLeaving = { (member: LayoutMember) in hello(member.host)?.leavingDiskNumbers.contains(member.diskNumber) }
     return !(joining + leaving).isEmpty && joining.allSatisfy { isLeaving($0) == true }
       && leaving.allSatisfy { isLeaving($0) == false && hello($0.name)?.disk == $0.disk }
   }

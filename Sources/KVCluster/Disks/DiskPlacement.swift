@@ -104,12 +104,12 @@ extension DiskPlacement {
     let rivals = candidates.count < copies ? [candidates.indices] : candidates.indices.map { $0..<$0 + 1 }
     for hosts in rivals {
       let largest = candidates[hosts].joined().reduce(1) { max($0, $1.mebibytes) }
-      placement.weigh(hosts) { Double($0.mebibytes * Self.firstWeightMax / largest) }
+      placement.setWeights(hosts) { Double($0.mebibytes * Self.firstWeightMax / largest) }
     }
     for _ in 0..<Self.stepsMax {
       var held = [Double](repeating: 0, count: memberCount)
       for owner in placement.table(hostTable: hostTable) { held[Int(owner)] += 1 }
-      if rivals.count(where: { placement.correct($0, held: held, shares: shares) }) == 0 { break }
+      if rivals.count(where: { placement.adjustWeights($0, held: held, shares: shares) }) == 0 { break }
     }
     var weights = [Int](repeating: 1, count: memberCount)
     for candidate in placement.candidates.joined() { weights[Int(candidate.index)] = Int(candidate.weight) }
@@ -117,21 +117,21 @@ extension DiskPlacement {
   }
 
   /// Adjusts the weights of these hosts' disks towards their shares. Returns false if no correction was needed.
-  private mutating func correct(_ hosts: Range<Int>, held: [Double], shares: [Double]) -> Bool {
+  private mutating func adjustWeights(_ hosts: Range<Int>, held: [Double], shares: [Double]) -> Bool {
     let indices = candidates[hosts].joined().map { Int($0.index) }
     let scale = indices.reduce(0) { $0 + held[$1] } / max(indices.reduce(0) { $0 + shares[$1] }, 1e-12)
     guard indices.contains(where: { abs(held[$0] - shares[$0] * scale) > max(held[$0] * Self.tolerance, 1) }) else {
       return false
     }
-    weigh(hosts) { Double($0.weight) * min(max(shares[Int($0.index)] * scale / max(held[Int($0.index)], 0.5), 0.5), 2) }
+    setWeights(hosts) { Double($0.weight) * min(max(shares[Int($0.index)] * scale / max(held[Int($0.index)], 0.5), 0.5), 2) }
     return true
   }
 
-  private mutating func weigh(_ hosts: Range<Int>, by weight: (Candidate) -> Double) {
+  private mutating func setWeights(_ hosts: Range<Int>, by weight: (Candidate) -> Double) {
     for host in hosts {
       for place in candidates[host].indices {
         let wanted = weight(candidates[host][place]).rounded()
-        candidates[host][place].weight = UInt64(min(max(wanted, 1), Double(RendezvousMember.weights.upperBound)))
+        candidates[host][place].weight = UInt64(min(max(wanted, 1), Double(RendezvousMember.validWeights.upperBound)))
       }
     }
   }

@@ -117,7 +117,7 @@ package struct DiskTable: Equatable, Sendable {
 
   /// Updates the disks' roles to match the layout. `working` are the disks in service, `busy` those that have work to
   /// finish before they can be removed, and `overdue` those that have failed for `DiskGrace=`.
-  package mutating func follow(
+  package mutating func updateRoles(
     _ layout: Layout, host: String, working: [Int: DiskID], busy: Set<Int>, overdue: Set<Int>
   ) {
     let own = layout.members.filter { $0.diskNumber > 0 && $0.host == host }

@@ -16,20 +16,20 @@ package struct HostDisks: Hashable, Sendable {
 
   /// The size of the data directory's file system; 0 if the data directory stores no values and only votes on the
   /// layout.
-  package var ownMebibytes: Int
+  package var dataDirectoryMebibytes: Int
   /// The disks, sorted by number.
   package var disks: [Disk]
 
-  package init(ownMebibytes: Int, disks: [Disk] = []) { (self.ownMebibytes, self.disks) = (ownMebibytes, disks) }
+  package init(dataDirectoryMebibytes: Int, disks: [Disk] = []) { (self.dataDirectoryMebibytes, self.disks) = (dataDirectoryMebibytes, disks) }
 
   /// The sizes in MiB of the data directory and then of each disk.
-  var sizes: [Int] { [ownMebibytes] + disks.map(\.mebibytes) }
+  var sizes: [Int] { [dataDirectoryMebibytes] + disks.map(\.mebibytes) }
   var numbers: [Int] { [0] + disks.map(\.number) }
   var totalMebibytes: Int { sizes.reduce(0, +) }
   var storingCount: Int { sizes.count { $0 > 0 } }
 
   mutating func remove(_ number: Int) {
-    if number == 0 { ownMebibytes = 0 } else { disks.removeAll { $0.number == number } }
+    if number == 0 { dataDirectoryMebibytes = 0 } else { disks.removeAll { $0.number == number } }
   }
 }
 
@@ -38,14 +38,14 @@ extension DesiredMembers {
   /// proportional to the total size of its disks.
   package func rendezvousMembers(on hosts: [HostDisks]?, _ digest: ([UInt8]) -> [UInt8]) -> [RendezvousMember] {
     guard let hosts, self.hosts.allSatisfy({ $0.weight == 1 }) else { return rendezvousMembers(digest) }
-    return zip(rendezvousMembers(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.weighing($1) }
+    return zip(rendezvousMembers(digest), Self.weights(of: hosts.map(\.totalMebibytes))).map { $0.withWeight($1) }
   }
 
   /// Returns, for each member, the fraction of all values of which it should hold a copy. The order is each host's data
   /// directory, followed by its disks.
   func shares(on hosts: [HostDisks]) -> [Double] {
     let parts = { (members: [RendezvousMember]) in
-      MemberShares(members: members, copies: copies).attainable.map { Double($0) / Double(MemberShares.whole) }
+      MemberShares(members: members, copies: copies).attainable.map { Double($0) / Double(MemberShares.fullShare) }
     }
     guard hosts.count < copies else {
       let shares =
@@ -77,7 +77,7 @@ extension MemberList {
   package func adding(_ hosts: [HostDisks], copies: Int, number: (DiskID) -> Member) -> MemberList {
     var all: [LayoutMember] = []
     for (var first, host) in zip(members, hosts) {
-      first.size = LayoutMember.Size(mebibytes: host.ownMebibytes)
+      first.size = LayoutMember.Size(mebibytes: host.dataDirectoryMebibytes)
       all.append(first)
       all += host.disks.map {
         first.sibling($0.number, member: number($0.id), disk: $0.id, LayoutMember.Size(mebibytes: $0.mebibytes))
@@ -94,7 +94,7 @@ extension MemberList {
     guard hasDisks else { return nil }
     return members.reduce(into: []) { hosts, member in
       let mebibytes = member.size?.mebibytes ?? 0
-      guard member.diskNumber > 0 else { return hosts.append(HostDisks(ownMebibytes: mebibytes)) }
+      guard member.diskNumber > 0 else { return hosts.append(HostDisks(dataDirectoryMebibytes: mebibytes)) }
       hosts[hosts.count - 1].disks.append(
         HostDisks.Disk(number: member.diskNumber, id: member.disk, mebibytes: mebibytes))
     }

@@ -2,8 +2,8 @@ import KVCore
 
 /// The rule for a host or zone that has a majority of a key's copies: a write also waits for one copy elsewhere.
 extension Layout {
-  package var hasMajorityInOnePlace: Bool {
-    current.hasMajorityInOnePlace || next != nil && lists.contains(where: \.hasMajorityInOnePlace)
+  package var hasMajorityInOneFailureDomain: Bool {
+    current.hasMajorityInOneFailureDomain || next != nil && lists.contains(where: \.hasMajorityInOneFailureDomain)
   }
 
   /// If all `holders` are in one zone, returns the slot's owners in other zones; failing that, if they are on one host,
@@ -22,7 +22,7 @@ extension Layout {
   /// returns an empty array.
   package func hostsWithoutNewCopies(beside host: String, writable: Set<Member>) -> [String] {
     let storing = current.members.filter { $0.storesValues && !lost.contains($0.member) }
-    guard let own = storing.first(where: { $0.host == host }), current.hasMajorityInOnePlace else { return [] }
+    guard let own = storing.first(where: { $0.host == host }), current.hasMajorityInOneFailureDomain else { return [] }
     let others = Self.members(storing, apartFrom: own)
     guard !others.contains(where: { writable.contains($0.member) }),
       2 * storing.count(where: { writable.contains($0.member) }) > current.copies

@@ -2,7 +2,7 @@ import KVCore
 
 extension MemberList {
   /// A sentence that says which failures leave all values readable and writable.
-  package var survival: String {
+  package var faultToleranceDescription: String {
     let spareCount = (copies - 1) / 2
     guard spareCount > 0 else {
       return copies == 1
@@ -20,7 +20,7 @@ extension MemberList {
   }
 
   /// Whether the list has several hosts or zones, and one of them may hold a majority of a value's copies.
-  var findsMajorityInOnePlace: Bool {
+  var computedMajorityInOneFailureDomain: Bool {
     guard copies > 2, hosts.count > 1 else { return false }
     return 2 * copiesPerHostMax > copies || Set(hosts.map(\.zone)).count > 1 && 2 * copiesPerZoneMax > copies
   }
@@ -30,19 +30,19 @@ extension MemberList {
     let hosts = hosts
     guard hosts.contains(where: { $0.zone != nil }) else { return copies }
     let sizes = Dictionary(grouping: MemberZones(hosts.map(\.rendezvousMember)).numbers) { $0 }.values.map(\.count)
-    return Self.turnCount(of: sizes, toGive: min(copies, hosts.count)) * copiesPerHostMax
+    return Self.roundRobinPassCount(of: sizes, toGive: min(copies, hosts.count)) * copiesPerHostMax
   }
 
   private var copiesPerHostMax: Int { Self.copiesPerHostMax(of: copies, on: hostDisks) }
 
   /// Returns the maximum number of a value's copies on one host.
   fileprivate static func copiesPerHostMax(of copies: Int, on hosts: [HostDisks]?) -> Int {
-    hosts.map { turnCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
+    hosts.map { roundRobinPassCount(of: $0.map(\.storingCount), toGive: copies) } ?? 1
   }
 
   /// Returns the number of rounds needed to pick `count` members from groups of the given sizes, if each round picks
   /// one member from every group that has one left.
-  private static func turnCount(of sizes: [Int], toGive count: Int) -> Int {
+  private static func roundRobinPassCount(of sizes: [Int], toGive count: Int) -> Int {
     (1...count).first { turns in sizes.reduce(0) { $0 + min($1, turns) } >= count } ?? count
   }
 

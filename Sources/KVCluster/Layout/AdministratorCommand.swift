@@ -19,13 +19,13 @@ package enum AdministratorCommand: Hashable, Sendable {
   }
 
   /// Returns the command that cancels the running change, or throws if it cannot be cancelled.
-  package static func callingOff(_ layout: Layout) throws(Refusal) -> AdministratorCommand {
+  package static func cancellingChange(_ layout: Layout) throws(Refusal) -> AdministratorCommand {
     guard let next = layout.next else { throw Refusal("no change is under way") }
     // A reversal may itself be reversed if it leads to a member that was given up, since no values can move there.
     guard layout.current.desired != layout.refused || layout.targetsLostMember else {
       throw Refusal("the change is being gone back on already")
     }
-    guard !layout.leavesLostMember else {
+    guard !layout.removesLostMembers else {
       throw Refusal("a host was given up that the list has to which this would go back")
     }
     guard next.desired != layout.current.desired else {
@@ -52,7 +52,7 @@ package enum AdministratorCommand: Hashable, Sendable {
         own.disk != disk.disk && !heard.contains { $0.disk == disk.disk && !$0.isReadOnly }
       }
       guard !silent.isEmpty else {
-        let wait = "try again \(LayoutReport.signOfLifeSeconds) seconds after it has gone out of service"
+        let wait = "try again \(LayoutReport.recentHeartbeatSeconds) seconds after it has gone out of service"
         throw Refusal("\(name) has been heard of lately: \(MemberName.disk(of: name) > 0 ? wait : "stop it first")")
       }
       lost.formUnion(silent.map(\.member))
@@ -73,17 +73,17 @@ package enum AdministratorCommand: Hashable, Sendable {
   }
 
   /// Returns the layout that carries out the command; nil if it has already been carried out or no longer applies.
-  package func following(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
+  package func nextLayout(_ layout: Layout, _ ballot: Ballot, rules: LayoutRules = .all) -> Layout? {
     switch self {
     case .callOff(let desired):
       layout.next?.desired == desired ? layout.reversing(refusing: desired, proposal: ballot) : nil
     case .giveUp(let members):
-      losing(members.intersection(layout.members.map(\.member)).subtracting(layout.lost), layout, ballot, rules)
+      layoutGivingUp(members.intersection(layout.members.map(\.member)).subtracting(layout.lost), layout, ballot, rules)
     }
   }
 
-  private func losing(_ members: Set<Member>, _ layout: Layout, _ ballot: Ballot, _ rules: LayoutRules) -> Layout? {
-    members.isEmpty ? nil : layout.losing(members, proposal: ballot, rules: rules)
+  private func layoutGivingUp(_ members: Set<Member>, _ layout: Layout, _ ballot: Ballot, _ rules: LayoutRules) -> Layout? {
+    members.isEmpty ? nil : layout.givingUp(members, proposal: ballot, rules: rules)
   }
 
   /// The members whose votes the round for this command does not wait for.

@@ -59,17 +59,17 @@ extension MemberList {
     _ desired: DesiredMembers, numbers: [Member], disks: [DiskID], weighing hosts: [HostDisks]? = nil,
     digest: ([UInt8]) -> [UInt8]
   ) {
-    var draws = desired.hosts.map { _ in LayoutMember.Draw.none }
+    var draws = desired.hosts.map { _ in LayoutMember.RendezvousParameters.none }
     if desired.rule == .rendezvous {
       let drawing = desired.rendezvousMembers(on: hosts, digest)
       let weights = EffectiveWeights.fitted(to: drawing, copies: desired.copies)
-      draws = zip(drawing, weights).map { LayoutMember.Draw(seed: $0.seed, weight: $1) }
+      draws = zip(drawing, weights).map { LayoutMember.RendezvousParameters(seed: $0.seed, weight: $1) }
     }
     let members = desired.hosts.indices.map { index in
       let host = desired.hosts[index]
       return LayoutMember(
         member: numbers[index], name: host.name, disk: disks[index], weight: host.weight, zone: host.zone,
-        draw: draws[index])
+        rendezvousParameters: draws[index])
     }
     self.init(members, copies: desired.copies, rule: desired.rule)
   }

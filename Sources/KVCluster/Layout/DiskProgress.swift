@@ -7,36 +7,36 @@ package struct DiskProgress: Hashable, Sendable {
   /// the disk can be recognised.
   package let bootCount: UInt64
   /// An upper bound on the ballot counters that earlier processes have used on this disk.
-  package let begunAbove: UInt64
+  package let ballotCounterAtStart: UInt64
   /// The highest ballot counter that the current process has used and recorded on the disk.
-  package let used: UInt64
+  package let highestUsedCounter: UInt64
   /// The counter of the ballot at which the disk last accepted a layout.
-  package let accepted: UInt64
+  package let acceptedLayoutCounter: UInt64
 
-  package init(bootCount: UInt64, begunAbove: UInt64, used: UInt64, accepted: UInt64 = 0) {
-    (self.bootCount, self.begunAbove, self.used, self.accepted) = (bootCount, begunAbove, used, accepted)
+  package init(bootCount: UInt64, ballotCounterAtStart: UInt64, highestUsedCounter: UInt64, acceptedLayoutCounter: UInt64 = 0) {
+    (self.bootCount, self.ballotCounterAtStart, self.highestUsedCounter, self.acceptedLayoutCounter) = (bootCount, ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter)
   }
 
   /// The counters of a disk that has never been used.
-  package static let none = DiskProgress(bootCount: 0, begunAbove: 0, used: 0)
+  package static let none = DiskProgress(bootCount: 0, ballotCounterAtStart: 0, highestUsedCounter: 0)
 
   /// The counters of a disk that could not record its start. They fail `isPossible`, so other hosts neither remember
   /// them nor mistake them for a restore.
-  package static let unrecorded = DiskProgress(bootCount: 1 << 33, begunAbove: 0, used: 0)
+  package static let unrecorded = DiskProgress(bootCount: 1 << 33, ballotCounterAtStart: 0, highestUsedCounter: 0)
 
   /// Returns whether these counters can belong to a process that started after the one that reported `earlier`.
-  package func follows(_ earlier: DiskProgress) -> Bool {
-    bootCount > earlier.bootCount && begunAbove >= earlier.used && accepted >= earlier.accepted
+  package func canBeSuccessorOf(_ earlier: DiskProgress) -> Bool {
+    bootCount > earlier.bootCount && ballotCounterAtStart >= earlier.highestUsedCounter && acceptedLayoutCounter >= earlier.acceptedLayoutCounter
   }
 
   /// Whether the counters are plausible. No real node reaches higher values, and counting on from them could overflow.
-  package var isPossible: Bool { bootCount <= 1 << 32 && max(begunAbove, used, accepted) <= 1 << 61 }
+  package var isPlausible: Bool { bootCount <= 1 << 32 && max(ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter) <= 1 << 61 }
 
   /// Returns the maximum of each counter.
-  package func joined(with other: DiskProgress) -> DiskProgress {
+  package func merged(with other: DiskProgress) -> DiskProgress {
     DiskProgress(
-      bootCount: max(bootCount, other.bootCount), begunAbove: max(begunAbove, other.begunAbove),
-      used: max(used, other.used), accepted: max(accepted, other.accepted))
+      bootCount: max(bootCount, other.bootCount), ballotCounterAtStart: max(ballotCounterAtStart, other.ballotCounterAtStart),
+      highestUsedCounter: max(highestUsedCounter, other.highestUsedCounter), acceptedLayoutCounter: max(acceptedLayoutCounter, other.acceptedLayoutCounter))
   }
 }
 
@@ -52,8 +52,8 @@ package struct RememberedDisk: Hashable, Sendable {
   /// Updates the remembered counters from a heartbeat. Returns false, and changes nothing, if a different process
   /// reports counters that do not follow them.
   package mutating func update(_ hello: Hello) -> Bool {
-    guard hello.process == process || hello.progress.follows(progress) else { return false }
-    progress = hello.process == process ? progress.joined(with: hello.progress) : hello.progress
+    guard hello.process == process || hello.progress.canBeSuccessorOf(progress) else { return false }
+    progress = hello.process == process ? progress.merged(with: hello.progress) : hello.progress
     process = hello.process
     return true
   }
@@ -62,16 +62,16 @@ package struct RememberedDisk: Hashable, Sendable {
 extension DiskProgress {
   package func write(to writer: inout ByteWriter) {
     writer.write(bootCount)
-    writer.write(begunAbove)
-    writer.write(used)
-    writer.write(accepted)
+    writer.write(ballotCounterAtStart)
+    writer.write(highestUsedCounter)
+    writer.write(acceptedLayoutCounter)
   }
 
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let bootCount = try reader.count()
     let begunAbove = try reader.count()
     let used = try reader.count()
-    self.init(bootCount: bootCount, begunAbove: begunAbove, used: used, accepted: try reader.count())
+    self.init(bootCount: bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: used, acceptedLayoutCounter: try reader.count())
   }
 }
 

@@ -19,7 +19,7 @@ package struct FoundingHold: Sendable {
   package init(rules: LayoutRules = .all) { self.rules = rules }
 
   /// Whether writes must wait.
-  package var isOn: Bool { state != .open && rules.contains(.holdsChanges) }
+  package var blocksWrites: Bool { state != .open && rules.contains(.blocksWritesDuringFounding) }
 
   /// Whether the host may revoke its promise and resume storing values.
   package var isRevocable: Bool { state == .promised }

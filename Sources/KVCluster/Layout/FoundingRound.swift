@@ -27,7 +27,7 @@ package struct FoundingRound: Sendable {
   private let disks: Set<DiskID>
   private let rules: LayoutRules
   private var state = State.preparing(promised: [])
-  private var found: (ballot: Ballot, layout: Layout)?
+  private var highestAccepted: (ballot: Ballot, layout: Layout)?
 
   /// Creates a round that proposes `layout` at `ballot`. All of `disks` must agree.
   package init(at ballot: Ballot, for layout: Layout, askedOf disks: [DiskID], rules: LayoutRules = .all) {
@@ -44,24 +44,24 @@ package struct FoundingRound: Sendable {
     case (.answer(.outbid(let other), _), _): return fail(above: max(other, ballot))
     case (.answer(.promised(let accepted, let layout), let disk), .preparing(var promised)):
       promised.insert(disk)
-      if let layout, accepted > found?.ballot ?? .none { found = (accepted, layout) }
+      if let layout, accepted > highestAccepted?.ballot ?? .none { highestAccepted = (accepted, layout) }
       state = .preparing(promised: promised)
-      guard isEnough(promised) else { return [] }
-      if !rules.contains(.carriesFoundingsThrough) { found = nil }
+      guard isSufficientAgreement(promised) else { return [] }
+      if !rules.contains(.completesAcceptedFirstLayout) { highestAccepted = nil }
       // A layout that names other disks must be decided by those disks.
-      if let found, !Set(found.layout.members.map(\.disk)).isSubset(of: disks) { return fail(above: ballot) }
-      if found == nil, rules.contains(.countsAfterPromises) {
+      if let highestAccepted, !Set(highestAccepted.layout.members.map(\.disk)).isSubset(of: disks) { return fail(above: ballot) }
+      if highestAccepted == nil, rules.contains(.recountsValuesAfterPromises) {
         state = .counting
         return [.count]
       }
-      return propose(found?.layout ?? proposed)
+      return propose(highestAccepted?.layout ?? proposed)
     case (.counted(let layout), .counting):
       guard let layout else { return fail(above: ballot) }
       return propose(layout)
     case (.answer(.done, let disk), .accepting(let layout, var done)):
       done.insert(disk)
       state = .accepting(layout, done: done)
-      guard isEnough(done) else { return [] }
+      guard isSufficientAgreement(done) else { return [] }
       state = .ended
       return [.decided(layout)]
     default: return []
@@ -73,7 +73,7 @@ package struct FoundingRound: Sendable {
     return [.accept(layout)]
   }
 
-  private func isEnough(_ agreeing: Set<DiskID>) -> Bool {
+  private func isSufficientAgreement(_ agreeing: Set<DiskID>) -> Bool {
     if rules.contains(.asksAllFounders) { return disks.isSubset(of: agreeing) }
     return View.isMajority(agreeing, of: disks)
   }

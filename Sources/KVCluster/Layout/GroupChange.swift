@@ -20,7 +20,7 @@ package struct GroupChange: Sendable {
   /// as synced. Returns nil if there is nothing to compare.
   package func sources(of slot: Slot, for member: Member) -> View? {
     let view = layout.view(of: slot)
-    guard let next = view.nextOwners, next.contains(member), isCompared(view.owners, next) else { return nil }
+    guard let next = view.nextOwners, next.contains(member), requiresComparison(view.owners, next) else { return nil }
     // A sole owner already has everything that was decided, and owners that were given up cannot be asked.
     if view.owners == [member] || Set(view.owners).isSubset(of: layout.lost) { return nil }
     return View(epoch: view.epoch, owners: view.owners, lost: view.lost)
@@ -32,22 +32,22 @@ package struct GroupChange: Sendable {
   package func isComplete(at synced: [Member], absent: [Member]) -> Bool {
     layout.exampleSlots(of: group).allSatisfy { slot in
       let view = layout.view(of: slot)
-      guard let next = view.nextOwners, isCompared(view.owners, next) else { return true }
-      return Self.isEnough(synced, of: next, layout) && next.allSatisfy { synced.contains($0) || absent.contains($0) }
+      guard let next = view.nextOwners, requiresComparison(view.owners, next) else { return true }
+      return Self.areEnoughSynced(synced, of: next, layout) && next.allSatisfy { synced.contains($0) || absent.contains($0) }
     }
   }
 
   /// Returns whether, for some slot that must be compared, the next owners have no majority without `members`.
-  func needs(_ members: Set<Member>) -> Bool {
+  func requiresForMajority(_ members: Set<Member>) -> Bool {
     layout.exampleSlots(of: group).contains { slot in
       let view = layout.view(of: slot)
-      guard let next = view.nextOwners, isCompared(view.owners, next) else { return false }
+      guard let next = view.nextOwners, requiresComparison(view.owners, next) else { return false }
       return 2 * next.count(where: members.contains) >= next.count
     }
   }
 
   /// Returns whether one of `members` becomes an owner of a slot in the group.
-  func gives(to members: some Collection<Member>) -> Bool {
+  func assignsSlots(to members: some Collection<Member>) -> Bool {
     hasOwner(among: members, by: layout.target(of: group), notBy: layout.source(of: group))
   }
 
@@ -60,7 +60,7 @@ package struct GroupChange: Sendable {
   }
 
   /// Returns whether one of `members` stops being an owner of a slot in the group.
-  func takes(from members: some Collection<Member>) -> Bool {
+  func removesSlots(from members: some Collection<Member>) -> Bool {
     hasOwner(among: members, by: layout.source(of: group), notBy: layout.target(of: group))
   }
 
@@ -79,7 +79,7 @@ package struct GroupChange: Sendable {
   /// In a moving group this includes slots whose owners stay, except those with a sole owner. A switch counts for the
   /// whole group, and an owner that misses two switches drops its copies, so the other owners must have everything that
   /// it has.
-  private func isCompared(_ owners: [Member], _ next: [Member]) -> Bool {
+  private func requiresComparison(_ owners: [Member], _ next: [Member]) -> Bool {
     !Self.areSame(owners, next) || comparesAll && next.count > 1
   }
 
@@ -88,8 +88,8 @@ package struct GroupChange: Sendable {
     owners.count == others.count && owners.allSatisfy(others.contains)
   }
 
-  static func isEnough(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
-    layout.hasCopies && !layout.targetsLostMember
+  static func areEnoughSynced(_ synced: [Member], of next: [Member], _ layout: Layout) -> Bool {
+    layout.isReplicated && !layout.targetsLostMember
       ? View(epoch: 0, owners: next, lost: layout.lost).isQuorum(synced) : View.isMajority(synced, of: next)
   }
 
@@ -108,7 +108,7 @@ package struct GroupChange: Sendable {
   /// Returns slots of the group that together cover every combination of owners under the two lists. With `ranges`,
   /// adjacent slots with the same first owner have the same other owners too, so a few slots represent all.
   static func exampleSlots(of group: Int, _ list: MemberList, _ next: MemberList?) -> some Sequence<Slot> {
-    ExampleSlots(list: list, nextList: next, slot: Slot(group: group, place: 0))
+    ExampleSlots(list: list, nextList: next, slot: Slot(group: group, indexInGroup: 0))
   }
 }
 

@@ -13,9 +13,9 @@ package struct GroupState: Hashable, Sendable {
   /// The version of the layout at which the voters last changed.
   package var epoch: UInt64
   /// The number of completed moves of the group to different owners.
-  package var switches: UInt32
+  package var completedMoveCount: UInt32
   /// The epoch that the group had during its last completed move.
-  package var switchedFrom: UInt64
+  package var lastMoveEpoch: UInt64
 }
 
 /// Whether an owner decides alone about a group's keys, and since which version of the layout.
@@ -28,5 +28,5 @@ package struct GroupOwnership: Hashable, Sendable {
   package init(epoch: UInt64, isShared: Bool) { (self.epoch, self.isShared) = (epoch, isShared) }
 
   /// The ownership on a node that has no layout.
-  package static let alone = GroupOwnership(epoch: 0, isShared: false)
+  package static let standalone = GroupOwnership(epoch: 0, isShared: false)
 }

@@ -65,7 +65,7 @@ package struct GroupSurvey: Sendable {
   private let views: [View?]
   /// The listings of the owners that respond, sorted by member number.
   private var cursors: [(member: Member, telling: ListingProgress)]
-  private var silent: [Member] = []
+  private var unresponsiveMembers: [Member] = []
 
   /// Creates a survey of the keys that `member` needs from a moving group. Disks that were given up are not asked.
   package init(of group: Int, for member: Member, _ layout: Layout, slot: @escaping @Sendable (Key) -> Slot) {
@@ -74,12 +74,12 @@ package struct GroupSurvey: Sendable {
     views = Slot.all(inGroup: group).map { change.sources(of: $0, for: member) }
     let asked = Set(views.lazy.compactMap(\.?.owners).joined())
     cursors = asked.subtracting(layout.lost).sorted().map { ($0, ListingProgress()) }
-    silent = asked.intersection(layout.lost).sorted()
+    unresponsiveMembers = asked.intersection(layout.lost).sorted()
   }
 
   /// Returns the next action for the driver.
   package mutating func next() -> Step {
-    guard isAnswered else { return .stuck(silent) }
+    guard hasRespondingQuorum else { return .stuck(unresponsiveMembers) }
     let requests = cursors.filter(\.telling.wantsPage).map {
       Request(source: $0.member, behind: $0.telling.last)
     }
@@ -104,12 +104,12 @@ package struct GroupSurvey: Sendable {
   /// Records that `source` does not respond. The survey continues if the other owners form a quorum.
   package mutating func markUnresponsive(silent source: Member) {
     cursors.removeAll { $0.member == source }
-    silent.append(source)
+    unresponsiveMembers.append(source)
   }
 
   /// Whether a quorum of each slot's owners responds.
-  private var isAnswered: Bool {
-    silent.isEmpty || views.allSatisfy { view in view.map { $0.isQuorum(cursors.map(\.member)) } ?? true }
+  private var hasRespondingQuorum: Bool {
+    unresponsiveMembers.isEmpty || views.allSatisfy { view in view.map { $0.isQuorum(cursors.map(\.member)) } ?? true }
   }
 
   private var firstKey: Key? {
@@ -120,7 +120,7 @@ package struct GroupSurvey: Sendable {
   /// not own the key are ignored.
   private mutating func takeFirst(_ key: Key) -> Finding? {
     let slot = slot(key)
-    let view = slot.group == group ? views[slot.place] : nil
+    let view = slot.group == group ? views[slot.indexInGroup] : nil
     var reading = view.map { QuorumRead($0) }
     var held: [Member: HeldKey] = [:]
     for index in cursors.indices {

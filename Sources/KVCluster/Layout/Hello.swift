@@ -58,12 +58,12 @@ package struct Hello: Hashable, Sendable {
   /// The number of values on the disk; nil while they are being counted.
   package var valueCount: UInt64?
   /// The number of values on the disk that the desired list assigns to other members.
-  package var strandedCount: UInt64
+  package var misplacedValueCount: UInt64
   package var synced: [SyncedGroup]
   /// The groups of the disk's `SpaceShortage`. None of them is among `synced`.
   package var groupsWithoutSpace: [SyncedGroup] = []
   /// Whether the disk has no leftover values that it must still check with their new owners.
-  package var isSwept: Bool
+  package var hasCheckedLeftoverValues: Bool
   /// The addresses of the layout's hosts. They are needed because a joining host's configuration may not list the hosts
   /// that are leaving.
   package var addresses: [HostAddress]
@@ -71,8 +71,8 @@ package struct Hello: Hashable, Sendable {
   /// `leaving` and `overdue`.
   package var space: DiskSpace?
   /// The numbers of the host's disks that are to store nothing. `overdue` has those that have failed for `DiskGrace=`.
-  package var leaving: Set<Int> = []
-  package var overdue: Set<Int> = []
+  package var leavingDiskNumbers: Set<Int> = []
+  package var overdueDiskNumbers: Set<Int> = []
   /// Whether the disk's last write failed for a reason other than lack of space. Such a disk cannot propose a layout.
   package var isUnwritable = false
   /// Whether the disk is open only as a source of values. Such a disk cannot even record its start.
@@ -83,14 +83,14 @@ package struct Hello: Hashable, Sendable {
 
   package init(
     name: String, disk: DiskID, process: UInt64 = 0, progress: DiskProgress = .none, cluster: ClusterID? = nil,
-    version: UInt64 = 0, desired: DesiredMembers, valueCount: UInt64? = 0, strandedCount: UInt64 = 0,
+    version: UInt64 = 0, desired: DesiredMembers, valueCount: UInt64? = 0, misplacedValueCount: UInt64 = 0,
     synced: [SyncedGroup] = [],
-    isSwept: Bool = true, addresses: [HostAddress] = []
+    hasCheckedLeftoverValues: Bool = true, addresses: [HostAddress] = []
   ) {
     (self.name, self.disk, self.process, self.progress) = (name, disk, process, progress)
     (self.cluster, self.version) = (cluster, version)
-    (self.desired, self.valueCount, self.strandedCount, self.synced) = (desired, valueCount, strandedCount, synced)
-    (self.isSwept, self.addresses) = (isSwept, addresses)
+    (self.desired, self.valueCount, self.misplacedValueCount, self.synced) = (desired, valueCount, misplacedValueCount, synced)
+    (self.hasCheckedLeftoverValues, self.addresses) = (hasCheckedLeftoverValues, addresses)
   }
 
   /// Returns whether the state differs from `last`, ignoring the fields that change with every write: the voting
@@ -103,7 +103,7 @@ package struct Hello: Hashable, Sendable {
 
   /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups. Earlier releases ignore such an
   /// entry, since no group has that epoch.
-  private static let withoutRoomBit: UInt64 = 1 << 63
+  private static let noFreeSpaceBit: UInt64 = 1 << 63
   private static let unwritableFlag = "disk-unwritable"
 
   /// Encodes the state. `words` are flags in a field where protocol level 2 expects host names; later levels skip the
@@ -117,13 +117,13 @@ package struct Hello: Hashable, Sendable {
     writer.write(version)
     desired.write(to: &writer)
     writer.write(valueCount) { $0.write($1) }
-    writer.write(strandedCount)
-    let marked = groupsWithoutSpace.map { SyncedGroup(group: $0.group, epoch: $0.epoch | Self.withoutRoomBit) }
+    writer.write(misplacedValueCount)
+    let marked = groupsWithoutSpace.map { SyncedGroup(group: $0.group, epoch: $0.epoch | Self.noFreeSpaceBit) }
     writer.write(synced + marked) { writer, synced in
       writer.write(synced.group)
       writer.write(synced.epoch)
     }
-    writer.write(isSwept)
+    writer.write(hasCheckedLeftoverValues)
     HostAddress.write(addresses, to: &writer)
     writer.write(words + (isUnwritable ? [Self.unwritableFlag] : [])) { $0.write($1) }
   }
@@ -142,15 +142,15 @@ package struct Hello: Hashable, Sendable {
     version = try reader.count()
     desired = try DesiredMembers(reading: &reader)
     valueCount = try reader.optional { reader throws(ByteReader.Malformed) in try reader.integer64() }
-    strandedCount = try reader.integer64()
+    misplacedValueCount = try reader.integer64()
     let groups = try reader.list(max: Slot.groupCount) { reader throws(ByteReader.Malformed) in
       let group = try reader.byte()
       return SyncedGroup(group: group, epoch: try reader.integer64())
     }
-    synced = groups.filter { $0.epoch < Self.withoutRoomBit }
-    groupsWithoutSpace = groups.filter { $0.epoch >= Self.withoutRoomBit }
-      .map { SyncedGroup(group: $0.group, epoch: $0.epoch - Self.withoutRoomBit) }
-    isSwept = try reader.bool()
+    synced = groups.filter { $0.epoch < Self.noFreeSpaceBit }
+    groupsWithoutSpace = groups.filter { $0.epoch >= Self.noFreeSpaceBit }
+      .map { SyncedGroup(group: $0.group, epoch: $0.epoch - Self.noFreeSpaceBit) }
+    hasCheckedLeftoverValues = try reader.bool()
     addresses = try HostAddress.read(&reader)
     words = try reader.list(max: Layout.membersMax) { reader throws(ByteReader.Malformed) in try reader.hostName() }
     isUnwritable = words.contains(Self.unwritableFlag)

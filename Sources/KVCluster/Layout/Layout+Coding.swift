@@ -45,7 +45,7 @@ extension Layout {
     var groups: [GroupState] = []
     for _ in 0..<Slot.groupCount { groups.append(try GroupState(reading: &reader)) }
     guard version > 0, !predecessors.isEmpty, next != nil || groups.allSatisfy({ $0.phase == .old }),
-      superseded.allSatisfy({ $0.isUsed && $0.fits(groups) })
+      superseded.allSatisfy({ $0.isUsed && $0.isConsistentWith(groups) })
     else {
       throw ByteReader.Malformed("a layout that cannot be")
     }
@@ -65,8 +65,8 @@ extension GroupState {
       }
     writer.write(code)
     writer.write(epoch)
-    writer.write(switches)
-    writer.write(switchedFrom)
+    writer.write(completedMoveCount)
+    writer.write(lastMoveEpoch)
   }
 
   fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -77,8 +77,8 @@ extension GroupState {
     case let other: throw ByteReader.Malformed("the phase \(other)")
     }
     epoch = try reader.count()
-    switches = try reader.integer32()
-    switchedFrom = try reader.count()
+    completedMoveCount = try reader.integer32()
+    lastMoveEpoch = try reader.count()
   }
 }
 
@@ -96,8 +96,8 @@ extension MemberList {
       writer.write(member.disk)
       writer.write(UInt16(member.weight))
       writer.write(member.zone) { $0.write($1) }
-      writer.write(member.draw.seed)
-      writer.write(UInt32(member.draw.weight))
+      writer.write(member.rendezvousParameters.seed)
+      writer.write(UInt32(member.rendezvousParameters.weight))
     }
     guard hasDisks else { return }
     writer.write(members) { writer, member in
@@ -118,14 +118,14 @@ extension MemberList {
       let name = try reader.hostName()
       let disk = try reader.disk()
       let (weight, zone) = (try reader.weight(), try reader.zone())
-      let draw = LayoutMember.Draw(seed: try reader.integer64(), weight: Int(try reader.integer32()))
-      return LayoutMember(member: member, name: name, disk: disk, weight: weight, zone: zone, draw: draw)
+      let draw = LayoutMember.RendezvousParameters(seed: try reader.integer64(), weight: Int(try reader.integer32()))
+      return LayoutMember(member: member, name: name, disk: disk, weight: weight, zone: zone, rendezvousParameters: draw)
     }
     if first & Self.disksBit != 0 { members = try Self.members(of: members, reading: &reader) }
     guard copies <= members.count(where: \.storesValues), Set(members.map(\.member)).count == members.count,
       Set(members.map(\.disk)).count == members.count, Set(members.map(\.name)).count == members.count,
-      RendezvousPlacement.copyCounts.contains(copies),
-      members.allSatisfy({ RendezvousMember.weights.contains($0.draw.weight) })
+      RendezvousPlacement.validCopyCounts.contains(copies),
+      members.allSatisfy({ RendezvousMember.validWeights.contains($0.rendezvousParameters.weight) })
     else { throw ByteReader.Malformed("a list of members that cannot be") }
     self.init(members, copies: copies, rule: rule)
   }
@@ -147,7 +147,7 @@ extension MemberList {
         }
         last = last?.sibling(number, member: Member(try reader.integer16()), disk: try reader.disk(), size)
       }
-      guard let last, RendezvousMember.weights.contains(size.weight) else { throw impossible }
+      guard let last, RendezvousMember.validWeights.contains(size.weight) else { throw impossible }
       return last
     }
     guard members.count > hosts.count, Set(members.filter(\.storesValues).map(\.host)).count == hosts.count else {
@@ -176,7 +176,7 @@ extension DesiredMembers {
       let weight = try reader.weight()
       return DesiredHost(name: name, weight: weight, zone: try reader.zone())
     }
-    guard RendezvousPlacement.copyCounts.contains(copies) else { throw ByteReader.Malformed("a wish for no copies") }
+    guard RendezvousPlacement.validCopyCounts.contains(copies) else { throw ByteReader.Malformed("a wish for no copies") }
     self.init(hosts: hosts, copies: copies, rule: rule)
   }
 }

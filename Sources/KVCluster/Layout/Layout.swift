@@ -33,7 +33,7 @@ package struct Layout: Hashable, Sendable {
     members = list.members
     lastMember = list.members.map(\.member).max() ?? Member(0)
     groups = Array(
-      repeating: GroupState(phase: .old, epoch: 1, switches: 0, switchedFrom: 0), count: Slot.groupCount)
+      repeating: GroupState(phase: .old, epoch: 1, completedMoveCount: 0, lastMoveEpoch: 0), count: Slot.groupCount)
     predecessors = [list]
     self.proposal = proposal
   }
@@ -52,14 +52,14 @@ package struct Layout: Hashable, Sendable {
 
   /// Returns a copy with lookup tables, which finds owners in a time that does not depend on the number of hosts.
   /// Tables are shared with `earlier` where the lists are equal.
-  package func tabulated(like earlier: Layout?) -> Layout {
+  package func withOwnerTables(like earlier: Layout?) -> Layout {
     var layout = self
-    layout.mapLists { $0.tabulated(like: earlier?.lists ?? []) }
+    layout.mapLists { $0.withOwnerTable(like: earlier?.lists ?? []) }
     return layout
   }
 
   /// The layout as it will be once all groups have moved. Used only for planning.
-  var outcome: Layout {
+  var afterAllMoves: Layout {
     var layout = self
     (layout.current, layout.next, layout.superseded) = (next ?? current, nil, [])
     for group in groups.indices { layout.groups[group].phase = .old }
@@ -93,12 +93,12 @@ extension Layout {
   /// Gives the change a new goal. No group's voters change: each group continues from the list that it has reached or
   /// is moving to.
   package func redirecting(to list: MemberList, proposal: Ballot) -> Layout {
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     if let next {
       let arrived = Set(groups.indices.filter { groups[$0].phase == .new })
       let arriving = Set(groups.indices.filter { groups[$0].phase == .moving }).subtracting(
-        superseded.flatMap(\.arriving))
-      following.superseded.append(SupersededGoal(list: next, arrived: arrived, arriving: arriving))
+        superseded.flatMap(\.arrivingGroups))
+      following.superseded.append(SupersededGoal(list: next, arrivedGroups: arrived, arrivingGroups: arriving))
       for group in arrived { following.groups[group].phase = .old }
     }
     following.next = list
@@ -118,9 +118,9 @@ extension Layout {
   /// hold one of only two copies of a value, and must not drop it.
   package func switching(_ moved: [Int], proposal: Ballot, rules: LayoutRules = .all) -> Layout {
     var following = changingGroups(moved, from: .moving, to: .new, proposal)
-    for group in moved where !rules.contains(.countsOnlyMoves) || GroupChange(of: group, self).isMove {
-      following.groups[group].switches &+= 1
-      following.groups[group].switchedFrom = groups[group].epoch
+    for group in moved where !rules.contains(.countsOnlyOwnerChangesAsSwitches) || GroupChange(of: group, self).isMove {
+      following.groups[group].completedMoveCount &+= 1
+      following.groups[group].lastMoveEpoch = groups[group].epoch
     }
     return following
   }
@@ -147,7 +147,7 @@ extension Layout {
 
   /// Clears `refused`, so that the cancelled change may be requested again.
   package func clearingRefused(proposal: Ballot) -> Layout {
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     following.refused = nil
     return following
   }
@@ -159,18 +159,18 @@ extension Layout {
   /// then get a new epoch, because their owners may have been decided differently elsewhere. If values have copies, all
   /// groups get a new epoch, so that a delayed request from a lost host cannot take effect after the remaining hosts
   /// have decided without it.
-  package func losing(
+  package func givingUp(
     _ members: Set<Member>, since decided: UInt64 = .max, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     following.lost.formUnion(members)
-    guard rules.contains(.jumpsWhenForced) else { return following }
+    guard rules.contains(.skipsVersionsWhenForced) else { return following }
     // Each round derives the size of the jump from its own ballot, so that two layouts that are forced independently
     // have different versions and the higher one prevails.
-    let drawn = RendezvousDraw.mix(proposal.counter ^ UInt64(proposal.member.number) << 48) >> (64 - Self.drawnBits)
-    following.version = version + Self.forcedVersions * (1 + drawn)
-    let isRenewed = hasCopies && rules.contains(.refusesTheLost)
-    for group in groups.indices where isRenewed || groups[group].epoch > decided && rules.contains(.renewsEpochs) {
+    let drawn = RendezvousDraw.mix(proposal.counter ^ UInt64(proposal.member.number) << 48) >> (64 - Self.versionJumpFactorBits)
+    following.version = version + Self.forcedVersionJumpMin * (1 + drawn)
+    let isRenewed = isReplicated && rules.contains(.fencesLostMembers)
+    for group in groups.indices where isRenewed || groups[group].epoch > decided && rules.contains(.advancesEpochsWhenForced) {
       following.groups[group].epoch = following.version
     }
     return following
@@ -182,25 +182,25 @@ extension Layout {
     _ lost: Member, by disk: DiskID, proposal: Ballot, rules: LayoutRules = .all
   ) -> Layout {
     precondition(self.lost.contains(lost) && member(of: disk) == nil, "a new disk for one that was given up")
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     following.lastMember = Member(lastMember.number + 1)
     following.mapLists { [member = following.lastMember] in $0.substituting(lost, by: member, on: disk) }
     following.updateMembers()
-    guard rules.contains(.renewsEpochs) else { return following }
+    guard rules.contains(.advancesEpochsWhenForced) else { return following }
     for group in groups.indices { following.groups[group].epoch = following.version }
     return following
   }
 
   /// The minimum jump in version when members are given up. It exceeds the number of versions that the overridden
   /// layouts can reach.
-  package static let forcedVersions: UInt64 = 1 << 20
+  package static let forcedVersionJumpMin: UInt64 = 1 << 20
   /// The number of bits in the pseudorandom factor by which `forcedVersions` is multiplied.
-  private static let drawnBits: UInt64 = 28
+  private static let versionJumpFactorBits: UInt64 = 28
 
   /// Ends the change. Either all groups must have moved, or none.
   package func finished(proposal: Ballot) -> Layout {
     precondition(lists.count == 2 && groups.allSatisfy { $0.phase == groups[0].phase }, "all groups are in one place")
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     if groups[0].phase == .new, let next { following.current = next }
     following.next = nil
     following.members = following.current.members
@@ -211,7 +211,7 @@ extension Layout {
   private func changingGroups(
     _ moved: [Int], from before: GroupState.Phase, to after: GroupState.Phase, _ proposal: Ballot
   ) -> Layout {
-    var following = following(proposal)
+    var following = nextVersion(proposal)
     for group in moved {
       precondition(groups[group].phase == before, "a group goes one step at a time")
       following.groups[group].phase = after
@@ -226,14 +226,14 @@ extension Layout {
   /// move to the next list.
   private mutating func endMove(of group: Int, hasArrived: Bool) {
     for place in superseded.indices {
-      if hasArrived { superseded[place].arrived.remove(group) }
-      guard superseded[place].arriving.remove(group) != nil, hasArrived else { continue }
-      superseded[place].arrived.insert(group)
+      if hasArrived { superseded[place].arrivedGroups.remove(group) }
+      guard superseded[place].arrivingGroups.remove(group) != nil, hasArrived else { continue }
+      superseded[place].arrivedGroups.insert(group)
       groups[group].phase = .old
     }
   }
 
-  private func following(_ proposal: Ballot) -> Layout {
+  private func nextVersion(_ proposal: Ballot) -> Layout {
     var following = self
     following.version += 1
     following.predecessors = lists

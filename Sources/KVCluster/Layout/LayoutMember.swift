@@ -13,7 +13,7 @@ package struct LayoutMember: Hashable, Sendable {
   /// The host's failure zone, or nil if it fails independently of all others.
   package let zone: String?
   /// The host's parameters for rendezvous hashing.
-  package let draw: Draw
+  package let rendezvousParameters: RendezvousParameters
   /// The disk's size and weight; nil in a list in which every host has only its data directory.
   package var size: Size?
 
@@ -26,7 +26,7 @@ package struct LayoutMember: Hashable, Sendable {
   }
 
   /// A host's seed and weight for rendezvous hashing.
-  package struct Draw: Hashable, Sendable {
+  package struct RendezvousParameters: Hashable, Sendable {
     package let seed: UInt64
     /// The effective weight, fitted so that the host holds its configured share.
     package let weight: Int
@@ -34,14 +34,14 @@ package struct LayoutMember: Hashable, Sendable {
     package init(seed: UInt64, weight: Int) { (self.seed, self.weight) = (seed, weight) }
 
     /// The placeholder for lists that do not use rendezvous hashing.
-    package static let none = Draw(seed: 0, weight: 1)
+    package static let none = RendezvousParameters(seed: 0, weight: 1)
   }
 
   package init(
-    member: Member, name: String, disk: DiskID, weight: Int = 1, zone: String? = nil, draw: Draw = .none
+    member: Member, name: String, disk: DiskID, weight: Int = 1, zone: String? = nil, rendezvousParameters: RendezvousParameters = .none
   ) {
     (self.member, self.name, self.disk) = (member, name, disk)
-    (self.weight, self.zone, self.draw) = (weight, zone, draw)
+    (self.weight, self.zone, self.rendezvousParameters) = (weight, zone, rendezvousParameters)
     diskNumber = MemberName.disk(of: name)
   }
 
@@ -52,13 +52,13 @@ package struct LayoutMember: Hashable, Sendable {
   package var storesValues: Bool { size?.mebibytes != 0 }
 
   var rendezvousMember: RendezvousMember {
-    RendezvousMember(name: name, seed: draw.seed, weight: draw.weight, zone: zone)
+    RendezvousMember(name: name, seed: rendezvousParameters.seed, weight: rendezvousParameters.weight, zone: zone)
   }
 
   /// Returns a member for another disk of the same host.
   func sibling(_ number: Int, member: Member, disk: DiskID, _ size: Size?) -> LayoutMember {
     var sibling = LayoutMember(
-      member: member, name: MemberName.of(host, disk: number), disk: disk, weight: weight, zone: zone, draw: draw)
+      member: member, name: MemberName.of(host, disk: number), disk: disk, weight: weight, zone: zone, rendezvousParameters: rendezvousParameters)
     sibling.size = size
     return sibling
   }

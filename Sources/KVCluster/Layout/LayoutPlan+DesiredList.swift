@@ -10,7 +10,7 @@ extension LayoutPlan {
 
   /// The distinct member lists that the hosts' configurations ask for, the most common first.
   var desiredLists: [DesiredMembers] {
-    Dictionary(grouping: all.filter { $0.diskNumber == 0 }.map(\.desired)) { $0 }.values.sorted { $0.count > $1.count }
+    Dictionary(grouping: allHeartbeats.filter { $0.diskNumber == 0 }.map(\.desired)) { $0 }.values.sorted { $0.count > $1.count }
       .compactMap(\.first)
   }
 
@@ -36,29 +36,29 @@ extension LayoutPlan {
     let hosts = layout.current.hosts
     let lost = hosts.first { member in
       isGivenUp(member, layout) && desired.names.contains(member.name)
-        && !(layout.hasCopies && hello(member.name).map { $0.disk != member.disk } ?? false)
+        && !(layout.isReplicated && hello(member.name).map { $0.disk != member.disk } ?? false)
     }
-    if let lost { throw Obstacle(text: Self.givenUp(lost.name)) }
+    if let lost { throw Obstacle(text: Self.givenUpMessage(lost.name)) }
     if desired == layout.current.desired {
       let draft = try draftOfPresentHosts(layout)
       if draft.describes(layout.current) { return draft }
     }
-    try checkVotes(layout)
-    let wishing = Set(all.filter { $0.desired == desired }.map(\.disk))
+    try checkQuorumResponds(layout)
+    let wishing = Set(allHeartbeats.filter { $0.desired == desired }.map(\.disk))
     guard layout.current.isMajority(wishing, without: layout.lost) else {
       throw Obstacle(
-        text: "most of \(Self.listing(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
+        text: "most of \(Self.abbreviatedList(hosts.map(\.name))) must list the same hosts", cause: .waitingForLists)
     }
     let draft = try checkedDraft(of: desired, layout)
-    guard View.isMajority(wishing, of: try directories(of: desired, layout)) else {
-      throw Obstacle(text: "most of \(Self.listing(desired.names)) must list the same hosts", cause: .waitingForLists)
+    guard View.isMajority(wishing, of: try dataDirectoryIDs(of: desired, layout)) else {
+      throw Obstacle(text: "most of \(Self.abbreviatedList(desired.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
   }
 
   /// Returns the draft for a desired member list, regardless of how many hosts are configured with it.
   func checkedDraft(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> Draft {
-    let directories = try directories(of: desired, layout)
+    let directories = try dataDirectoryIDs(of: desired, layout)
     let draft: Draft
     do throws(Obstacle) {
       draft = Draft(desired: desired, directories: directories, choice: try DiskChoice(self, desired, layout))
@@ -87,15 +87,15 @@ extension LayoutPlan {
 
   /// Throws if the responding disks are not a quorum for a layout. A host may respond and still have no vote, if most
   /// of its members are gone.
-  private func checkVotes(_ layout: Layout) throws(Obstacle) {
-    let answering = Set(all.filter { !$0.isReadOnly }.map(\.disk))
+  private func checkQuorumResponds(_ layout: Layout) throws(Obstacle) {
+    let answering = Set(allHeartbeats.filter { !$0.isReadOnly }.map(\.disk))
     guard layout.current.hasDisks, !layout.isQuorum(answering) else { return }
     let gone = layout.members.filter { !answering.contains($0.disk) && !isGivenUp($0, layout) }
     throw Obstacle(
       text:
-        "no change can be decided without the earlier \(Self.listing(gone.map(\.name))): bring them back, or give up "
+        "no change can be decided without the earlier \(Self.abbreviatedList(gone.map(\.name))): bring them back, or give up "
         + "what was on them (\(Layout.forceCommand(givingUp: gone.map(\.name))))"
-        + (all.contains(where: \.isReadOnly) ? "; a read-only disk must be mounted for writing" : ""))
+        + (allHeartbeats.contains(where: \.isReadOnly) ? "; a read-only disk must be mounted for writing" : ""))
   }
 
   func checkDuplicateDisks(_ draft: Draft) throws(Obstacle) {
@@ -103,7 +103,7 @@ extension LayoutPlan {
     throw Obstacle(text: duplicateDiskProblem(hellos(of: draft.desired.names)) ?? "two hosts have one disk")
   }
 
-  private func directories(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> [DiskID] {
+  private func dataDirectoryIDs(of desired: DesiredMembers, _ layout: Layout) throws(Obstacle) -> [DiskID] {
     try desired.names.map { name throws(Obstacle) in try disk(of: name, layout) }
   }
 
@@ -119,7 +119,7 @@ extension LayoutPlan {
     return disk
   }
 
-  private static func givenUp(_ name: String) -> String {
+  private static func givenUpMessage(_ name: String) -> String {
     "\(name) was given up: take it out of [Peers], or start it with an empty data directory"
   }
 

@@ -13,17 +13,17 @@ extension LayoutPlan {
   /// Returns the reason why the running change cannot take a new goal now, for the status; nil if it can.
   func obstacleToNewGoal(_ layout: Layout) -> String? {
     guard layout.canTakeNewGoal else { return "the running change must go on first" }
-    if hostsWithoutNewGoals.isEmpty { return nil }
-    return "\(Self.listing(hostsWithoutNewGoals)) must answer, and run 0.4.0 or later"
+    if hostsLackingNewGoalSupport.isEmpty { return nil }
+    return "\(Self.abbreviatedList(hostsLackingNewGoalSupport)) must answer, and run 0.4.0 or later"
   }
 
   func draftOfNewGoal(_ layout: Layout, _ blocked: BlockedMoves) -> Draft? {
     guard let next = layout.next else { return nil }
-    let unwanted = Set(isImpassable(layout) ? next.members.filter { isGivenUp($0, layout) }.map(\.disk) : [])
+    let unwanted = Set(isChangeImpossible(layout) ? next.members.filter { isGivenUp($0, layout) }.map(\.disk) : [])
     let wanted = Set(
-      waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.stoppingNames.isEmpty }.map(
+      waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.blockingMemberNames.isEmpty }.map(
         \.disk))
-    guard !wanted.isEmpty || !unwanted.isEmpty, case let outcome = layout.outcome,
+    guard !wanted.isEmpty || !unwanted.isEmpty, case let outcome = layout.afterAllMoves,
       replacedDiskProblem(layout) ?? replacedDiskProblem(outcome) == nil,
       let draft = try? checkedDraft(of: next.desired, outcome),
       !wanted.isDisjoint(with: draft.disks) || !unwanted.isSubset(of: draft.disks)
@@ -33,11 +33,11 @@ extension LayoutPlan {
 
   /// Returns the groups that are moving to a superseded goal and would wait there for absent owners. A group with last
   /// copies keeps waiting for owners that may return.
-  func groupsInDeadEnds(_ layout: Layout) -> [Int] {
+  func groupsStalledAtSupersededGoals(_ layout: Layout) -> [Int] {
     guard !layout.superseded.isEmpty else { return [] }
     let absent = Set(absentMembers(of: layout))
-    return layout.superseded.flatMap(\.arriving).sorted().filter { group in
-      GroupChange(of: group, layout).needs(layout.canSetBack(group) ? absent : layout.lost)
+    return layout.superseded.flatMap(\.arrivingGroups).sorted().filter { group in
+      GroupChange(of: group, layout).requiresForMajority(layout.canRollBack(group) ? absent : layout.lost)
     }
   }
 
@@ -49,6 +49,6 @@ extension LayoutPlan {
   /// Returns whether the disk replaces a member and must be rebuilt. With one copy there is nothing to rebuild, and
   /// `Layout.substituting` replaces the disk instead.
   private func isReplacement(_ hello: Hello, _ layout: Layout) -> Bool {
-    layout.hasCopies && layout.members.contains { $0.name == hello.name && $0.disk != hello.disk }
+    layout.isReplicated && layout.members.contains { $0.name == hello.name && $0.disk != hello.disk }
   }
 }

@@ -7,45 +7,45 @@ package struct LayoutPlan: Sendable {
   /// are unavailable if one of its hosts stops responding.
   package static let movingMax = 4
   /// The factor by which more groups move at a time if values have copies, since no single host can then block them.
-  private static let copiedFactor = 4
+  private static let replicatedMovingFactor = 4
 
   let known: Layout?
-  let own: Hello
+  let ownHeartbeat: Hello
   /// The latest heartbeats by member name, without this member's own.
   private let heartbeats: [String: Hello]
   /// The disks that have been silent for so long that moves no longer wait for them to receive their copies. If nil,
   /// this applies to every disk without a recent heartbeat.
-  private let gone: Set<DiskID>?
+  private let longAbsentDisks: Set<DiskID>?
   private let movingMax: Int
   /// The hosts that may run a release that cannot read a layout with superseded goals.
-  package var hostsWithoutNewGoals: [String] = []
+  package var hostsLackingNewGoalSupport: [String] = []
   let digest: @Sendable ([UInt8]) -> [UInt8]
 
   /// `digest` must compute MD5 (RFC 1321), which seeds the rendezvous hashing.
   package init(
-    known: Layout?, own: Hello, heartbeats: [Hello], gone: Set<DiskID>? = nil,
+    known: Layout?, ownHeartbeat: Hello, heartbeats: [Hello], longAbsentDisks: Set<DiskID>? = nil,
     movingMax: Int = Self.movingMax, digest: @escaping @Sendable ([UInt8]) -> [UInt8]
   ) {
-    self.gone = gone
+    self.longAbsentDisks = longAbsentDisks
     self.movingMax = movingMax
     self.known = known
-    self.own = own
+    self.ownHeartbeat = ownHeartbeat
     self.digest = digest
     // If two disks report the same name, prefer the one that is a member.
-    self.heartbeats = Dictionary(heartbeats.lazy.filter { $0.name != own.name }.map { ($0.name, $0) }) {
+    self.heartbeats = Dictionary(heartbeats.lazy.filter { $0.name != ownHeartbeat.name }.map { ($0.name, $0) }) {
       first, second in
       known?.member(of: second.disk) == nil ? first : second
     }
   }
 
   /// The latest heartbeats of all disks, including this one.
-  var all: [Hello] { [own] + heartbeats.values }
+  var allHeartbeats: [Hello] { [ownHeartbeat] + heartbeats.values }
 
-  func hello(_ name: String) -> Hello? { name == own.name ? own : heartbeats[name] }
+  func hello(_ name: String) -> Hello? { name == ownHeartbeat.name ? ownHeartbeat : heartbeats[name] }
 
   /// Returns the heartbeats of all disks of `hosts`, ordered by host and then by disk number.
   func hellos(of hosts: [String]) -> [Hello] {
-    let byHost = Dictionary(grouping: all, by: \.host)
+    let byHost = Dictionary(grouping: allHeartbeats, by: \.host)
     return hosts.flatMap { byHost[$0, default: []].sorted { $0.diskNumber < $1.diskNumber } }
   }
 
@@ -57,25 +57,25 @@ package struct LayoutPlan: Sendable {
     let ranks = Dictionary((known?.members ?? []).map { ($0.disk, (min($0.diskNumber, 1), $0.member)) }) { first, _ in
       first
     }
-    return all.compactMap { hello in
+    return allHeartbeats.compactMap { hello in
       ranks[hello.disk].map { (rank: (hello.isUnwritable ? 1 : 0, $0, $1), hello: hello) }
     }
     .min { $0.rank < $1.rank }?.hello
   }
 
-  package var isProposer: Bool { proposer?.disk == own.disk }
+  package var isProposer: Bool { proposer?.disk == ownHeartbeat.disk }
 
   /// The name of the member that proposes the next layout; nil if that is this member.
-  package var otherProposer: String? { proposer.flatMap { $0.disk == own.disk ? nil : $0.name } }
+  package var otherProposer: String? { proposer.flatMap { $0.disk == ownHeartbeat.disk ? nil : $0.name } }
 
   /// Returns the layout to propose after `layout`, or nil if no change is needed now.
-  package func following(_ layout: Layout, _ ballot: Ballot) -> Layout? {
+  package func nextLayout(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     guard layout.next != nil else {
       if let (member, disk) = substitute(layout) { return layout.substituting(member, by: disk, proposal: ballot) }
-      return beginning(layout, ballot)
+      return layoutStartingChange(layout, ballot)
     }
     // Set these groups back first, before they can switch to the few owners that are left.
-    let stuck = groupsInDeadEnds(layout)
+    let stuck = groupsStalledAtSupersededGoals(layout)
     if !stuck.isEmpty { return layout.cancelling(stuck, proposal: ballot) }
     let old = layout.groups.indices.filter { layout.groups[$0].phase == .old }
     let moving = layout.groups.indices.filter { layout.groups[$0].phase == .moving }
@@ -83,26 +83,26 @@ package struct LayoutPlan: Sendable {
     if !arrived.isEmpty { return layout.switching(arrived, proposal: ballot) }
     // Substitute only after the groups that move away from a lost disk have arrived, because the values already copied
     // are their last copies.
-    if !moving.contains(where: { leavesLost($0, layout) }), let (member, disk) = substitute(layout) {
+    if !moving.contains(where: { movesOffLostMember($0, layout) }), let (member, disk) = substitute(layout) {
       return layout.substituting(member, by: disk, proposal: ballot)
     }
     if isChangeReverted(layout) { return layout.reversing(proposal: ballot) }
-    let blocked = BlockedMoves(layout, all)
-    if !blocked.toSetBack.isEmpty { return layout.cancelling(blocked.toSetBack, proposal: ballot) }
+    let blocked = BlockedMoves(layout, allHeartbeats)
+    if !blocked.groupsToRollBack.isEmpty { return layout.cancelling(blocked.groupsToRollBack, proposal: ballot) }
     if let goal = newGoal(for: layout, blocked) { return layout.redirecting(to: goal, proposal: ballot) }
-    let room = movingCountMax(layout) - moving.count + blocked.moving.count
+    let room = movingCountMax(layout) - moving.count + blocked.blockedMovingGroups.count
     guard room > 0 else { return nil }
-    let leaving = blocked.next(of: old, countMax: room)
+    let leaving = blocked.nextGroupsToMove(of: old, countMax: room)
     if !leaving.isEmpty { return layout.moving(leaving, proposal: ballot) }
     // Groups whose owners stay have nothing to transfer, so they move last, all at once.
     if !old.isEmpty, blocked.isEmpty { return layout.moving(old, proposal: ballot) }
-    return old.isEmpty && moving.isEmpty && isSwept(layout) ? layout.finished(proposal: ballot) : nil
+    return old.isEmpty && moving.isEmpty && areLeftoverValuesChecked(layout) ? layout.finished(proposal: ballot) : nil
   }
 
   /// Returns how many groups may move at a time. If there are last copies, all groups move at once: such copies occur
   /// in every group, and a next owner can fetch them only from a moving group.
   private func movingCountMax(_ layout: Layout) -> Int {
-    layout.hasLastCopies ? layout.groups.count : layout.hasCopies ? Self.copiedFactor * movingMax : movingMax
+    layout.mayHaveLostCopyMajority ? layout.groups.count : layout.isReplicated ? Self.replicatedMovingFactor * movingMax : movingMax
   }
 
   /// Returns whether every member has checked its leftover values with their new owners, or some member is absent and
@@ -110,11 +110,11 @@ package struct LayoutPlan: Sendable {
   ///
   /// The new owners keep their tombstones until the change ends. Afterwards they could not distinguish a deleted value
   /// from one that they never had.
-  private func isSwept(_ layout: Layout) -> Bool {
+  private func areLeftoverValuesChecked(_ layout: Layout) -> Bool {
     let awaited = layout.members.filter { !isGivenUp($0, layout) }
-    let hellos = awaited.map { member in all.first { $0.disk == member.disk } }
+    let hellos = awaited.map { member in allHeartbeats.first { $0.disk == member.disk } }
     guard hellos.allSatisfy({ $0 != nil }) else { return true }
-    return hellos.allSatisfy { $0?.version == layout.version && $0?.isSwept == true }
+    return hellos.allSatisfy { $0?.version == layout.version && $0?.hasCheckedLeftoverValues == true }
   }
 
   /// Returns a member that was given up and its replacement, if the host has returned with a disk that is new to all
@@ -123,11 +123,11 @@ package struct LayoutPlan: Sendable {
   /// Returns nil if values have copies. An empty disk must then receive its values first, and must not count as having
   /// taken part in earlier decisions.
   private func substitute(_ layout: Layout) -> (Member, DiskID)? {
-    guard !layout.hasCopies else { return nil }
+    guard !layout.isReplicated else { return nil }
     for member in layout.members where isGivenUp(member, layout) && layout.lastMember.number < .max {
       guard let hello = hello(member.name), layout.member(of: hello.disk) == nil,
         hello.cluster.map({ $0 == layout.cluster }) ?? true,
-        !all.contains(where: { $0.disk == hello.disk && $0 != hello })
+        !allHeartbeats.contains(where: { $0.disk == hello.disk && $0 != hello })
       else { continue }
       return (member.member, hello.disk)
     }
@@ -135,7 +135,7 @@ package struct LayoutPlan: Sendable {
   }
 
   /// Returns whether a slot of the group moves from owners that include a lost member to owners that do not.
-  private func leavesLost(_ group: Int, _ layout: Layout) -> Bool {
+  private func movesOffLostMember(_ group: Int, _ layout: Layout) -> Bool {
     layout.exampleSlots(of: group).contains { slot in
       let view = layout.view(of: slot)
       return !layout.lost.isDisjoint(with: view.owners) && layout.lost.isDisjoint(with: view.nextOwners ?? [])
@@ -143,14 +143,14 @@ package struct LayoutPlan: Sendable {
   }
 
   /// Returns the layout that begins a new change or clears `refused`; nil if neither is due. No change may be running.
-  private func beginning(_ layout: Layout, _ ballot: Ballot) -> Layout? {
+  private func layoutStartingChange(_ layout: Layout, _ ballot: Ballot) -> Layout? {
     for desired in desiredLists where desired != layout.refused {
       guard let draft = try? draft(of: desired, layout), !draft.describes(layout.current) else { continue }
       let list = list(of: draft, after: layout)
       if list != layout.current { return layout.changing(to: list, proposal: ballot) }
     }
     guard let refused = layout.refused else { return nil }
-    let others = Set(all.filter { $0.desired != refused }.map(\.disk))
+    let others = Set(allHeartbeats.filter { $0.desired != refused }.map(\.disk))
     return layout.current.isMajority(others, without: layout.lost) ? layout.clearingRefused(proposal: ballot) : nil
   }
 
@@ -159,10 +159,10 @@ package struct LayoutPlan: Sendable {
   func isChangeReverted(_ layout: Layout) -> Bool {
     let present = layout.current.desired
     guard present != layout.next?.desired else { return isDiskChangeReverted(layout) }
-    guard present != layout.refused || layout.targetsLostMember, !layout.leavesLostMember else {
+    guard present != layout.refused || layout.targetsLostMember, !layout.removesLostMembers else {
       return false
     }
-    let wishing = Set(all.filter { $0.desired == present }.map(\.disk))
+    let wishing = Set(allHeartbeats.filter { $0.desired == present }.map(\.disk))
     return layout.isQuorum(wishing)
   }
 
@@ -170,7 +170,7 @@ package struct LayoutPlan: Sendable {
   /// back soon. An owner that is skipped gets its copies only by repair, and until then the values have fewer copies.
   private func isSynced(_ group: Int, _ layout: Layout) -> Bool {
     let epoch = layout.groups[group].epoch
-    let synced = all.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
+    let synced = allHeartbeats.filter { $0.synced.contains(SyncedGroup(group: UInt8(group), epoch: epoch)) }
       .compactMap { layout.member(of: $0.disk) }
     return GroupChange(of: group, layout).isComplete(at: synced, absent: absentMembers(of: layout))
   }
@@ -182,7 +182,7 @@ package struct LayoutPlan: Sendable {
 
   /// Returns whether some group can never arrive because too many of its next owners were given up. The change must
   /// then be reversed or get a new goal.
-  package func isImpassable(_ layout: Layout) -> Bool {
+  package func isChangeImpossible(_ layout: Layout) -> Bool {
     guard let next = layout.next, next.members.contains(where: { isGivenUp($0, layout) }) else { return false }
     let left = layout.members.map(\.member).filter { !layout.lost.contains($0) }
     return layout.groups.indices.contains { group in
@@ -190,7 +190,7 @@ package struct LayoutPlan: Sendable {
         && GroupChange.exampleSlots(of: group, layout.source(of: group), next).contains { slot in
           let nextOwners = next.owners(of: slot, without: layout.lost)
           return Set(layout.source(of: group).owners(of: slot, without: layout.lost)) != Set(nextOwners)
-            && !GroupChange.isEnough(left, of: nextOwners, layout)
+            && !GroupChange.areEnoughSynced(left, of: nextOwners, layout)
         }
     }
   }
@@ -200,12 +200,12 @@ package struct LayoutPlan: Sendable {
     // If the host reports another disk under this name, the member's disk will not return.
     if isGivenUp(member, layout) || hello(member.name).map({ $0.disk != member.disk }) ?? false { return true }
     if isOverdue(member) { return true }
-    return gone?.contains(member.disk) ?? !all.contains { $0.disk == member.disk }
+    return longAbsentDisks?.contains(member.disk) ?? !allHeartbeats.contains { $0.disk == member.disk }
   }
 
   /// Returns the members that will never vote again: those that are given up, and those that are absent and not in the
   /// next list. If values have one copy, absent members are still waited for.
-  package func departed(from layout: Layout) -> Set<Member> {
+  package func departedMembers(from layout: Layout) -> Set<Member> {
     guard layout.current.copies > 1 else { return layout.lost }
     let staying = Set((layout.next ?? layout.current).members.map(\.member))
     return layout.lost.union(layout.members.filter { !staying.contains($0.member) && isGone($0, layout) }.map(\.member))
@@ -213,12 +213,12 @@ package struct LayoutPlan: Sendable {
 
   /// Returns the members that are open only as sources of values.
   package func readOnlyDisks(of layout: Layout) -> Set<Member> {
-    Set(all.filter(\.isReadOnly).compactMap { layout.member(of: $0.disk) })
+    Set(allHeartbeats.filter(\.isReadOnly).compactMap { layout.member(of: $0.disk) })
   }
 
   private static let namesMax = 8
 
-  static func listing(_ names: [String]) -> String {
+  static func abbreviatedList(_ names: [String]) -> String {
     guard names.count > namesMax else { return names.joined(separator: ", ") }
     return names.prefix(namesMax).joined(separator: ", ") + " and \(names.count - namesMax) more"
   }

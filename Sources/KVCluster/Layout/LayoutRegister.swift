@@ -27,7 +27,7 @@ package struct LayoutAcceptor: Sendable {
     }
 
     /// Builds the owner lookup tables of the known layout, sharing those of `other` where possible.
-    package mutating func tabulate(like other: Layout?) { known = known?.tabulated(like: other) }
+    package mutating func buildOwnerTables(like other: Layout?) { known = known?.withOwnerTables(like: other) }
   }
 
   package private(set) var record: Record
@@ -47,11 +47,11 @@ package struct LayoutAcceptor: Sendable {
   ///
   /// All other disks must have promised `ballot`, so this disk may propose the most recently accepted layout and accept
   /// it itself. If every disk that accepted the layout in force has forgotten it, that layout is accepted instead.
-  package mutating func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) -> Bool {
+  package mutating func regainVote(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) -> Bool {
     guard ballot >= promise else { return false }
     promise = ballot
     let last = accepted > record.accepted ? layout : record.layout
-    let isOutdated = rules.contains(.renewsAtKnown) && last?.version ?? 0 <= record.known?.version ?? 0
+    let isOutdated = rules.contains(.acceptsKnownLayoutAfterRestore) && last?.version ?? 0 <= record.known?.version ?? 0
     record.layout = isOutdated ? record.known : last ?? record.known
     record.accepted = ballot
     return true
@@ -95,43 +95,43 @@ package struct LayoutRules: OptionSet, Hashable, Sendable {
   /// A disk takes part in no round below its promise.
   package static let keepsPromises = LayoutRules(rawValue: 1 << 0)
   /// A layout is decided only if the members of the previous layout agree.
-  package static let asksPredecessors = LayoutRules(rawValue: 1 << 1)
+  package static let requiresQuorumOfOldMembers = LayoutRules(rawValue: 1 << 1)
   /// A layout is decided only if its own members agree.
-  package static let asksSuccessors = LayoutRules(rawValue: 1 << 2)
+  package static let requiresQuorumOfNewMembers = LayoutRules(rawValue: 1 << 2)
   /// If a round finds a newer layout, it also asks that layout's members before it proposes.
-  package static let extendsPrepare = LayoutRules(rawValue: 1 << 3)
+  package static let extendsPrepareToNewerLayout = LayoutRules(rawValue: 1 << 3)
   /// A first layout is decided only if all listed hosts agree.
   package static let asksAllFounders = LayoutRules(rawValue: 1 << 4)
   /// A first layout that any host has already accepted is carried through.
-  package static let carriesFoundingsThrough = LayoutRules(rawValue: 1 << 5)
+  package static let completesAcceptedFirstLayout = LayoutRules(rawValue: 1 << 5)
   /// After all hosts have promised a ballot for the first layout, they are asked again whether they have values.
-  package static let countsAfterPromises = LayoutRules(rawValue: 1 << 12)
+  package static let recountsValuesAfterPromises = LayoutRules(rawValue: 1 << 12)
   /// A host without values stores nothing on its own from its promise until the first layout is in force.
-  package static let holdsChanges = LayoutRules(rawValue: 1 << 13)
+  package static let blocksWritesDuringFounding = LayoutRules(rawValue: 1 << 13)
   /// A layout that gives a member up has a version that no other layout reaches.
-  package static let jumpsWhenForced = LayoutRules(rawValue: 1 << 6)
+  package static let skipsVersionsWhenForced = LayoutRules(rawValue: 1 << 6)
   /// If a disk replaces one that was given up, or an undecided layout is overridden, earlier requests are refused.
-  package static let renewsEpochs = LayoutRules(rawValue: 1 << 7)
+  package static let advancesEpochsWhenForced = LayoutRules(rawValue: 1 << 7)
   /// A proposal that the lost hosts may be about to decide differently is overridden, not carried through.
-  package static let overridesFound = LayoutRules(rawValue: 1 << 8)
+  package static let overridesProposalsOfLostHosts = LayoutRules(rawValue: 1 << 8)
   /// If values have copies and a member is given up, all earlier requests are refused, including those from the lost
   /// hosts.
-  package static let refusesTheLost = LayoutRules(rawValue: 1 << 11)
+  package static let fencesLostMembers = LayoutRules(rawValue: 1 << 11)
   /// A restored disk votes only after other disks have reported what it may have accepted.
-  package static let renewsVotes = LayoutRules(rawValue: 1 << 9)
+  package static let recoversVotesAfterRestore = LayoutRules(rawValue: 1 << 9)
   /// A restored disk asks all other disks, not only a quorum, before it votes again.
-  package static let renewsFromAll = LayoutRules(rawValue: 1 << 10)
+  package static let recoversVotesFromAllDisks = LayoutRules(rawValue: 1 << 10)
   /// A change that leaves a group's owners as they are does not count as a switch. This matters because a disk that
   /// misses two switches drops its copies.
-  package static let countsOnlyMoves = LayoutRules(rawValue: 1 << 14)
+  package static let countsOnlyOwnerChangesAsSwitches = LayoutRules(rawValue: 1 << 14)
   /// Before a group switches, its next owners compare all its slots, including those whose owners stay.
   package static let comparesWholeGroups = LayoutRules(rawValue: 1 << 15)
   /// Restored disks respond to each other's requests about the layout, although they cannot vote yet.
-  package static let renewsTogether = LayoutRules(rawValue: 1 << 16)
+  package static let answersOtherRestoredDisks = LayoutRules(rawValue: 1 << 16)
   /// If values have copies, a restored disk does not wait for a disk that its host has replaced.
   package static let skipsReplacedDisks = LayoutRules(rawValue: 1 << 17)
   /// A restored disk keeps its values unless the disks that have kept their votes are a quorum for all of them.
-  package static let keepsNeededBackups = LayoutRules(rawValue: 1 << 18)
+  package static let keepsNeededRestoredValues = LayoutRules(rawValue: 1 << 18)
   /// A restored disk accepts the layout in force, if no disk remembers having accepted a later one.
-  package static let renewsAtKnown = LayoutRules(rawValue: 1 << 19)
+  package static let acceptsKnownLayoutAfterRestore = LayoutRules(rawValue: 1 << 19)
 }

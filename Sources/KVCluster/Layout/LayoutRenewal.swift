@@ -5,7 +5,7 @@ import KVCore
 /// All other disks promise it a ballot, so that nothing below that ballot can still be decided, and report what they
 /// have accepted. Any layout that the restored disk helped to decide was accepted by one of them too. If other disks
 /// were restored as well, this holds for every layout that some disk still has.
-package struct LayoutRenewal: Sendable {
+package struct VoteRecoveryRound: Sendable {
   /// An action for the driver of the round to perform.
   package enum Effect: Hashable, Sendable {
     case prepare([LayoutMember])
@@ -16,14 +16,14 @@ package struct LayoutRenewal: Sendable {
   }
 
   private let ballot: Ballot
-  private let own: DiskID
+  private let ownDisk: DiskID
   private let rules: LayoutRules
   private let lostVotes: LostVotes
-  private let heard: [Hello]
+  private let heartbeats: [Hello]
   /// The layouts whose members must have promised.
-  private var scope: [Layout]
+  private var layoutsToPrepare: [Layout]
   private var promised: Set<DiskID> = []
-  private var found: (ballot: Ballot, layout: Layout)?
+  private var highestAccepted: (ballot: Ballot, layout: Layout)?
   private var isEnded = false
 
   /// Creates the round. `ballot` must be above all that the disk may have promised. `heard` are the recent heartbeats.
@@ -31,17 +31,17 @@ package struct LayoutRenewal: Sendable {
   /// `known` starts with the layout that the disk uses, followed by any that it has accepted. Accepted layouts count
   /// only if they are newer than the first: an older one can no longer be decided, and its members may be gone.
   package init(
-    at ballot: Ballot, of own: DiskID, known: [Layout], lostVotes: LostVotes = LostVotes(), heard: [Hello] = [],
+    at ballot: Ballot, of own: DiskID, known: [Layout], lostVotes: LostVotes = LostVotes(), heartbeats: [Hello] = [],
     rules: LayoutRules = .all
   ) {
-    (self.lostVotes, self.heard) = (lostVotes, heard)
-    (self.ballot, self.own, self.rules) = (ballot, own, rules)
-    scope = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
+    (self.lostVotes, self.heartbeats) = (lostVotes, heartbeats)
+    (self.ballot, self.ownDisk, self.rules) = (ballot, own, rules)
+    layoutsToPrepare = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
   }
 
   /// Returns the first actions of the round.
   package mutating func start() -> [Effect] {
-    awaited.isEmpty ? renew() : [.prepare(awaited)]
+    membersYetToPromise.isEmpty ? finishRecovery() : [.prepare(membersYetToPromise)]
   }
 
   package mutating func step(_ event: LayoutRound.Event) -> [Effect] {
@@ -51,32 +51,32 @@ package struct LayoutRenewal: Sendable {
     case .answer(.outbid(let other), _): return fail(above: max(other, ballot))
     case .answer(.promised(let accepted, let layout), let disk):
       promised.insert(disk)
-      if let layout, accepted > found?.ballot ?? .none { found = (accepted, layout) }
-      guard isEnough else { return [] }
-      guard let newest = found?.layout, !scope.contains(newest) else { return renew() }
-      scope.append(newest)
-      return isEnough ? renew() : [.prepare(awaited)]
+      if let layout, accepted > highestAccepted?.ballot ?? .none { highestAccepted = (accepted, layout) }
+      guard hasEnoughPromises else { return [] }
+      guard let newest = highestAccepted?.layout, !layoutsToPrepare.contains(newest) else { return finishRecovery() }
+      layoutsToPrepare.append(newest)
+      return hasEnoughPromises ? finishRecovery() : [.prepare(membersYetToPromise)]
     }
   }
 
   /// The members that have not promised yet, excluding this disk and those that are permanently gone.
-  private var awaited: [LayoutMember] {
-    let lost = scope.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
-    var seen: Set<DiskID> = [own]
-    return scope.flatMap(\.members).filter {
+  private var membersYetToPromise: [LayoutMember] {
+    let lost = layoutsToPrepare.reduce(into: Set<Member>()) { $0.formUnion($1.lost) }
+    var seen: Set<DiskID> = [ownDisk]
+    return layoutsToPrepare.flatMap(\.members).filter {
       seen.insert($0.disk).inserted && !lost.contains($0.member) && !promised.contains($0.disk)
-        && !lostVotes.isGone($0, of: scope[0], heard: heard)
+        && !lostVotes.isGone($0, of: layoutsToPrepare[0], heard: heartbeats)
     }
   }
 
-  private var isEnough: Bool {
-    if rules.contains(.renewsFromAll) { return awaited.isEmpty }
-    return scope.allSatisfy { $0.isQuorum(promised.union([own])) }
+  private var hasEnoughPromises: Bool {
+    if rules.contains(.recoversVotesFromAllDisks) { return membersYetToPromise.isEmpty }
+    return layoutsToPrepare.allSatisfy { $0.isQuorum(promised.union([ownDisk])) }
   }
 
-  private mutating func renew() -> [Effect] {
+  private mutating func finishRecovery() -> [Effect] {
     isEnded = true
-    return [.renewed(accepted: found?.ballot ?? .none, found?.layout)]
+    return [.renewed(accepted: highestAccepted?.ballot ?? .none, highestAccepted?.layout)]
   }
 
   private mutating func fail(above other: Ballot) -> [Effect] {

@@ -40,14 +40,14 @@ package struct LayoutReport: Hashable, Sendable {
   }
 
   /// A disk cannot be given up for this long after its last heartbeat.
-  package static let signOfLifeSeconds: UInt32 = 15
+  package static let recentHeartbeatSeconds: UInt32 = 15
 
   /// The disks whose last heartbeat is too recent for them to be given up.
-  package var living: [Host] { hosts.filter { $0.ageSeconds < Self.signOfLifeSeconds } }
+  package var recentlySeenHosts: [Host] { hosts.filter { $0.ageSeconds < Self.recentHeartbeatSeconds } }
 
   /// Returns the members that giving up `name` would affect.
   package func members(meantBy name: String) -> [LayoutMember] {
-    layout?.members(meantBy: name, answering: living.map(\.name)) ?? []
+    layout?.members(meantBy: name, answering: recentlySeenHosts.map(\.name)) ?? []
   }
 
   /// Returns the address of the named member's host, as far as the node knows it.

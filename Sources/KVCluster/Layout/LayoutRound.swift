@@ -36,12 +36,12 @@ package struct LayoutRound: Sendable {
   private let rules: LayoutRules
   /// The members that are being given up. The round does not wait for their promises.
   private let lost: Set<Member>
-  private let proposed: @Sendable (Layout, Ballot) -> Layout?
+  private let makeProposal: @Sendable (Layout, Ballot) -> Layout?
   private var state = State.preparing
   /// The layouts whose quorums must have promised.
-  private var scope: [Layout]
+  private var layoutsToPrepare: [Layout]
   private var promised: Set<DiskID> = []
-  private var found: (ballot: Ballot, layout: Layout)?
+  private var highestAccepted: (ballot: Ballot, layout: Layout)?
   private var highest: Ballot
 
   /// Creates a round at `ballot`. `propose` returns the successor of a layout, or nil if none is needed.
@@ -53,8 +53,8 @@ package struct LayoutRound: Sendable {
     self.known = known
     self.rules = rules
     self.lost = lost
-    proposed = propose
-    scope = [known]
+    makeProposal = propose
+    layoutsToPrepare = [known]
     highest = ballot
   }
 
@@ -71,8 +71,8 @@ package struct LayoutRound: Sendable {
       return fail()
     case (.answer(.promised(let accepted, let layout), let disk), .preparing):
       promised.insert(disk)
-      if let layout, accepted > found?.ballot ?? .none { found = (accepted, layout) }
-      return scope.allSatisfy({ $0.isQuorum(promised, without: lost) }) ? extend() : []
+      if let layout, accepted > highestAccepted?.ballot ?? .none { highestAccepted = (accepted, layout) }
+      return layoutsToPrepare.allSatisfy({ $0.isQuorum(promised, without: lost) }) ? proposeOrExtendPrepare() : []
     case (.answer(.done, let disk), .accepting(let layout, var done)):
       done.insert(disk)
       state = .accepting(layout, done: done)
@@ -89,13 +89,13 @@ package struct LayoutRound: Sendable {
   }
 
   /// Proposes a layout, unless the promises have revealed a newer one whose own members must promise first.
-  private mutating func extend() -> [Effect] {
-    var newest = found?.layout ?? known
+  private mutating func proposeOrExtendPrepare() -> [Effect] {
+    var newest = highestAccepted?.layout ?? known
     // The hosts that decided the known layout may all be given up, and the remaining ones may have accepted only an
     // older version. The known layout was decided nevertheless.
     if newest.version < known.version, !lost.isEmpty { newest = known }
-    if !scope.contains(newest), rules.contains(.extendsPrepare) {
-      scope.append(newest)
+    if !layoutsToPrepare.contains(newest), rules.contains(.extendsPrepareToNewerLayout) {
+      layoutsToPrepare.append(newest)
       if !newest.isQuorum(promised, without: lost) {
         return [.prepare(newest.members.filter { !promised.contains($0.disk) })]
       }
@@ -107,7 +107,7 @@ package struct LayoutRound: Sendable {
     // The known layout was decided by a quorum, which has just been asked. Finding only an older one means that the
     // cluster has moved on meanwhile.
     guard newest.version >= known.version else { return fail() }
-    guard let layout = newest.version > known.version ? carried(newest) : proposed(newest, ballot) else {
+    guard let layout = newest.version > known.version ? resumedProposal(newest) : makeProposal(newest, ballot) else {
       state = .ended
       return [.settled]
     }
@@ -117,16 +117,16 @@ package struct LayoutRound: Sendable {
 
   /// Returns the layout to propose in place of the unfinished proposal `newest`. If hosts that are being given up have
   /// a vote on it, they may be about to decide differently, so it is overridden instead of carried through.
-  private func carried(_ newest: Layout) -> Layout {
+  private func resumedProposal(_ newest: Layout) -> Layout {
     let electors = Set(electors(of: newest).map(\.member))
-    guard rules.contains(.overridesFound), !lost.intersection(electors).isSubset(of: newest.lost) else { return newest }
-    return newest.losing(
+    guard rules.contains(.overridesProposalsOfLostHosts), !lost.intersection(electors).isSubset(of: newest.lost) else { return newest }
+    return newest.givingUp(
       lost.intersection(newest.members.map(\.member)), since: known.version, proposal: ballot, rules: rules)
   }
 
   private func isDecided(_ layout: Layout, by disks: Set<DiskID>) -> Bool {
-    let byOwn = !rules.contains(.asksSuccessors) || layout.isQuorum(disks, without: lost)
-    let byPredecessors = !rules.contains(.asksPredecessors) || layout.isAgreed(disks, without: lost)
+    let byOwn = !rules.contains(.requiresQuorumOfNewMembers) || layout.isQuorum(disks, without: lost)
+    let byPredecessors = !rules.contains(.requiresQuorumOfOldMembers) || layout.isQuorumOfPreviousLayout(disks, without: lost)
     return byOwn && byPredecessors
   }
 

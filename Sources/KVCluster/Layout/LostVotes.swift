@@ -2,7 +2,7 @@ import KVCore
 
 /// A prepare request from one restored disk to another. It is a separate message because a restored disk refuses
 /// ordinary rounds.
-package struct RenewalRequest: Hashable, Sendable {
+package struct VoteRecoveryRequest: Hashable, Sendable {
   package let ballot: Ballot
   /// The requesting disk.
   package let disk: DiskID
@@ -31,10 +31,10 @@ package struct LostVotes: Sendable {
 
   /// Records the request of another restored disk. Returns whether to respond to it; without a response, the two disks
   /// would wait for each other forever.
-  package mutating func record(_ request: RenewalRequest) -> Bool {
+  package mutating func record(_ request: VoteRecoveryRequest) -> Bool {
     noteRestored(request.disk)
     giveUp(request.givenUp)
-    return rules.contains(.renewsTogether)
+    return rules.contains(.answersOtherRestoredDisks)
   }
 
   /// Returns whether a member's disk will never respond. `heard` are the recent heartbeats. If values have copies, a
@@ -42,7 +42,7 @@ package struct LostVotes: Sendable {
   /// loss.
   package func isGone(_ member: LayoutMember, of layout: Layout, heard: [Hello]) -> Bool {
     if givenUp.contains(member.disk) || layout.lost.contains(member.member) { return true }
-    guard layout.hasCopies, rules.contains(.skipsReplacedDisks), !heard.contains(where: { $0.disk == member.disk })
+    guard layout.isReplicated, rules.contains(.skipsReplacedDisks), !heard.contains(where: { $0.disk == member.disk })
     else { return false }
     return heard.contains { $0.name == member.name && $0.cluster ?? layout.cluster == layout.cluster }
   }
@@ -50,11 +50,11 @@ package struct LostVotes: Sendable {
   /// Returns whether the disks that have kept their votes are a quorum for every slot that `own` owns. Only then may
   /// the restored disk set its values aside. So fewer than half of a key's owners ever do so, and a value that most
   /// backups have survives.
-  package func canSpare(_ own: DiskID, in layout: Layout, heard: [Hello]) -> Bool {
+  package func keepsQuorumWithout(_ own: DiskID, in layout: Layout, heard: [Hello]) -> Bool {
     guard let member = layout.member(of: own) else { return false }
-    guard rules.contains(.keepsNeededBackups) else { return layout.canSpare(member) }
+    guard rules.contains(.keepsNeededRestoredValues) else { return layout.keepsQuorumWithout(member) }
     let others = layout.members.filter { restored.contains($0.disk) || isGone($0, of: layout, heard: heard) }
-    return layout.canSpare(member, along: Set(others.map(\.member))) && !isNeededForChanges(own, layout, heard)
+    return layout.keepsQuorumWithout(member, along: Set(others.map(\.member))) && !isNeededForChanges(own, layout, heard)
   }
 
   /// Returns whether `own` is a data directory without values whose vote is needed to decide a layout. If it restarted
@@ -65,7 +65,7 @@ package struct LostVotes: Sendable {
   }
 }
 
-extension RenewalRequest {
+extension VoteRecoveryRequest {
   func write(to writer: inout ByteWriter) {
     writer.write(ballot)
     writer.write(disk)

@@ -7,14 +7,14 @@ package struct MemberList: Sendable {
   package let copies: Int
   package let rule: PlacementRule
   /// Whether one host or zone may hold a majority of a value's copies. It is precomputed because every write needs it.
-  package private(set) var hasMajorityInOnePlace = false
-  private let placement: Placed
+  package private(set) var hasMajorityInOneFailureDomain = false
+  private let placement: HostPlacement
   private let disks: DiskPlacement?
   /// The owners of all slots, in the format of `RendezvousPlacement.table`; empty unless the list is `tabulated`.
   private var ownerTable: [UInt16] = []
 
   /// The placement rule, instantiated for this list's hosts.
-  private enum Placed {
+  private enum HostPlacement {
     case ranges(Placement)
     case rendezvous(RendezvousPlacement)
   }
@@ -31,7 +31,7 @@ package struct MemberList: Sendable {
       placement = .rendezvous(RendezvousPlacement(members: hosts.map(\.rendezvousMember), copies: copies))
     }
     disks = hosts.count < members.count ? DiskPlacement(members, copies: self.copies) : nil
-    hasMajorityInOnePlace = findsMajorityInOnePlace
+    hasMajorityInOneFailureDomain = computedMajorityInOneFailureDomain
   }
 
   /// Whether some host has disks in addition to its data directory.
@@ -50,7 +50,7 @@ package struct MemberList: Sendable {
   /// Returns a copy with a lookup table of all slots' owners, reusing the table of an equal list in `others` if
   /// possible. Computing a slot's owners takes time proportional to the number of members, and a change of the layout
   /// needs each slot many times.
-  func tabulated(like others: [MemberList]) -> MemberList {
+  func withOwnerTable(like others: [MemberList]) -> MemberList {
     guard rule == .rendezvous || hasDisks, ownerTable.isEmpty else { return self }
     var list = self
     list.ownerTable =
@@ -77,7 +77,7 @@ package struct MemberList: Sendable {
     }
   }
 
-  private func drawnOwners(of slot: Slot, _ disks: DiskPlacement) -> [LayoutMember] {
+  private func computedOwners(of slot: Slot, _ disks: DiskPlacement) -> [LayoutMember] {
     var owners: [UInt16] = []
     disks.choose(for: slot, on: hosts(of: slot, as: UInt16.init)[...], into: &owners)
     return owners.map { members[Int($0)] }
@@ -86,7 +86,7 @@ package struct MemberList: Sendable {
   /// Returns the slot's owners in order of preference.
   package func owners(of slot: Slot) -> [Member] {
     if !ownerTable.isEmpty { return (0..<copies).map { members[Int(ownerTable[slot.number * copies + $0])].member } }
-    if let disks { return drawnOwners(of: slot, disks).map(\.member) }
+    if let disks { return computedOwners(of: slot, disks).map(\.member) }
     return hosts(of: slot) { members[$0].member }
   }
 
@@ -105,7 +105,7 @@ package struct MemberList: Sendable {
 
   package func firstOwner(of slot: Slot) -> LayoutMember {
     if !ownerTable.isEmpty { return members[Int(ownerTable[slot.number * copies])] }
-    if let disks { return drawnOwners(of: slot, disks)[0] }
+    if let disks { return computedOwners(of: slot, disks)[0] }
     return switch placement {
     case .ranges(let placement): members[placement.owner(of: slot)]
     case .rendezvous(let placement): members[placement.firstOwner(of: slot)]

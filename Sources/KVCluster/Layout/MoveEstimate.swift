@@ -15,12 +15,12 @@ package struct MoveEstimate: Sendable {
   }
 
   /// Records the progress in a later layout of the same change.
-  package mutating func follow(_ layout: Layout, at now: Instant) {
+  package mutating func recordProgress(_ layout: Layout, at now: Instant) {
     if layout.movedGroupCount > latest.movedCount { latest = (layout.movedGroupCount, now) }
   }
 
   /// Returns whether `layout` belongs to the change that is being observed.
-  package func isAbout(_ layout: Layout) -> Bool { layout.next == list }
+  package func tracksChangeIn(_ layout: Layout) -> Bool { layout.next == list }
 
   /// Returns the estimated number of seconds left. Returns nil if no group has arrived yet, or none has for much longer
   /// than usual, since another host may be stuck.

@@ -31,7 +31,7 @@ package struct MoveForecast: Sendable {
   package private(set) var moved = Sum()
 
   /// Whether values have several copies now or in the desired list.
-  package var hasCopies: Bool { layout.hasCopies || desired.copies > 1 }
+  package var isReplicated: Bool { layout.isReplicated || desired.copies > 1 }
 
   /// Creates an empty forecast. `digest` must compute MD5.
   package init(from layout: Layout, to desiredList: DesiredMembers, digest: ([UInt8]) -> [UInt8]) {

@@ -2,7 +2,7 @@ import KVCore
 
 /// Selects the version that a next owner records, without a round, for a key of a moving group. This is the last resort
 /// if no round can succeed, because the key's bytes are lost or its current owners cannot read or write its file.
-package struct Salvage: Equatable, Sendable {
+package struct SalvagedVersion: Equatable, Sendable {
   /// The version to record; nil if only unreadable files are left.
   package let version: AcceptedValue?
   /// The members that have the version's bytes. If there are none, the next owner stores a mark instead.

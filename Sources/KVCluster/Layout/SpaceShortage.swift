@@ -13,7 +13,7 @@ package struct SpaceShortage: Sendable {
 
   /// The groups that did not fit, with the epochs of their moves.
   package private(set) var groups: Set<SyncedGroup> = []
-  private var roomBytes = 0
+  private var recordedFreeBytes = 0
   private var end: Instant?
 
   package init() {}
@@ -22,7 +22,7 @@ package struct SpaceShortage: Sendable {
   package mutating func add(_ group: SyncedGroup, roomBytes: Int, began: Instant, at now: Instant) {
     if groups.isEmpty { self = SpaceShortage() }
     groups.insert(group)
-    self.roomBytes = max(self.roomBytes, roomBytes)
+    self.recordedFreeBytes = max(self.recordedFreeBytes, roomBytes)
     let due = now.advanced(by: min(max(now.since(began) * Self.pauseFactor, Self.pauseMin), Self.pauseMax))
     end = max(end ?? due, due)
   }
@@ -31,13 +31,13 @@ package struct SpaceShortage: Sendable {
   package mutating func remove(_ group: SyncedGroup) { groups.remove(group) }
 
   /// Forgets the groups that have moved since, and all groups of an earlier change.
-  package mutating func follow(_ layout: Layout, after earlier: Layout?) {
-    groups = layout.lists == earlier?.lists ? groups.filter(layout.isHeldUp) : []
+  package mutating func removeObsoleteGroups(_ layout: Layout, after earlier: Layout?) {
+    groups = layout.lists == earlier?.lists ? groups.filter(layout.isMoveUnfinished) : []
   }
 
   /// Ends the shortage if there is more free space or the pause is over. Returns true if this call has ended it.
-  package mutating func review(roomBytes: Int, at now: Instant) -> Bool {
-    guard let end, !groups.isEmpty, roomBytes > self.roomBytes || now >= end else { return false }
+  package mutating func endIfRetryIsDue(roomBytes: Int, at now: Instant) -> Bool {
+    guard let end, !groups.isEmpty, roomBytes > self.recordedFreeBytes || now >= end else { return false }
     self = SpaceShortage()
     return true
   }
@@ -45,7 +45,7 @@ package struct SpaceShortage: Sendable {
 
 extension Layout {
   /// Returns whether the group is still in the move of that epoch, or was set back from it.
-  func isHeldUp(_ moved: SyncedGroup) -> Bool {
+  func isMoveUnfinished(_ moved: SyncedGroup) -> Bool {
     guard let state = groups.dropFirst(Int(moved.group)).first else { return false }
     return state.phase == .moving && state.epoch == moved.epoch || state.phase == .old && state.epoch > moved.epoch
   }

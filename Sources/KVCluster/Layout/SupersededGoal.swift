@@ -7,21 +7,21 @@ struct SupersededGoal: Hashable, Sendable {
 
   var list: MemberList
   /// The groups for which this list replaces the current list.
-  var arrived: Set<Int>
+  var arrivedGroups: Set<Int>
   /// The moving groups for which this list replaces the next list.
-  var arriving: Set<Int>
+  var arrivingGroups: Set<Int>
 
-  var isUsed: Bool { !arrived.isEmpty || !arriving.isEmpty }
+  var isUsed: Bool { !arrivedGroups.isEmpty || !arrivingGroups.isEmpty }
 }
 
 extension Layout {
   /// Returns the list from which the group moves or will move.
-  package func source(of group: Int) -> MemberList { superseded.first { $0.arrived.contains(group) }?.list ?? current }
+  package func source(of group: Int) -> MemberList { superseded.first { $0.arrivedGroups.contains(group) }?.list ?? current }
 
   /// Returns the list to which the group moves or will move; nil unless a change is running.
-  func target(of group: Int) -> MemberList? { superseded.first { $0.arriving.contains(group) }?.list ?? next }
+  func target(of group: Int) -> MemberList? { superseded.first { $0.arrivingGroups.contains(group) }?.list ?? next }
 
-  package func isAtSupersededGoal(_ group: Int) -> Bool { superseded.contains { $0.arrived.contains(group) } }
+  package func isAtSupersededGoal(_ group: Int) -> Bool { superseded.contains { $0.arrivedGroups.contains(group) } }
 
   /// Whether a change is running that has groups left to move and fewer than the maximum number of superseded goals.
   var canTakeNewGoal: Bool {
@@ -32,13 +32,13 @@ extension Layout {
 extension SupersededGoal {
   func write(to writer: inout ByteWriter) {
     list.write(to: &writer)
-    for groups in [arrived, arriving] { writer.write(groups.sorted()) { $0.write(UInt8($1)) } }
+    for groups in [arrivedGroups, arrivingGroups] { writer.write(groups.sorted()) { $0.write(UInt8($1)) } }
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     list = try MemberList(reading: &reader)
-    arrived = try Self.groups(&reader)
-    arriving = try Self.groups(&reader)
+    arrivedGroups = try Self.groups(&reader)
+    arrivingGroups = try Self.groups(&reader)
   }
 
   private static func groups(_ reader: inout ByteReader) throws(ByteReader.Malformed) -> Set<Int> {
@@ -46,8 +46,8 @@ extension SupersededGoal {
   }
 
   /// Returns whether this goal's groups exist in `groups`, and are in the phases that the goal implies.
-  func fits(_ groups: [GroupState]) -> Bool {
-    arrived.allSatisfy { $0 < groups.count && groups[$0].phase != .new }
-      && arriving.allSatisfy { $0 < groups.count && groups[$0].phase == .moving }
+  func isConsistentWith(_ groups: [GroupState]) -> Bool {
+    arrivedGroups.allSatisfy { $0 < groups.count && groups[$0].phase != .new }
+      && arrivingGroups.allSatisfy { $0 < groups.count && groups[$0].phase == .moving }
   }
 }

@@ -67,7 +67,7 @@ package struct MergedListing: Sendable {
   }
 
   /// The name at which the listing continues: the first unmerged name, or `end`; nil if nothing is left.
-  package var place: [UInt8]? {
+  package var resumePosition: [UInt8]? {
     var first = end
     for index in parts.indices {
       if let name = parts[index].name, first.map(name.lexicographicallyPrecedes) ?? true { first = name }
@@ -76,7 +76,7 @@ package struct MergedListing: Sendable {
   }
 
   private mutating func next() -> Finding? {
-    while let name = place, name != end {
+    while let name = resumePosition, name != end {
       if let finding = finding(takeEntries(name)) { return finding }
     }
     return nil
@@ -121,7 +121,7 @@ package struct MergedListing: Sendable {
     }
     for (_, value) in listed where isMajority(listed.count { $0.value == value }) { return .entry(.value(value)) }
     // A delete marker gets another name when it is replaced, so it may have a majority under neither name.
-    let isMarker = key.versionOf.map { $0.number == nil } == true && !listed.isEmpty
+    let isMarker = key.clientKeyAndVersion.map { $0.number == nil } == true && !listed.isEmpty
     return isMajority(answeredCount - listed.count) && !isMarker ? nil : .unsure(key, listed: listed.map(\.value))
   }
 
@@ -137,7 +137,7 @@ extension Layout {
   package func canContinueWithout(_ gone: Set<Member>) -> Bool {
     // Of two hosts, one may hold only a single copy of each value and still be needed to decide a layout.
     let canDecide = !current.hasDisks || isQuorum(Set(members.filter { !gone.contains($0.member) }.map(\.disk)))
-    return hasCopies && hasMajorities(without: gone) && canDecide
+    return isReplicated && hasMajorities(without: gone) && canDecide
   }
 
   /// Returns whether a majority of each key's owners remains without the `missing` members.

@@ -19,7 +19,7 @@ extension SlotsResponse {
       let reported = view.owners.compactMap { parts[$0]?.slotDigests[place] }
       return reported.first { digest in reported.count { $0 == digest } >= view.quorumCount }
     }
-    listings = request.places.enumerated().map { index, place in
+    listings = request.slotIndices.enumerated().map { index, place in
       let reported = views[place].owners.compactMap { parts[$0] }
       if let digest = slotDigests[place], let part = reported.first(where: { $0.slotDigests[place] == digest }) {
         return part.listings[index]

@@ -36,7 +36,7 @@ extension PeerRequest {
       writer.write(requests) { $1.write(to: &$0) }
     case .slow(let note):
       writer.write(UInt8(20))
-      writer.write(note.isLasting)
+      writer.write(note.isPersistent)
       writer.write(note.syncMicroseconds)
     case .held(let request):
       writer.write(UInt8(6))
@@ -115,14 +115,14 @@ extension PeerRequest {
     case 13: self = .transfer(try TransferNote(reading: &reader))
     case 14: self = .fields(try Self.keys(reading: &reader))
     case 15: self = .delete(try Self.keys(reading: &reader))
-    case 16: self = .renewLayout(try RenewalRequest(reading: &reader))
+    case 16: self = .renewLayout(try VoteRecoveryRequest(reading: &reader))
     case 17: self = .uploads(try BlobID.list(reading: &reader))
     case 18: self = .registers(try reader.list(max: ReadRequest.countMax, KeyRequest.init(reading:)))
     case 19:
       var request = try KeyRequest(reading: &reader)
       request.mayLackBytes = true
       self = .register(request)
-    case 20: self = .slow(SlownessNote(isLasting: try reader.bool(), syncMicroseconds: try reader.integer32()))
+    case 20: self = .slow(SlownessNote(isPersistent: try reader.bool(), syncMicroseconds: try reader.integer32()))
     case 21: self = .heartbeat(try HostHeartbeat(reading: &reader))
     case 22:
       self = .sharedDigests(

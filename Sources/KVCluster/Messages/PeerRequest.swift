@@ -10,7 +10,7 @@ package enum PeerRequest: Hashable, Sendable {
   case hello(Hello)
   case prepareLayout(Ballot)
   /// A `prepareLayout` between two disks that were restored from backups. Any other disk refuses it.
-  case renewLayout(RenewalRequest)
+  case renewLayout(VoteRecoveryRequest)
   case acceptLayout(Ballot, Layout)
   /// Announces a decided layout.
   case learnLayout(Layout)

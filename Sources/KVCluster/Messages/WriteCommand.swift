@@ -16,18 +16,18 @@ package struct WriteCommand: Hashable, Sendable {
   /// The write's preconditions, as HTTP header lines.
   package let conditions: [UInt8]
   /// Whether another owner may already have applied the write.
-  package let mayBeWritten: Bool
+  package let mayAlreadyBeApplied: Bool
   /// The change to the key's versions; nil for a write without such terms. For any change other than a write,
   /// `registerValue` is a deletion.
   package let change: VersionChange?
 
   package init(
     epoch: UInt64, key: Key, registerValue: RegisterValue, source: Member, content: SmallContent?, conditions: [UInt8],
-    mayBeWritten: Bool, change: VersionChange? = nil
+    mayAlreadyBeApplied: Bool, change: VersionChange? = nil
   ) {
     self.change = change
     (self.epoch, self.key, self.registerValue, self.source) = (epoch, key, registerValue, source)
-    (self.content, self.conditions, self.mayBeWritten) = (content, conditions, mayBeWritten)
+    (self.content, self.conditions, self.mayAlreadyBeApplied) = (content, conditions, mayAlreadyBeApplied)
   }
 }
 
@@ -64,7 +64,7 @@ extension WriteCommand {
     writer.write(source.number)
     writer.write(content) { $1.write(to: &$0) }
     writer.write(conditions)
-    writer.write(flag: mayBeWritten, hasMore: change != nil)
+    writer.write(flag: mayAlreadyBeApplied, hasMore: change != nil)
     change?.write(to: &writer)
   }
 
@@ -75,8 +75,8 @@ extension WriteCommand {
     source = Member(try reader.integer16())
     content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
     conditions = try reader.bytes(max: Self.conditionBytesMax)
-    let (flag, hasChange) = try reader.flagAndMore()
-    (mayBeWritten, change) = (flag, hasChange ? try VersionChange(reading: &reader) : nil)
+    let (flag, hasChange) = try reader.flagAndExtensionBit()
+    (mayAlreadyBeApplied, change) = (flag, hasChange ? try VersionChange(reading: &reader) : nil)
   }
 }
 

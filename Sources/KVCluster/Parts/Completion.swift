@@ -10,15 +10,15 @@ package struct CompletionRules: OptionSet, Hashable, Sendable {
   package static let all = CompletionRules(rawValue: .max)
 
   /// A change of the key is no proof that the upload's value was stored.
-  package static let provesSuccess = CompletionRules(rawValue: 1 << 0)
+  package static let requiresProofOfSuccess = CompletionRules(rawValue: 1 << 0)
   /// While an attempt is open, later attempts may only overwrite the version that the first attempt found.
   package static let keepsFence = CompletionRules(rawValue: 1 << 1)
   /// An attempt that has stored nothing removes only itself from the record.
-  package static let withdrawsOnlyItself = CompletionRules(rawValue: 1 << 2)
+  package static let withdrawsOnlyOwnAttempt = CompletionRules(rawValue: 1 << 2)
   /// While an attempt without a fence is open, no other attempt can write.
-  package static let excludesOthers = CompletionRules(rawValue: 1 << 3)
+  package static let excludesOtherAttempts = CompletionRules(rawValue: 1 << 3)
   /// An attempt whose outcome is unknown stays open.
-  package static let keepsUnknown = CompletionRules(rawValue: 1 << 4)
+  package static let keepsUndecidedAttemptOpen = CompletionRules(rawValue: 1 << 4)
   /// A fence names a version, so storing the same bytes again counts as a change of the key.
   package static let comparesVersions = CompletionRules(rawValue: 1 << 5)
 }
@@ -82,8 +82,8 @@ package struct Completion: Sendable {
   private static let savesMax = 32
 
   package private(set) var step = Step.readKey
-  private let name: UInt64
-  private let restates: Bool
+  private let attemptID: UInt64
+  private let hasOwnConditions: Bool
   private let rules: CompletionRules
   private var attempts: CompletionAttempts
   /// The step to perform once the record has been saved successfully.
@@ -94,42 +94,42 @@ package struct Completion: Sendable {
 
   /// Starts an attempt. `name` must be unique and not 0. If `restates` is true, the request has conditions of its own,
   /// which apply instead of an earlier attempt's fence.
-  package init(name: UInt64, after attempts: CompletionAttempts, restates: Bool, rules: CompletionRules = .all) {
-    (self.name, self.attempts, self.restates, self.rules) = (name, attempts, restates, rules)
+  package init(attemptID: UInt64, after attempts: CompletionAttempts, hasOwnConditions: Bool, rules: CompletionRules = .all) {
+    (self.attemptID, self.attempts, self.hasOwnConditions, self.rules) = (attemptID, attempts, hasOwnConditions, rules)
   }
 
-  package mutating func found(_ finding: Finding) {
+  package mutating func handleFinding(_ finding: Finding) {
     guard case .other(let fence, let conditions) = finding else { return step = .end(.stored) }
-    if !attempts.isEmpty, !restates, rules.contains(.keepsFence) {
-      guard !wasRefused else { return step = .end(rules.contains(.provesSuccess) ? .inDoubt : .stored) }
+    if !attempts.isEmpty, !hasOwnConditions, rules.contains(.keepsFence) {
+      guard !wasRefused else { return step = .end(rules.contains(.requiresProofOfSuccess) ? .inDoubt : .stored) }
       // If an open attempt has stored the value, the owners recognise the idempotency key.
-      save(attempts.adding(name, fence: attempts.fence), then: .write(attempts.fence))
+      save(attempts.adding(attemptID, fence: attempts.fence), then: .write(attempts.fence))
     } else if let fence, !wasRefused {
-      save(attempts.adding(name, fence: attempts.isEmpty ? fence : attempts.fence), then: .write(fence))
+      save(attempts.adding(attemptID, fence: attempts.isEmpty ? fence : attempts.fence), then: .write(fence))
     } else {
       // Write without a fence, or a large value could never be stored at a key that other clients keep writing.
       isFenced = false
-      let forOthers = rules.contains(.excludesOthers) ? .never : fence ?? conditions
-      save(attempts.adding(name, fence: forOthers), then: .write(conditions))
+      let forOthers = rules.contains(.excludesOtherAttempts) ? .alwaysFailing : fence ?? conditions
+      save(attempts.adding(attemptID, fence: forOthers), then: .write(conditions))
     }
   }
 
-  package mutating func saved(_ record: Record) {
+  package mutating func handleSaveResult(_ record: Record) {
     guard case .open(let present) = record else {
       if case .complete = record { step = .end(.stored) } else { step = .end(.overtaken) }
       return
     }
     attempts = present
     guard case .write = afterSave else {
-      return attempts.contains(name) ? withdraw(then: afterSave) : (step = afterSave)
+      return attempts.contains(attemptID) ? withdraw(then: afterSave) : (step = afterSave)
     }
-    if attempts.contains(name) { step = afterSave } else { (step, isFenced) = (.readKey, true) }
+    if attempts.contains(attemptID) { step = afterSave } else { (step, isFenced) = (.readKey, true) }
   }
 
-  package mutating func wrote(_ written: Written) {
+  package mutating func handleWriteResult(_ written: Written) {
     switch written {
     case .stored: step = .end(.stored)
-    case .unknown where rules.contains(.keepsUnknown): step = .end(.failed)
+    case .unknown where rules.contains(.keepsUndecidedAttemptOpen): step = .end(.failed)
     case .failed, .unknown: withdraw(then: .end(.failed))
     case .refused:
       wasRefused = true
@@ -138,7 +138,7 @@ package struct Completion: Sendable {
   }
 
   private mutating func withdraw(then next: Step) {
-    save(rules.contains(.withdrawsOnlyItself) ? attempts.removing(name) : CompletionAttempts(), then: next)
+    save(rules.contains(.withdrawsOnlyOwnAttempt) ? attempts.removing(attemptID) : CompletionAttempts(), then: next)
   }
 
   private mutating func save(_ next: CompletionAttempts, then following: Step) {

@@ -12,14 +12,14 @@ package struct PartRules: OptionSet, Hashable, Sendable {
   /// The parts of an upload stay as long as its record says that it is unfinished.
   package static let keepsUnfinishedUploads = PartRules(rawValue: 1 << 0)
   /// The record is read before the key: in the other order, an upload that ends between the two reads is found in neither.
-  package static let asksRecordFirst = PartRules(rawValue: 1 << 1)
+  package static let readsRecordBeforeKey = PartRules(rawValue: 1 << 1)
   /// If a read gets no response, the parts stay.
   package static let keepsWhenUnsure = PartRules(rawValue: 1 << 2)
   /// A part is deleted only after it has been unreferenced for `PartRetention=`, which protects readers.
   package static let waitsForReaders = PartRules(rawValue: 1 << 3)
   /// The retention period starts again whenever the part is found to be referenced, for example after a commit that
   /// took effect late.
-  package static let forgetsWhenNeeded = PartRules(rawValue: 1 << 4)
+  package static let restartsRetentionWhenReferenced = PartRules(rawValue: 1 << 4)
   /// The parts of an abandoned upload are deleted without retention only if no part list can name them.
   package static let sparesListedParts = PartRules(rawValue: 1 << 5)
   /// A part that the list does not name is deleted, even if it belongs to the same upload. Failed attempts leave such
@@ -29,12 +29,12 @@ package struct PartRules: OptionSet, Hashable, Sendable {
 
 extension UploadRecord {
   /// Returns whether a list of the upload's parts may be, may have been, or may yet become the key's value.
-  package func mayBeListed(rules: PartRules = .all) -> Bool {
+  package func mayHaveReferencedParts(rules: PartRules = .all) -> Bool {
     (phase == .listing || phase == .complete && parts.isEmpty) && rules.contains(.sparesListedParts)
   }
 
   /// Returns the parts that can be deleted immediately once this record has ended its upload.
-  package func disposableParts(rules: PartRules = .all) -> [ValuePart] { mayBeListed(rules: rules) ? [] : parts }
+  package func disposableParts(rules: PartRules = .all) -> [ValuePart] { mayHaveReferencedParts(rules: rules) ? [] : parts }
 }
 
 /// The sequence of reads by which a host determines which parts of one upload are still needed.
@@ -62,7 +62,7 @@ package struct PartInquiry: Sendable {
   /// Starts an inquiry. Pass false as `mayBeListed` for S3 multipart uploads, whose parts no list ever names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
-    pendingReads = !mayBeListed ? [.record] : rules.contains(.asksRecordFirst) ? [.record, .key] : [.key, .record]
+    pendingReads = !mayBeListed ? [.record] : rules.contains(.readsRecordBeforeKey) ? [.record, .key] : [.key, .record]
   }
 
   /// The next read to perform; nil once the inquiry is complete.
@@ -74,7 +74,7 @@ package struct PartInquiry: Sendable {
     switch reply {
     case .record(let record):
       needsAll = record?.isUnfinished == true && rules.contains(.keepsUnfinishedUploads)
-      if record?.mayBeListed(rules: rules) == false { mayHaveReaders = false }
+      if record?.mayHaveReferencedParts(rules: rules) == false { mayHaveReaders = false }
     case .key(let names):
       listed = names
       needsAll = !rules.contains(.comparesNames) && names.contains { $0.upload == upload }
@@ -93,22 +93,22 @@ package struct UnneededParts: Sendable {
   private static let countMax = 200_000
 
   private let rules: PartRules
-  private var since: [PartName: Instant] = [:]
+  private var unneededSince: [PartName: Instant] = [:]
   private var sinceLastSweep: [PartName: Instant] = [:]
 
   package init(rules: PartRules = .all) { self.rules = rules }
 
   /// Starts a new sweep over the parts. Parts that the previous sweep did not find unneeded are forgotten.
   package mutating func beginSweep() {
-    sinceLastSweep = since
-    if rules.contains(.forgetsWhenNeeded) { since = [:] }
+    sinceLastSweep = unneededSince
+    if rules.contains(.restartsRetentionWhenReferenced) { unneededSince = [:] }
   }
 
   /// Records that an inquiry has just found the part unneeded. Returns true if its retention is over and it should be
   /// removed now.
   package mutating func isDue(_ part: PartName, at now: Instant, after retention: Duration) -> Bool {
     let first = sinceLastSweep[part] ?? now
-    if since.count < Self.countMax { since[part] = first }
+    if unneededSince.count < Self.countMax { unneededSince[part] = first }
     return now.since(first) >= retention || !rules.contains(.waitsForReaders)
   }
 }

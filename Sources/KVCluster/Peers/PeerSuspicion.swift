@@ -48,7 +48,7 @@ package struct PeerSuspicion: Equatable, Sendable {
   package init() {}
 
   /// Decides whether a request is sent to the peer. Once the pause is over, the request becomes the probe.
-  package mutating func request(at now: Instant) -> Verdict {
+  package mutating func admitRequest(at now: Instant) -> Verdict {
     switch state {
     case .trusted: return .ask
     case .suspect(let since, let pause, let reason), .probing(let since, let pause, let reason):
@@ -59,7 +59,7 @@ package struct PeerSuspicion: Equatable, Sendable {
   }
 
   /// The verdict for a request that must not be used as a probe; nil if the peer is trusted.
-  package var standing: Verdict? {
+  package var verdictWithoutProbe: Verdict? {
     switch state {
     case .trusted: nil
     case .suspect(_, _, let reason), .probing(_, _, let reason): .failFast(reason: reason)
@@ -67,7 +67,7 @@ package struct PeerSuspicion: Equatable, Sendable {
   }
 
   /// Records that the peer has reacted to a request, with any response or by refusing the connection.
-  package mutating func reacted() -> Change? {
+  package mutating func recordReaction() -> Change? {
     defer { state = .trusted(failureCount: 0) }
     if case .trusted = state { return nil }
     return .cleared
@@ -89,7 +89,7 @@ package struct PeerSuspicion: Equatable, Sendable {
 
   /// Records that the peer has sent a message of its own, so it is running. The pause is shortened, so that a probe
   /// soon checks whether the peer is reachable too: it may be needed while another peer hangs.
-  package mutating func sentMessage() {
+  package mutating func recordIncomingMessage() {
     guard case .suspect(let since, _, let reason) = state else { return }
     state = .suspect(since: since, pause: Self.pauseMin, reason: reason)
   }

@@ -27,11 +27,11 @@ package enum EffectiveWeights {
     let targets = MemberShares(members: members, copies: copies).attainable
     for step in 0..<(coarseSteps + fineSteps) {
       let slotCount = step < coarseSteps ? coarseSlotCount(memberCount: members.count) : Slot.count
-      let placed = zip(members, weights).map { $0.weighing(Int($1)) }
+      let placed = zip(members, weights).map { $0.withWeight(Int($1)) }
       let held = counts(RendezvousPlacement(members: placed, copies: copies), slotCount: slotCount)
       weights = scaled(
         weights.indices.map { index in
-          let share = held[index] * MemberShares.whole / UInt64(slotCount)
+          let share = held[index] * MemberShares.fullShare / UInt64(slotCount)
           return corrected(weights[index], target: targets[index], held: share)
         })
     }
@@ -62,7 +62,7 @@ package enum EffectiveWeights {
 
   /// Scales the weights proportionally so that the largest equals the maximum weight.
   private static func scaled(_ weights: [UInt64]) -> [UInt64] {
-    let most = UInt64(RendezvousMember.weights.upperBound)
+    let most = UInt64(RendezvousMember.validWeights.upperBound)
     let greatest = weights.max() ?? 1
     return weights.map { max($0 * most / greatest, 1) }
   }

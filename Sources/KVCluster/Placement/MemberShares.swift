@@ -7,7 +7,7 @@ import KVCore
 /// zones in turn. With as many zones as copies, even the smallest zone gets a copy of everything.
 package struct MemberShares: Sendable {
   /// The share that stands for one copy of every slot.
-  package static let whole: UInt64 = 1 << 32
+  package static let fullShare: UInt64 = 1 << 32
 
   /// Each member's share by its weight alone, in units of 2^−32 of `whole`.
   package let proportional: [UInt64]
@@ -16,12 +16,12 @@ package struct MemberShares: Sendable {
 
   /// Computes the shares of `members` if each slot has `copies` copies.
   package init(members: [RendezvousMember], copies: Int) {
-    precondition(!members.isEmpty && RendezvousPlacement.copyCounts.contains(copies), "nothing to share out")
+    precondition(!members.isEmpty && RendezvousPlacement.validCopyCounts.contains(copies), "nothing to share out")
     let copyCount = min(copies, members.count)
     let weights = members.map { UInt64($0.weight) }
     let weightSum = weights.reduce(0, +)
     proportional = weights.map { weight in
-      weightSum.dividingFullWidth(weight.multipliedFullWidth(by: UInt64(copyCount) * Self.whole)).quotient
+      weightSum.dividingFullWidth(weight.multipliedFullWidth(by: UInt64(copyCount) * Self.fullShare)).quotient
     }
     attainable = Self.attainable(weights: weights, zones: MemberZones(members), copyCount: copyCount)
   }
@@ -37,14 +37,14 @@ package struct MemberShares: Sendable {
 
   /// Returns a warning for each member whose share differs by more than a tenth from what its weight asks for.
   package func imbalanceWarnings(names: [String]) -> [String] {
-    names.indices.filter { !Self.accepted.contains(imbalance[$0]) }.map { index in
+    names.indices.filter { !Self.acceptableImbalance.contains(imbalance[$0]) }.map { index in
       let factor = Self.decimal(imbalance[index], digits: 2)
       return "\(names[index]) will hold \(percentages[index]) of all copies, \(factor) times what its weight asks for: "
         + "no node holds two copies of a value, and zones take turns"
     }
   }
 
-  private static let accepted = 0.9...1.1
+  private static let acceptableImbalance = 0.9...1.1
 
   private static func decimal(_ value: Double, digits: Int) -> String {
     let scale = digits == 1 ? 10 : 100
@@ -82,7 +82,7 @@ extension MemberShares {
   /// Returns the share of a member with `weight` at `rate`, limited to `whole`.
   private static func share(_ weight: UInt64, rate: UInt64) -> UInt64 {
     let product = weight.multipliedFullWidth(by: rate)
-    return min(product.high << 48 | product.low >> 16, whole)
+    return min(product.high << 48 | product.low >> 16, fullShare)
   }
 
   private static func attainable(weights: [UInt64], zones: MemberZones, copyCount: Int) -> [UInt64] {
@@ -92,10 +92,10 @@ extension MemberShares {
     // The number of complete rounds in which every zone that has members left provides one owner.
     let rounds = (0...copyCount).last { round in sizes.reduce(0) { $0 + min($1, round) } <= copyCount } ?? 0
     for number in parts.indices {
-      parts[number].atLeast = UInt64(min(sizes[number], rounds)) * whole
-      parts[number].atMost = UInt64(min(sizes[number], rounds + 1)) * whole
+      parts[number].atLeast = UInt64(min(sizes[number], rounds)) * fullShare
+      parts[number].atMost = UInt64(min(sizes[number], rounds + 1)) * fullShare
     }
-    let common = rate(reaching: UInt64(copyCount) * whole) { rate in
+    let common = rate(reaching: UInt64(copyCount) * fullShare) { rate in
       parts.reduce(0) { $0 + $1.boundedSum(rate: rate) }
     }
     let rates = parts.map { zone in

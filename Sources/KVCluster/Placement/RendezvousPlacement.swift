@@ -3,7 +3,7 @@ import KVCore
 /// A host that takes part in rendezvous hashing.
 package struct RendezvousMember: Sendable, Hashable {
   /// The valid weights, which fit in 24 bits.
-  package static let weights = 1...(1 << 24) - 1
+  package static let validWeights = 1...(1 << 24) - 1
 
   /// The member's unique name. Its slots depend on the name, not on its position in a list.
   package let name: String
@@ -19,12 +19,12 @@ package struct RendezvousMember: Sendable, Hashable {
   package let zone: String?
 
   package init(name: String, seed: UInt64, weight: Int = 1, zone: String? = nil) {
-    precondition(Self.weights.contains(weight), "a weight is 1 to \(Self.weights.upperBound)")
+    precondition(Self.validWeights.contains(weight), "a weight is 1 to \(Self.validWeights.upperBound)")
     (self.name, self.seed, self.weight, self.zone) = (name, seed, weight, zone)
   }
 
   /// Returns a copy with a different weight.
-  package func weighing(_ weight: Int) -> RendezvousMember {
+  package func withWeight(_ weight: Int) -> RendezvousMember {
     RendezvousMember(name: name, seed: seed, weight: weight, zone: zone)
   }
 }
@@ -34,7 +34,7 @@ package struct RendezvousMember: Sendable, Hashable {
 /// member's slots. docs/internals/placement.md has the formula.
 package struct RendezvousPlacement: Sendable {
   /// The valid numbers of owners per slot.
-  package static let copyCounts = 1...7
+  package static let validCopyCounts = 1...7
 
   /// The members in their original order. Owners are indices into this array.
   package let members: [RendezvousMember]
@@ -56,7 +56,7 @@ package struct RendezvousPlacement: Sendable {
   /// Creates a placement. The members' names must be distinct.
   package init(members: [RendezvousMember], copies: Int) {
     precondition((1...Slot.count).contains(members.count), "a placement needs 1 to \(Slot.count) members")
-    precondition(Self.copyCounts.contains(copies), "a slot has 1 to 7 owners")
+    precondition(Self.validCopyCounts.contains(copies), "a slot has 1 to 7 owners")
     precondition(Set(members.map { Array($0.name.utf8) }).count == members.count, "two members have one name")
     self.members = members
     copyCount = min(copies, members.count)
@@ -123,14 +123,14 @@ package struct RendezvousPlacement: Sendable {
     for zone in choice.zoneUses.indices { choice.zoneUses[zone] = 0 }
     for _ in 0..<copyCount {
       let best = bestPosition(choice)
-      choice.draws[best] = Self.taken
+      choice.draws[best] = Self.chosenMarker
       choice.zoneUses[candidates[best].zone] &+= 1
       owners.append(candidates[best].index)
     }
   }
 
   /// Marks a chosen candidate in `Choice.draws`. No real draw is 0.
-  private static let taken: UInt64 = 0
+  private static let chosenMarker: UInt64 = 0
 
   /// Returns the position of the best remaining candidate. Scores are weight / draw, and are compared exactly by
   /// cross-multiplication: a weight is below 2^24 and a draw at most 2^40, so the product fits in 64 bits.
@@ -139,7 +139,7 @@ package struct RendezvousPlacement: Sendable {
     var bestUses = Int.max
     var bestWeight: UInt64 = 0
     var bestDraw: UInt64 = 1
-    for position in candidates.indices where choice.draws[position] != Self.taken {
+    for position in candidates.indices where choice.draws[position] != Self.chosenMarker {
       let uses = choice.zoneUses[candidates[position].zone]
       if uses > bestUses { continue }
       let weight = candidates[position].weight

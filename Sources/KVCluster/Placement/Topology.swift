@@ -31,13 +31,13 @@ package final class Topology: Sendable {
   package let ownDisk: DiskID?
   /// Whether this node serves every key because it has always been standalone. Its peer list then only names the hosts
   /// with which it is to agree on a layout.
-  package let isAlone: Bool
+  package let isStandalone: Bool
   /// A hash of the peer list, its order and the placement rule, as 16 hexadecimal digits. Two nodes compare their
   /// fingerprints if either has no layout.
   package let fingerprint: String
   private let placement: Placement
   /// The listed nodes that store values, in order.
-  private let storing: [Peer]
+  private let storingPeers: [Peer]
   /// This node's index in `storing`; nil if it is not listed there.
   private let ownIndex: Int?
   /// Every node whose address is known, by name.
@@ -48,18 +48,18 @@ package final class Topology: Sendable {
   /// are nodes that the list no longer names.
   package init(
     nodeName: String, peers: [Peer], digest: ([UInt8]) -> [UInt8], layout: Layout? = nil, ownDisk: DiskID? = nil,
-    known: [Peer] = [], isAlone: Bool = false
+    known: [Peer] = [], isStandalone: Bool = false
   ) {
-    self.isAlone = isAlone && layout == nil
+    self.isStandalone = isStandalone && layout == nil
     (self.nodeName, hostName) = (nodeName, MemberName.host(of: nodeName))
     self.peers = peers
     (self.layout, layoutVersion) = (layout, layout?.version)
     self.ownDisk = ownDisk
     isGivenUp = layout.map { layout in ownDisk.flatMap(layout.member(of:)).map(layout.lost.contains) ?? false } ?? false
     ownMember = isGivenUp ? nil : ownDisk.flatMap { layout?.member(of: $0) }
-    storing = peers.filter { $0.weight > 0 }
-    placement = Placement(nodeCount: max(storing.count, 1))
-    ownIndex = peers.isEmpty ? 0 : storing.firstIndex { $0.name == nodeName }
+    storingPeers = peers.filter { $0.weight > 0 }
+    placement = Placement(nodeCount: max(storingPeers.count, 1))
+    ownIndex = peers.isEmpty ? 0 : storingPeers.firstIndex { $0.name == nodeName }
     let addresses = Dictionary((peers + known).map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
     self.addresses = addresses
     memberPeers = (layout?.members ?? []).reduce(into: [:]) { $0[$1.member] = addresses[$1.host]?.disk($1.diskNumber) }
@@ -97,7 +97,7 @@ package final class Topology: Sendable {
   }
 
   /// The hosts of `otherStoringPeers` and their disks, and the other members of this host.
-  package var otherStores: [Peer] {
+  package var otherStoringHostsAndDisks: [Peer] {
     var seen: Set<String> = [nodeName]
     let disks = (layout?.members ?? []).filter {
       ($0.diskNumber > 0 || $0.host == hostName) && layout?.lost.contains($0.member) != true
@@ -125,13 +125,13 @@ package final class Topology: Sendable {
   package let isGivenUp: Bool
 
   /// Whether this node is a data directory that stores no values, because other disks of its host do.
-  package var leavesValuesToDisks: Bool {
+  package var storesOnlyOnOtherDisks: Bool {
     let storing = layout?.members.filter { $0.host == nodeName && $0.storesValues } ?? []
     return !storing.isEmpty && !storing.contains { $0.name == nodeName }
   }
 
   /// Whether the layout expects values on a different disk that has this node's name.
-  package var standsForAbsentDisk: Bool {
+  package var hasNameOfAbsentDisk: Bool {
     guard let layout, ownMember == nil else { return false }
     return layout.members.contains { $0.name == nodeName && $0.storesValues && !layout.lost.contains($0.member) }
   }
@@ -139,13 +139,13 @@ package final class Topology: Sendable {
   /// Returns whether this node serves the slot's keys itself.
   package func owns(_ slot: Slot) -> Bool {
     if let layout { return !isGivenUp && layout.isCoordinator(ownDisk, of: slot) }
-    return isAlone || placement.owner(of: slot) == ownIndex
+    return isStandalone || placement.owner(of: slot) == ownIndex
   }
 
   /// Returns the slot's first owner; nil on a standalone node, or if the owner's address is unknown.
   package func owner(of slot: Slot) -> Peer? {
     if let layout { return memberPeers[layout.coordinator(of: slot).member] }
-    return isAlone || storing.isEmpty ? nil : storing[placement.owner(of: slot)]
+    return isStandalone || storingPeers.isEmpty ? nil : storingPeers[placement.owner(of: slot)]
   }
 
   /// Returns the names of all nodes that serve the slot, in the order in which they are asked.
@@ -157,7 +157,7 @@ package final class Topology: Sendable {
   /// Returns the owners to which a request can be relayed: the one to ask first, and the alternatives if values have
   /// copies.
   private func owners(of slot: Slot) -> (first: Peer, others: [Peer])? {
-    guard let layout, layout.hasCopies else { return owner(of: slot).map { ($0, []) } }
+    guard let layout, layout.isReplicated else { return owner(of: slot).map { ($0, []) } }
     // A voter with this node's name is a previous disk, which is gone.
     var owners = layout.view(of: slot).voters.compactMap { memberPeers[$0] }.filter { $0.name != nodeName }
     // Prefer a disk of this host, which saves one transfer over the network.
@@ -193,10 +193,10 @@ package final class Topology: Sendable {
       if let failure = disagreement(with: mark, about: subject()) { return .refused(failure) }
     }
     guard let layout else {
-      if peers.count <= 1 || isAlone && mark == nil { return .own(.alone) }
+      if peers.count <= 1 || isStandalone && mark == nil { return .own(.standalone) }
       return .refused(Failure(.unavailable, "\(subject()): \(nodeName) has no layout yet"))
     }
-    if isGivenUp, !layout.hasCopies, layout.coordinator(of: slot).disk == ownDisk {
+    if isGivenUp, !layout.isReplicated, layout.coordinator(of: slot).disk == ownDisk {
       return .refused(
         Failure(.unavailable, "\(subject()): \(nodeName), which answered for the key, was given up with what it has"))
     }
@@ -206,7 +206,7 @@ package final class Topology: Sendable {
       return .refused(
         Failure(.unavailable, "\(subject()): \(name) answers for the key, and \(nodeName) does not know its address"))
     }
-    if owner.name == nodeName { return .refused(lostDisk(mark != nil, about: subject())) }
+    if owner.name == nodeName { return .refused(lostDiskFailure(mark != nil, about: subject())) }
     guard let mark else { return .peer(owner, others: others) }
     return .refused(
       Failure(
@@ -215,7 +215,7 @@ package final class Topology: Sendable {
   }
 
   /// Returns the error for a key whose only copy is on this host's previous disk.
-  private func lostDisk(_ isRelayed: Bool, about subject: String) -> Failure {
+  private func lostDiskFailure(_ isRelayed: Bool, about subject: String) -> Failure {
     Failure(
       isRelayed ? .misdirected : .unavailable,
       "\(subject): \(nodeName) has another disk than before, and the value's only copy was on that: mount it, or give up "

@@ -13,7 +13,7 @@ package struct Alarm: Sendable {
   package private(set) var remedy: Remedy
 
   /// The description of the problem, which follows the host names in `sentence`.
-  package var text: String { hosts.count > 1 ? problem.wording.many : problem.wording.one }
+  package var text: String { hosts.count > 1 ? problem.wording.pluralPhrase : problem.wording.singularPhrase }
 
   /// The distinct details. A detail is prefixed with the names of its hosts unless it applies to all of `hosts`.
   package var details: [String] {
@@ -26,7 +26,7 @@ package struct Alarm: Sendable {
   package static func all(_ problems: [Problem], _ statuses: [NodeStatus], _ availability: Availability?) -> [Alarm] {
     // A cluster is new only if it has no values, because a host that stored values before the first layout still serves
     // them.
-    let isNew = problems.contains(where: \.isFounding) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
+    let isNew = problems.contains(where: \.blocksFirstLayout) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
     // Absent hosts cause many of the other problems, so they are listed first. In a new cluster they are reported as
     // the reason why it does not serve yet.
     let absences = isNew ? [] : problems.filter(\.isAbsence)
@@ -36,7 +36,7 @@ package struct Alarm: Sendable {
     var alarms: [Alarm] = []
     for var problem in absences + problems.filter({ !$0.isAbsence }) {
       let remedy = isRestoring && problem.isAbsence ? .awaitingRestore : problem.remedy(isManaged: isManaged)
-      if isNew, problem.isFounding { problem = Problem(.notServing, problem.reason) }
+      if isNew, problem.blocksFirstLayout { problem = Problem(.notServing, problem.reason) }
       if problem.isAbsence || problem.code == .diskDown, availability?.unwritable == 0 { problem.severity = .warning }
       let key = (problem.name, problem.severity, remedy.advice)
       let index = alarms.firstIndex { ($0.problem.name, $0.problem.severity, $0.remedy.advice) == key } ?? alarms.count
@@ -78,7 +78,7 @@ extension Problem {
 
   /// Returns the problems of the cluster as a whole, most of which are settings that should be equal on all hosts but
   /// differ. `fingerprint` identifies the host list in the client's own configuration.
-  package static func differences(of hosts: [(name: String, status: NodeStatus)], fingerprint: String? = nil)
+  package static func clusterWideProblems(of hosts: [(name: String, status: NodeStatus)], fingerprint: String? = nil)
     -> [Problem]
   {
     func compare(_ code: Code, own: String? = nil, _ property: (NodeStatus) -> String?) -> [Problem] {
@@ -97,7 +97,7 @@ extension Problem {
       }
     }
     // Each host reports quota usage for the whole cluster, so one report is enough.
-    let nearlyFull = hosts.compactMap(\.status.nearlyFull).prefix(1).map { Problem(.prefixNearlyFull, $0) }
+    let nearlyFull = hosts.compactMap(\.status.nearlyFullQuotasText).prefix(1).map { Problem(.prefixNearlyFull, $0) }
     return compare(.listsDiffer, own: fingerprint, \.fingerprint) + compare(.accessDiffers, \.access?.description)
       + settings + compare(.versionsDiffer, \.version) + brokenLinks(between: hosts.map(\.status)) + nearlyFull
       + Set(hosts.compactMap(\.status.publicAccess)).sorted().map { Problem(.publicValues, $0) }

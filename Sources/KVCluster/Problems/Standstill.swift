@@ -1,7 +1,7 @@
 import KVCore
 
 /// A detector for work that is pending and makes no progress.
-package struct Standstill: Sendable {
+package struct StallDetector: Sendable {
   package static let threshold = Duration.seconds(300)
 
   private var last: (progress: [Int], since: Instant)?

@@ -31,7 +31,7 @@ package struct PrefixSumsRequest: Hashable, Sendable {
 
 /// The bytes below a prefix, broken down by the first owners of their slots.
 package struct OwnerSums: Hashable, Sendable {
-  private static let byteCounts = 0...PrefixQuota.byteCounts.upperBound
+  private static let validByteCounts = 0...PrefixQuota.byteCounts.upperBound
 
   private(set) var bytes: [Member: Int] = [:]
 
@@ -39,9 +39,9 @@ package struct OwnerSums: Hashable, Sendable {
 
   /// The sum for `owner`. Sums are clamped only when they are read, so that subtracting a charge always undoes adding
   /// it.
-  package subscript(owner: Member) -> Int { min(max(bytes[owner] ?? 0, 0), Self.byteCounts.upperBound) }
+  package subscript(owner: Member) -> Int { min(max(bytes[owner] ?? 0, 0), Self.validByteCounts.upperBound) }
 
-  package var totalBytes: Int { bytes.keys.reduce(0) { min($0 + self[$1], Self.byteCounts.upperBound) } }
+  package var totalBytes: Int { bytes.keys.reduce(0) { min($0 + self[$1], Self.validByteCounts.upperBound) } }
 
   package mutating func add(_ byteCount: Int, to owner: Member) {
     let sum = bytes[owner, default: 0] &+ byteCount

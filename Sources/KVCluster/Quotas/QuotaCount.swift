@@ -7,10 +7,10 @@ import KVCore
 package struct QuotaCount: Equatable, Sendable {
   package private(set) var sums = OwnerSums()
   /// The first owners of the slots that no disk has counted.
-  package let gaps: Set<Member>
+  package let uncountedOwners: Set<Member>
 
-  package init(_ answers: [Member: OwnerSums], gaps: Set<Member>) {
-    self.gaps = gaps
+  package init(_ answers: [Member: OwnerSums], uncountedOwners: Set<Member>) {
+    self.uncountedOwners = uncountedOwners
     for (member, answer) in answers {
       for owner in answer.bytes.keys where owner != member { sums.add(answer[owner], to: owner) }
     }
@@ -18,13 +18,13 @@ package struct QuotaCount: Equatable, Sendable {
   }
 
   /// Uses the `earlier` sums for the slots that could not be counted, since their values still exist.
-  mutating func fillGaps(from earlier: QuotaCount) { for owner in gaps { sums.raise(owner, to: earlier.sums[owner]) } }
+  mutating func fillGaps(from earlier: QuotaCount) { for owner in uncountedOwners { sums.raise(owner, to: earlier.sums[owner]) } }
 }
 
 extension Layout {
   /// Returns the members that count a slot: its first two current owners. During a move, the next owners may still lack
   /// its values.
-  package func counters(of slot: Slot) -> ArraySlice<Member> {
+  package func countingMembers(of slot: Slot) -> ArraySlice<Member> {
     let owners = view(of: slot).owners
     return (lost.isEmpty ? owners : owners.filter { !lost.contains($0) }).prefix(2)
   }
@@ -35,9 +35,9 @@ extension Layout {
   }
 
   /// Returns the first owners of the slots whose `counters` are all `absent`.
-  package func gaps(without absent: Set<Member>) -> Set<Member> {
+  package func uncountedOwners(without absent: Set<Member>) -> Set<Member> {
     guard !absent.isEmpty else { return [] }
-    let all = groups.indices.lazy.flatMap(exampleSlots).map(counters)
+    let all = groups.indices.lazy.flatMap(exampleSlots).map(countingMembers)
     return all.reduce(into: []) { if absent.isSuperset(of: $1) { $0.formUnion($1.prefix(1)) } }
   }
 }

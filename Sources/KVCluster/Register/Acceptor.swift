@@ -68,7 +68,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// Records that a new horizon is durable.
-  package mutating func raised(to horizon: UInt64) { self.horizon = max(self.horizon, horizon) }
+  package mutating func recordHorizonRaised(to horizon: UInt64) { self.horizon = max(self.horizon, horizon) }
 
   /// Refuses all ballots at or below the durable `horizon`, as a restarted process would. A disk that has stopped
   /// voting after a failed sync stays stopped.
@@ -93,7 +93,7 @@ package struct Acceptor: Hashable, Sendable {
   /// Returns a ballot for a write that this disk decides alone, or nil if the horizon must be raised first. The clock
   /// is ignored while it is beyond the horizon, so no write waits for a sync as long as the node raises the horizon in
   /// time.
-  package mutating func stamp(for member: Member, wallMicroseconds: UInt64) -> Ballot? {
+  package mutating func singleOwnerBallot(for member: Member, wallMicroseconds: UInt64) -> Ballot? {
     let counter = wallMicroseconds <= horizon ? max(wallMicroseconds, highestCounter + 1) : highestCounter + 1
     guard counter <= horizon else { return nil }
     highestCounter = counter
@@ -101,10 +101,10 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// Records a counter that was promised or used in another register of this disk.
-  package mutating func saw(_ counter: UInt64) { highestCounter = max(highestCounter, counter) }
+  package mutating func observeCounter(_ counter: UInt64) { highestCounter = max(highestCounter, counter) }
 
   /// Returns whether a ballot above `ballot` was promised for the key.
-  package func outbids(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
+  package func hasPromisedAbove(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
     (promises[key]?.ballot ?? groupFloors[group] ?? .none) > ballot
   }
 
@@ -133,7 +133,7 @@ package struct Acceptor: Hashable, Sendable {
     case .read: return [.answer(.holds(testimony))]
     case .prepare(let ballot): return prepare(ballot, key, group, testimony)
     case .accept(let ballot, let registerValue):
-      let mayLackBytes = mayLackBytes || !rules.contains(.acceptsOnlyBytes)
+      let mayLackBytes = mayLackBytes || !rules.contains(.acceptsOnlyWithBytes)
       return accept(ballot, key, group, testimony, by: store(ballot, registerValue, testimony, isStaged, mayLackBytes))
     case .learn(let ballot, let registerValue):
       return learn(ballot, testimony, by: store(ballot, registerValue, testimony, isStaged, mayLackBytes))
@@ -158,7 +158,7 @@ package struct Acceptor: Hashable, Sendable {
     _ ballot: Ballot, _ key: Key, _ group: UInt8, _ testimony: AcceptorState, by store: Effect?
   ) -> [Effect] {
     // The same request may arrive twice. Refusing the second would wrongly prove that the first was not accepted.
-    if ballot == testimony.ballot, rules.contains(.wantsProof) { return [.answer(.done)] }
+    if ballot == testimony.ballot, rules.contains(.requiresProofOfRefusal) { return [.answer(.done)] }
     let highest = promised(key, group, testimony)
     guard ballot >= highest, ballot > testimony.ballot else {
       // If the key is absent, an accepted version may have been purged since, so only the floor can be reported.
@@ -170,7 +170,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   private mutating func learn(_ ballot: Ballot, _ testimony: AcceptorState, by store: Effect?) -> [Effect] {
-    if ballot <= testimony.ballot, !lacks(ballot, testimony.held) { return [.answer(.done)] }
+    if ballot <= testimony.ballot, !lacksAcceptedBytes(ballot, testimony.held) { return [.answer(.done)] }
     // The key may have been deleted and purged since, or another key of the group may have raised the floor. Only a
     // round can determine which.
     if testimony.held == nil, ballot <= testimony.floor, rules.contains(.raisesFloor) {
@@ -219,7 +219,7 @@ package struct Acceptor: Hashable, Sendable {
   private mutating func forgetOldestHalf() {
     let count = (promisedKeys.count + 1) / 2
     for key in promisedKeys.prefix(count) {
-      guard let forgotten = promises.removeValue(forKey: key), rules.contains(.remembersEvicted) else { continue }
+      guard let forgotten = promises.removeValue(forKey: key), rules.contains(.keepsEvictedPromisesPerGroup) else { continue }
       groupFloors[forgotten.group] = max(groupFloors[forgotten.group] ?? .none, forgotten.ballot)
     }
     promisedKeys.removeFirst(count)
@@ -230,7 +230,7 @@ package struct Acceptor: Hashable, Sendable {
   }
 
   /// Returns whether the disk has accepted the version at `ballot` but lacks its bytes.
-  private func lacks(_ ballot: Ballot, _ held: AcceptedValue?) -> Bool {
+  private func lacksAcceptedBytes(_ ballot: Ballot, _ held: AcceptedValue?) -> Bool {
     guard let held, held.ballot == ballot else { return false }
     return !held.hasBytes
   }

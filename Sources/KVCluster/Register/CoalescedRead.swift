@@ -8,7 +8,7 @@ package struct CoalescedRead<Waiter> {
   /// Whether a leading reader has a request in flight, or is about to send one.
   package private(set) var hasLeader = false
   /// The readers that the request in flight serves.
-  private var askedFor: [Waiter] = []
+  private var inFlightWaiters: [Waiter] = []
   private var waiting: [Waiter] = []
 
   package init(rules: Rules = .all) { self.rules = rules }
@@ -29,13 +29,13 @@ package struct CoalescedRead<Waiter> {
   }
 
   /// Records that the leader is sending its request, which serves all readers queued so far.
-  package mutating func begin() { (askedFor, waiting) = (waiting, []) }
+  package mutating func begin() { (inFlightWaiters, waiting) = (waiting, []) }
 
   /// Ends the request in flight. Returns the readers that receive its result, and the next leader, if any.
   package mutating func end() -> (told: [Waiter], next: Waiter?) {
-    var reported = askedFor
-    askedFor = []
-    if !rules.contains(.asksForEarlier) { (reported, waiting) = (reported + waiting, []) }
+    var reported = inFlightWaiters
+    inFlightWaiters = []
+    if !rules.contains(.coalescesOnlyEarlierReads) { (reported, waiting) = (reported + waiting, []) }
     let next = waiting.isEmpty ? nil : waiting.removeFirst()
     hasLeader = next != nil
     return (reported, next)

@@ -17,5 +17,5 @@ package struct Floors: Sendable {
   package func floor(of group: UInt8) -> Ballot { floors[group] ?? start }
 
   /// Raises the group's floor before a file with a ballot of at most `ballot` is removed.
-  package mutating func forget(group: UInt8, upTo ballot: Ballot) { floors[group] = max(floor(of: group), ballot) }
+  package mutating func raiseFloor(group: UInt8, upTo ballot: Ballot) { floors[group] = max(floor(of: group), ballot) }
 }

@@ -33,7 +33,7 @@ package struct GroupDigest: Hashable, Sendable {
   }
 
   /// Adds a key's state to its slot's digest. The order in which keys are added does not matter.
-  package mutating func add(_ state: KeyState, _ slot: Slot) { slots[slot.place] ^= Self.hash(state) }
+  package mutating func add(_ state: KeyState, _ slot: Slot) { slots[slot.indexInGroup] ^= Self.hash(state) }
 
   /// Returns the slots among `wanted` whose digests differ from those in `other`.
   package func differing(from other: GroupDigest, among wanted: SlotSet) -> SlotSet {
@@ -71,7 +71,7 @@ package struct SlotSet: Hashable, Sendable {
   /// Returns whether the set contains the slot at index `place` within the group.
   package func contains(_ place: Int) -> Bool { words[place / 64] >> (place % 64) & 1 == 1 }
 
-  package func contains(_ slot: Slot) -> Bool { contains(slot.place) }
+  package func contains(_ slot: Slot) -> Bool { contains(slot.indexInGroup) }
 
   package mutating func insert(_ place: Int) { words[place / 64] |= 1 << (place % 64) }
 

@@ -30,7 +30,7 @@ package struct QuorumRead: Sendable {
 
   /// Records an owner's response. Returns the outcome, or nil if more responses are needed.
   package mutating func record(_ answer: RegisterResponse, asked: Member, member: Member) -> Outcome? {
-    let member = rules.contains(.countsDisks) ? member : asked
+    let member = rules.contains(.countsVotesByDisk) ? member : asked
     guard view.hasVoter(member) else { return nil }
     if case .holds(let testimony) = answer { answers.set(member, testimony) } else { others.insert(member) }
     if answers.count + others.count >= view.voters.count { return end() }

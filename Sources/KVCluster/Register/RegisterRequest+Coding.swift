@@ -191,7 +191,7 @@ extension RegisterValue {
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let upload = try reader.blobID()
-    let (isDeletion, hasRecord) = try reader.flagAndMore()
+    let (isDeletion, hasRecord) = try reader.flagAndExtensionBit()
     guard let valueBytes = Int(exactly: try reader.integer64()), !isDeletion || valueBytes == 0 else {
       throw ByteReader.Malformed("a length that cannot be")
     }

@@ -54,7 +54,7 @@ package struct RegisterValue: Hashable, Sendable {
   }
 
   /// Returns whether both writes have the same idempotency key, so that one is a retry of the other.
-  package func repeats(_ other: RegisterValue) -> Bool { request != nil && request == other.request }
+  package func isRetryOf(_ other: RegisterValue) -> Bool { request != nil && request == other.request }
 }
 
 /// The version of a key that one disk has accepted.

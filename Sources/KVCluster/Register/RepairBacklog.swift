@@ -46,7 +46,7 @@ package struct RepairBacklog: Sendable {
   /// The delay after a key's first failure. It doubles with each further failure, up to `longestPause`.
   package static let firstPause = Duration.seconds(1)
   package static let longestPause = Duration.seconds(600)
-  private static let roomPause = Duration.seconds(10)
+  private static let freeSpaceRetryDelay = Duration.seconds(10)
 
   private let countMax: Int
   private(set) var entries: [Key: Entry] = [:]
@@ -56,10 +56,10 @@ package struct RepairBacklog: Sendable {
   package init(countMax: Int = Self.countMax) { self.countMax = countMax }
 
   /// The number of keys of which an owner may have a stale copy.
-  package var behindCount: Int { entries.values.count { $0.kind == .behind } }
+  package var staleKeyCount: Int { entries.values.count { $0.kind == .behind } }
 
   /// The number of keys that wait for free space on this disk.
-  package var lackingRoomCount: Int { entries.values.count { $0.neededBytes != nil } }
+  package var waitingForSpaceCount: Int { entries.values.count { $0.neededBytes != nil } }
 
   /// Returns the number of keys needing repair that wait only for their turn, or for the `slow` members, whose
   /// responses may have timed out.
@@ -68,7 +68,7 @@ package struct RepairBacklog: Sendable {
   }
 
   /// The time at which the oldest key that needs repair was added.
-  package var behindSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
+  package var oldestStaleSince: Instant? { entries.values.lazy.filter { $0.kind == .behind }.map(\.since).min() }
 
   /// The earliest due time among the keys that are not being worked on.
   package var nextDue: Instant? { entries.values.lazy.filter { !$0.isInProgress }.map(\.due).min() }
@@ -165,7 +165,7 @@ package struct RepairBacklog: Sendable {
     // A key that lacks free space makes the host unhealthy, and may have been deleted since, so retry it sooner. The
     // delay grows with the size of the backlog.
     if entry.neededBytes != nil {
-      pause = min(pause, max(Self.roomPause, Self.longestPause * entries.count / countMax))
+      pause = min(pause, max(Self.freeSpaceRetryDelay, Self.longestPause * entries.count / countMax))
     }
     entry.due = now.advanced(by: pause)
     entry.failures += 1

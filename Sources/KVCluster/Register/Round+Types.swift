@@ -22,19 +22,19 @@ extension Round {
     }
 
     /// Settles the key: makes sure that its current value is chosen.
-    package static let certainty = Purpose(write: nil)
+    package static let settling = Purpose(write: nil)
 
     /// Settles the key for a client that waits to read it.
     package static var reading: Purpose {
-      var purpose = certainty
+      var purpose = settling
       purpose.isForReader = true
       return purpose
     }
 
     /// Settles a key of which an owner was seen to hold a version at `ballot`. The round waits for that owner, because
     /// a quorum of disks that were restored from backups would otherwise replace the version with an older one.
-    package static func certainty(ofAtLeast ballot: Ballot) -> Purpose {
-      var purpose = certainty
+    package static func settling(ofAtLeast ballot: Ballot) -> Purpose {
+      var purpose = settling
       purpose.awaited = ballot
       return purpose
     }
@@ -42,8 +42,8 @@ extension Round {
     /// Makes all owners accept the current value at a new ballot. This repairs an owner that cannot learn the value
     /// because its floor is above the value's ballot. `certainty` is not enough: it sends no ACCEPT if a quorum without
     /// that owner, which may be slow, holds the value.
-    package static func renewal(ofAtLeast ballot: Ballot = .none) -> Purpose {
-      var purpose = certainty(ofAtLeast: ballot)
+    package static func reaccepting(ofAtLeast ballot: Ballot = .none) -> Purpose {
+      var purpose = settling(ofAtLeast: ballot)
       purpose.alwaysProposes = true
       return purpose
     }

@@ -94,11 +94,11 @@ package struct Round: Sendable {
     switch event {
     case .begin(let ballot): return begin(ballot)
     case .answer(let answer, let request, let asked, let member):
-      return handle(answer, to: request, from: rules.contains(.countsDisks) ? member : asked)
+      return handle(answer, to: request, from: rules.contains(.countsVotesByDisk) ? member : asked)
     case .supplied(let member): return repeatAccept(to: member)
     case .unsupplied(let member): return handleMissingBytes(of: member)
     case .timedOut: return giveUpWaiting()
-    case .moved: return move()
+    case .moved: return handleLayoutChange()
     }
   }
 
@@ -117,12 +117,12 @@ package struct Round: Sendable {
     guard view.hasVoter(member) else { return [] }
     switch (state, request) {
     case (.preparing(let current, let promises, let others), .prepare(let ballot))
-    where current == ballot || !rules.contains(.tellsRequestsApart):
+    where current == ballot || !rules.contains(.ignoresStaleResponses):
       return handlePromise(answer, member, current, promises, others)
     case (.accepting(let tally), .accept(let ballot, _))
-    where tally.held.ballot == ballot || !rules.contains(.tellsRequestsApart):
+    where tally.held.ballot == ballot || !rules.contains(.ignoresStaleResponses):
       return handleAccept(answer, member, tally)
-    case (.accepting(let tally), .prepare) where !rules.contains(.tellsRequestsApart):
+    case (.accepting(let tally), .prepare) where !rules.contains(.ignoresStaleResponses):
       return handleAccept(answer, member, tally)
     default: return []
     }
@@ -144,7 +144,7 @@ package struct Round: Sendable {
     var tally = tally
     switch answer {
     case .done: tally.answers.set(member, .done)
-    case .outbid(_, let accepted) where accepted < tally.held.ballot || !rules.contains(.wantsProof):
+    case .outbid(_, let accepted) where accepted < tally.held.ballot || !rules.contains(.requiresProofOfRefusal):
       if tally.answers[member] != .done { tally.answers.set(member, .outbid) }
     case .lacksBytes: return [.supply(tally.held.registerValue.blob, to: member)]
     default: if tally.answers[member] ?? .askedAgain == .askedAgain { tally.answers.set(member, .other) }
@@ -195,14 +195,14 @@ package struct Round: Sendable {
     if current?.registerValue.versionRecord != nil { return finish(.refused(current)) }
     // A write is acknowledged only if a quorum has its bytes.
     let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
-    let isRepeat = current.map { write.repeats($0.registerValue) } == true && rules.contains(.recognisesRepeats)
-    if mayBeWritten, rules.contains(.triesOnce), !isRepeat || rules.contains(.recognisesOnlyUntried) {
+    let isRepeat = current.map { write.isRetryOf($0.registerValue) } == true && rules.contains(.recognisesClientRetries)
+    if mayBeWritten, rules.contains(.appliesWritesAtMostOnce), !isRepeat || rules.contains(.recognisesRetryOnlyIfNotInFlight) {
       if proposal?.isUndecided(beside: current, foundBallot) == true { return propose(write, at: ballot) }
       guard current?.registerValue.blob == write.blob else { return finish(.unknown) }
       return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)
     }
     if let current, isRepeat {
-      return recognise(
+      return handleClientRetry(
         current, as: write, current.registerValue.hasContent(of: write) ? isStored : isChosen, at: ballot)
     }
     let visible = current?.registerValue.kind == .value ? current?.registerValue : nil
@@ -217,14 +217,14 @@ package struct Round: Sendable {
   /// Handles a client's retry whose idempotency key matches the current value. It succeeds if the bytes are equal, and
   /// is refused otherwise. This is not reached while the write itself may still take effect, because it could then
   /// follow the client's next operation.
-  private mutating func recognise(
+  private mutating func handleClientRetry(
     _ current: AcceptedValue, as write: RegisterValue, _ isChosen: Bool, at ballot: Ballot
   ) -> [Effect] {
     let isSame = current.registerValue.hasContent(of: write)
     // If no owner is known to have the bytes, store those of the retry instead.
     if isSame, holder == nil { return propose(write, at: ballot) }
     let outcome = isSame ? Outcome.chosen : Outcome.refused
-    if isChosen || !rules.contains(.recognisesOnlyChosen) { return finish(outcome(current)) }
+    if isChosen || !rules.contains(.recognisesRetryOnlyIfChosen) { return finish(outcome(current)) }
     return confirm(current, at: ballot, then: outcome)
   }
 
@@ -270,7 +270,7 @@ package struct Round: Sendable {
     return [.wantBallot(above: highest, attempt: attempt)]
   }
 
-  private mutating func move() -> [Effect] {
+  private mutating func handleLayoutChange() -> [Effect] {
     if case .finished = state { return [] }
     recordPossibleWrite()
     return finish(.moved)

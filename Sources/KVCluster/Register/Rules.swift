@@ -14,10 +14,10 @@ package struct Rules: OptionSet, Hashable, Sendable {
   /// Owners agree only if they have the same ballot; the same upload is not enough.
   package static let agreesOnBallots = Rules(rawValue: 1 << 2)
   /// A write that may have been chosen is never applied again.
-  package static let triesOnce = Rules(rawValue: 1 << 3)
+  package static let appliesWritesAtMostOnce = Rules(rawValue: 1 << 3)
   /// A refusal proves that a write was not accepted only if it reports what the owner holds instead. A repeated ACCEPT
   /// gets the same response as the first.
-  package static let wantsProof = Rules(rawValue: 1 << 4)
+  package static let requiresProofOfRefusal = Rules(rawValue: 1 << 4)
   /// After a restart a disk takes part in no round at or below its horizon.
   package static let keepsHorizon = Rules(rawValue: 1 << 5)
   /// Before a tombstone is purged, the floor of its group is raised to the tombstone's ballot.
@@ -27,9 +27,9 @@ package struct Rules: OptionSet, Hashable, Sendable {
   /// Repair sends only chosen values to the owners that have missed them.
   package static let repairsOnlyChosen = Rules(rawValue: 1 << 8)
   /// Votes are counted by disk, not by host.
-  package static let countsDisks = Rules(rawValue: 1 << 9)
+  package static let countsVotesByDisk = Rules(rawValue: 1 << 9)
   /// An owner answers only coordinators with the same layout.
-  package static let fences = Rules(rawValue: 1 << 10)
+  package static let fencesOtherLayouts = Rules(rawValue: 1 << 10)
   /// A member that becomes an owner again starts empty.
   package static let rejoinsEmpty = Rules(rawValue: 1 << 11)
   /// A group switches to its new owners only after a quorum of them has all of its keys.
@@ -41,13 +41,13 @@ package struct Rules: OptionSet, Hashable, Sendable {
   /// A disk stops voting after a failed sync.
   package static let stopsAtFailedSync = Rules(rawValue: 1 << 15)
   /// An owner accepts a value only if it has the bytes.
-  package static let acceptsOnlyBytes = Rules(rawValue: 1 << 16)
+  package static let acceptsOnlyWithBytes = Rules(rawValue: 1 << 16)
   /// The floor is durable before the tombstone's file is removed.
   package static let raisesFloorFirst = Rules(rawValue: 1 << 17)
   /// A promise that is evicted from memory applies to its whole group.
-  package static let remembersEvicted = Rules(rawValue: 1 << 18)
+  package static let keepsEvictedPromisesPerGroup = Rules(rawValue: 1 << 18)
   /// A response to an earlier request does not count for the current one.
-  package static let tellsRequestsApart = Rules(rawValue: 1 << 19)
+  package static let ignoresStaleResponses = Rules(rawValue: 1 << 19)
   /// A repair or a purge is sent under the layout in which the owners were asked, not under a newer one.
   package static let fencesRepairs = Rules(rawValue: 1 << 20)
   /// After a restart, the horizon serves as the floor for absent keys.
@@ -57,22 +57,22 @@ package struct Rules: OptionSet, Hashable, Sendable {
   package static let promisesBeforePurge = Rules(rawValue: 1 << 23)
   /// A write that is handed to one owner after another is marked from the second on, because the first may have applied
   /// it.
-  package static let marksHandovers = Rules(rawValue: 1 << 24)
+  package static let marksReforwardedWrites = Rules(rawValue: 1 << 24)
   /// An owner that stays must catch up with the others' decisions, as a new owner does, before it counts towards the
   /// quorum of the next list.
-  package static let bringsAllUp = Rules(rawValue: 1 << 25)
+  package static let catchesUpRemainingOwners = Rules(rawValue: 1 << 25)
   /// While a request's value is current, a retry is neither applied again nor refused because of that value.
-  package static let recognisesRepeats = Rules(rawValue: 1 << 26)
+  package static let recognisesClientRetries = Rules(rawValue: 1 << 26)
   /// A retry is recognised only in a chosen value.
-  package static let recognisesOnlyChosen = Rules(rawValue: 1 << 27)
+  package static let recognisesRetryOnlyIfChosen = Rules(rawValue: 1 << 27)
   /// A retry is recognised only if the current attempt cannot take effect later, after the client's next operation.
-  package static let recognisesOnlyUntried = Rules(rawValue: 1 << 28)
+  package static let recognisesRetryOnlyIfNotInFlight = Rules(rawValue: 1 << 28)
   /// Owners that were given up still count for the size of a quorum, as long as enough others are left.
-  package static let countsTheLost = Rules(rawValue: 1 << 29)
+  package static let countsLostOwnersInQuorumSize = Rules(rawValue: 1 << 29)
   /// A coalesced read answers only the requests that arrived before it was sent.
-  package static let asksForEarlier = Rules(rawValue: 1 << 30)
+  package static let coalescesOnlyEarlierReads = Rules(rawValue: 1 << 30)
   /// A disk that was restored from a backup is a new member, and starts empty.
-  package static let forgetsBackups = Rules(rawValue: 1 << 31)
+  package static let startsRestoredDisksEmpty = Rules(rawValue: 1 << 31)
   /// Losing the bytes of a value does not lose the vote for it.
-  package static let keepsVotes = Rules(rawValue: 1 << 22)
+  package static let keepsVotesWithoutBytes = Rules(rawValue: 1 << 22)
 }

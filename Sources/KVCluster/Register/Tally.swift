@@ -9,7 +9,7 @@ struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
   }
 
   /// The capacity to reserve, which covers the usual number of voters.
-  private static var usualCount: Int { 4 }
+  private static var reservedCapacity: Int { 4 }
 
   private(set) var entries: [Entry] = []
 
@@ -22,7 +22,7 @@ struct Tally<Vote: Hashable & Sendable>: Hashable, Sendable {
 
   /// Records a member's vote, replacing any earlier one.
   mutating func set(_ member: Member, _ vote: Vote) {
-    if entries.isEmpty { entries.reserveCapacity(Self.usualCount) }
+    if entries.isEmpty { entries.reserveCapacity(Self.reservedCapacity) }
     let place = entries.firstIndex { $0.member >= member } ?? entries.endIndex
     if place < entries.endIndex, entries[place].member == member {
       entries[place].vote = vote

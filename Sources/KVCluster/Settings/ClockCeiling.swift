@@ -2,12 +2,12 @@ import KVCore
 
 /// The offset between this host's wall clock and its monotonic clock. It changes if the clock is set or the machine is
 /// suspended, which `holds` detects.
-package struct ClockSetting: Sendable {
+package struct WallClockOffset: Sendable {
   private let offsetNanoseconds: Int64
 
   package init(_ own: Int64, at now: Instant) { offsetNanoseconds = own - now.nanoseconds }
 
-  package func holds(_ own: Int64, at now: Instant) -> Bool {
+  package func isUnchanged(_ own: Int64, at now: Instant) -> Bool {
     abs(own - now.nanoseconds - offsetNanoseconds) < 1_000_000_000
   }
 }
@@ -16,9 +16,9 @@ package struct ClockSetting: Sendable {
 /// have jumped with it.
 package struct ClockCeiling: Sendable {
   let offsetNanoseconds: Int64
-  package let setting: ClockSetting
+  package let setting: WallClockOffset
 
   package func nanoseconds(own: Int64, at now: Instant) -> Int64? {
-    setting.holds(own, at: now) ? now.nanoseconds + offsetNanoseconds : nil
+    setting.isUnchanged(own, at: now) ? now.nanoseconds + offsetNanoseconds : nil
   }
 }

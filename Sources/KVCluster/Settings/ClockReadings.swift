@@ -27,12 +27,12 @@ package struct ClockReadings: Sendable {
     _ clockNanoseconds: Int64, of host: String, askedAt: Instant, own: Int64, at now: Instant
   ) {
     let ceiling = ClockCeiling(
-      offsetNanoseconds: clockNanoseconds - askedAt.nanoseconds, setting: ClockSetting(own, at: now))
+      offsetNanoseconds: clockNanoseconds - askedAt.nanoseconds, setting: WallClockOffset(own, at: now))
     bounds[host] = (ceiling, now)
   }
 
   /// Forgets all hosts that are not in `hosts`.
-  package mutating func keep(_ hosts: Set<String>) {
+  package mutating func retainOnly(_ hosts: Set<String>) {
     readings = readings.filter { hosts.contains($0.key) }
     bounds = bounds.filter { hosts.contains($0.key) }
   }
@@ -40,14 +40,14 @@ package struct ClockReadings: Sendable {
   /// Returns an upper bound on the true time. Returns nil unless two other hosts have responded recently and since this
   /// host's clock was set, because a single clock may be behind.
   package func ceiling(own: Int64, at now: Instant) -> ClockCeiling? {
-    let recent = bounds.values.filter { now.since($0.at) < Self.ageMax && $0.ceiling.setting.holds(own, at: now) }
+    let recent = bounds.values.filter { now.since($0.at) < Self.ageMax && $0.ceiling.setting.isUnchanged(own, at: now) }
     let ceilings = recent.map(\.ceiling).sorted { $0.offsetNanoseconds < $1.offsetNanoseconds }
     return ceilings.count >= 2 ? ceilings[ceilings.count / 2] : nil
   }
 
   /// Returns a time that has certainly passed, because most clocks show it or a later one. Returns nil if there are
   /// other hosts and none has reported recently.
-  package func passedNanoseconds(own: Int64, at now: Instant, isOnlyHost: Bool) -> Int64? {
+  package func majorityTimeNanoseconds(own: Int64, at now: Instant, isOnlyHost: Bool) -> Int64? {
     let recent = readings.values.filter { now.since($0.at) < Self.ageMax }
     guard isOnlyHost || !recent.isEmpty else { return nil }
     let times = ([own] + recent.map { $0.offsetNanoseconds + now.nanoseconds }).sorted()

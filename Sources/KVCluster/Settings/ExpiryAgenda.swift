@@ -6,7 +6,7 @@ import KVCore
 /// The rule's keys are divided into *stretches*, each one page of a listing. A visit to a stretch finds the next time
 /// at which an entry may become due, and a change of a key brings that time forward. Times are seconds since 1970, and
 /// `now` must be a time that has certainly passed.
-package struct ExpiryAgenda: Sendable {
+package struct ExpiryScanSchedule: Sendable {
   /// The result of scanning one page.
   package struct Visit: Sendable {
     /// The next time at which an entry may become due; nil if only a change can make one due.
@@ -20,7 +20,7 @@ package struct ExpiryAgenda: Sendable {
     package init() {}
 
     /// Records the future times among `moments`, at which an entry may become due.
-    package mutating func expect(_ moments: [Int], after now: Int) {
+    package mutating func recordDueTimes(_ moments: [Int], after now: Int) {
       for moment in moments where moment > now { nextSeconds = min(nextSeconds ?? .max, moment) }
     }
 
@@ -36,10 +36,10 @@ package struct ExpiryAgenda: Sendable {
   }
 
   /// The maximum number of changed slots that a stretch tracks. Beyond it, the whole stretch is evaluated again.
-  static let changedMax = 256
+  static let changedSlotsMax = 256
 
   /// A range of keys that fits in one page of a listing, with its schedule.
-  private struct Stretch {
+  private struct ScanRange {
     /// The first name of the stretch, which ends where the next stretch begins.
     var from: [UInt8]
     var dueSeconds = Int.min
@@ -56,7 +56,7 @@ package struct ExpiryAgenda: Sendable {
     mutating func noteChange(in slot: Slot?, dueAt moment: Int) {
       dueSeconds = min(dueSeconds, max(moment, restSeconds))
       guard let judgedSeconds, moment <= judgedSeconds else { return }
-      if let slot, changed.count < changedMax {
+      if let slot, changed.count < changedSlotsMax {
         changed.insert(slot)
       } else {
         (self.judgedSeconds, changed) = (nil, [])
@@ -66,23 +66,23 @@ package struct ExpiryAgenda: Sendable {
 
   /// The minimum time between two visits to a stretch.
   package let periodSeconds: Int
-  private var stretches = [Stretch(from: [])]
+  private var scanRanges = [ScanRange(from: [])]
 
   /// Creates an agenda in which all keys are due for a visit.
   package init(periodSeconds: Int) { self.periodSeconds = periodSeconds }
 
   /// The reason why a due entry could not be removed; nil if the last visit to every stretch succeeded.
-  package var failure: String? { stretches.lazy.compactMap(\.failure).first }
+  package var failure: String? { scanRanges.lazy.compactMap(\.failure).first }
 
   /// Returns the first name of the stretch that has been due for longest; nil if none is due.
-  package func dueStretch(at now: Int) -> [UInt8]? {
-    stretches.lazy.filter { $0.dueSeconds <= now }.min { $0.dueSeconds < $1.dueSeconds }?.from
+  package func dueRangeStart(at now: Int) -> [UInt8]? {
+    scanRanges.lazy.filter { $0.dueSeconds <= now }.min { $0.dueSeconds < $1.dueSeconds }?.from
   }
 
   /// Returns whether an entry must be evaluated, because it may have changed or one of its `moments` has passed since
   /// the last visit.
-  package func needsJudging(_ name: [UInt8], in slot: Slot, _ moments: [Int], at now: Int) -> Bool {
-    let stretch = stretches[index(of: name)]
+  package func needsEvaluation(_ name: [UInt8], in slot: Slot, _ moments: [Int], at now: Int) -> Bool {
+    let stretch = scanRanges[index(of: name)]
     guard let judged = stretch.judgedSeconds else { return true }
     return stretch.changed.contains(slot) || moments.contains { judged < $0 && $0 <= now }
   }
@@ -91,37 +91,37 @@ package struct ExpiryAgenda: Sendable {
   package mutating func noteChange(of stem: [UInt8], in slot: Slot, dueAt moment: Int = .min) {
     var position = index(of: stem)
     repeat {
-      stretches[position].noteChange(in: slot, dueAt: moment)
+      scanRanges[position].noteChange(in: slot, dueAt: moment)
       position += 1
-    } while position < stretches.count && stretches[position].from.starts(with: stem)
+    } while position < scanRanges.count && scanRanges[position].from.starts(with: stem)
   }
 
   /// Records that any key may have changed.
   package mutating func noteUnknownChanges() {
-    for position in stretches.indices { stretches[position].noteChange(in: nil, dueAt: .min) }
+    for position in scanRanges.indices { scanRanges[position].noteChange(in: nil, dueAt: .min) }
   }
 
   /// Records the visit to a page that began at the stretch `from`, and ended before `next` or, if that is nil, at the
   /// last key.
   package mutating func record(_ visit: Visit, from: [UInt8], before next: [UInt8]?, at now: Int) {
-    var page = Stretch(from: from, restSeconds: now + periodSeconds, judgedSeconds: visit.isComplete ? now : nil)
+    var page = ScanRange(from: from, restSeconds: now + periodSeconds, judgedSeconds: visit.isComplete ? now : nil)
     page.dueSeconds = min(max(visit.nextSeconds ?? .max, page.restSeconds), visit.retrySeconds ?? .max)
     (page.changed, page.failure) = (visit.unsettled, visit.failure)
-    guard let next else { return stretches.replaceSubrange(index(of: from)..., with: [page]) }
+    guard let next else { return scanRanges.replaceSubrange(index(of: from)..., with: [page]) }
     let last = index(of: next)
-    var rest = stretches[last]
+    var rest = scanRanges[last]
     // The remainder is due no earlier than now, so that it takes turns with stretches that become due during a long
     // scan.
     (rest.from, rest.dueSeconds) = (next, max(rest.dueSeconds, now))
-    stretches.replaceSubrange(index(of: from)...last, with: [page, rest])
+    scanRanges.replaceSubrange(index(of: from)...last, with: [page, rest])
   }
 
   /// Returns the index of the stretch that contains `name`.
   private func index(of name: [UInt8]) -> Int {
-    var (low, high) = (0, stretches.count)
+    var (low, high) = (0, scanRanges.count)
     while high - low > 1 {
       let middle = (low + high) / 2
-      if name.lexicographicallyPrecedes(stretches[middle].from) { high = middle } else { low = middle }
+      if name.lexicographicallyPrecedes(scanRanges[middle].from) { high = middle } else { low = middle }
     }
     return low
   }

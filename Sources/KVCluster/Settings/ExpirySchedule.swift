@@ -33,7 +33,7 @@ package struct ExpirySchedule: Equatable, Sendable {
 
   /// Returns the second from which a value is due, provided that it has the rule's tags; nil if it never is.
   package func dueSeconds(byteCount: Int, storedAt: HTTPDate, isFirstOwner: Bool) -> Int? {
-    expiry.fits(byteCount: byteCount) ? earliestSeconds(storedAt: storedAt) + (isFirstOwner ? 0 : periodSeconds) : nil
+    expiry.appliesToSize(byteCount: byteCount) ? earliestSeconds(storedAt: storedAt) + (isFirstOwner ? 0 : periodSeconds) : nil
   }
 
   /// Returns whether a value is due, provided that it has the rule's tags. `now` must be a time that has certainly
@@ -45,7 +45,7 @@ package struct ExpirySchedule: Equatable, Sendable {
 
 extension SharedSettings {
   /// Returns how long the rules allow an upload of `key` to stay unfinished; nil if no rule limits it.
-  package func uploadSeconds(of key: Key) -> Int? {
+  package func uploadLifetimeSeconds(of key: Key) -> Int? {
     rules.compactMap { rule in
       rule.expiry.flatMap { $0.isEnabled && key.bytes.starts(with: rule.prefix) ? $0.uploadSeconds : nil }
     }.min()
@@ -54,7 +54,7 @@ extension SharedSettings {
   /// Returns whether a rule requires an unfinished upload of `key` to be aborted. `now` must be a time that has
   /// certainly passed.
   package func abortsUpload(of key: Key, begunAt: HTTPDate, at now: HTTPDate) -> Bool {
-    guard let seconds = uploadSeconds(of: key) else { return false }
+    guard let seconds = uploadLifetimeSeconds(of: key) else { return false }
     return now.secondsSince1970 >= begunAt.secondsSince1970 + seconds + ExpirySchedule.marginSeconds
   }
 }

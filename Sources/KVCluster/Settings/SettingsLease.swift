@@ -18,30 +18,30 @@ package struct SettingsLease: Sendable {
 
   package init() {}
 
-  package mutating func vouch(_ host: String, askedAt time: Instant) {
+  package mutating func recordConfirmation(_ host: String, askedAt time: Instant) {
     askedAt[host] = max(askedAt[host] ?? time, time)
   }
 
   /// Forgets all hosts that are not in `hosts`.
-  package mutating func keep(_ hosts: Set<String>) { askedAt = askedAt.filter { hosts.contains($0.key) } }
+  package mutating func retainOnly(_ hosts: Set<String>) { askedAt = askedAt.filter { hosts.contains($0.key) } }
 
-  package func isVouched(by host: String, at now: Instant) -> Bool {
+  package func isConfirmed(by host: String, at now: Instant) -> Bool {
     askedAt[host].map { now.since($0) < Self.duration } ?? false
   }
 
   /// Returns the time until which a majority vouches; nil if no majority has ever vouched.
-  package func end(among hosts: StoringHosts) -> Instant? {
+  package func expiryTime(among hosts: StoringHosts) -> Instant? {
     guard hosts.neededCount > 0 else { return Instant(nanoseconds: .max) }
     let times = hosts.others.compactMap { askedAt[$0] }.sorted(by: >)
     return times.count < hosts.neededCount ? nil : times[hosts.neededCount - 1].advanced(by: Self.duration)
   }
 
   /// Returns the hosts to ask now. While the lease is valid, these are the fewest that renew it, plus one spare.
-  package func due(among hosts: StoringHosts, at now: Instant) -> [String] {
+  package func hostsToAsk(among hosts: StoringHosts, at now: Instant) -> [String] {
     let stale = hosts.others.filter { host in askedAt[host].map { now.since($0) >= Self.renewalAge } ?? true }
     let lackingCount = hosts.neededCount - (hosts.others.count - stale.count)
     guard lackingCount > 0 else { return [] }
-    guard let end = end(among: hosts), now < end else { return stale }
+    guard let end = expiryTime(among: hosts), now < end else { return stale }
     let latestFirst = stale.compactMap { host in askedAt[host].map { ($0, host) } }.sorted { $0 > $1 }
     return latestFirst.prefix(lackingCount + 1).map(\.1)
   }
@@ -56,7 +56,7 @@ package struct StoringHosts: Sendable {
   package init(others: [String], includesOwn: Bool) { (self.others, ownCount) = (others, includesOwn ? 1 : 0) }
 
   package init(_ topology: Topology) {
-    guard !topology.isAlone else {
+    guard !topology.isStandalone else {
       self.init(others: [], includesOwn: true)
       return
     }

@@ -17,9 +17,9 @@ package struct SettingsStamp: Hashable, Comparable, Sendable {
 
   /// The number of restores. It is the upper half of the revision, so a new era outranks all changes that a restore has
   /// abandoned.
-  package var era: UInt64 { revision >> 32 }
+  package var restoreCount: UInt64 { revision >> 32 }
 
-  package func nextEra(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: (era + 1) << 32, nonce: nonce) }
+  package func nextAfterRestore(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: (restoreCount + 1) << 32, nonce: nonce) }
 
   package static func < (left: SettingsStamp, right: SettingsStamp) -> Bool {
     (left.revision, left.nonce) < (right.revision, right.nonce)
@@ -124,27 +124,27 @@ package struct SettingsNote: Hashable, Sendable {
 /// The time at which each access key was last used, in seconds since 1970. Access keys are identified by their hashes,
 /// so a new one with the same name starts as unused.
 package struct TokenUses: Hashable, Sendable {
-  private var seconds: [UInt64: UInt32] = [:]
+  private var lastUseSeconds: [UInt64: UInt32] = [:]
 
   package init() {}
 
-  package subscript(token: Token) -> Int? { seconds[Self.name(token)].map(Int.init) }
+  package subscript(token: Token) -> Int? { lastUseSeconds[Self.digestPrefix(token)].map(Int.init) }
 
-  package mutating func note(_ token: Token, atSeconds now: Int) { seconds[Self.name(token)] = UInt32(clamping: now) }
+  package mutating func note(_ token: Token, atSeconds now: Int) { lastUseSeconds[Self.digestPrefix(token)] = UInt32(clamping: now) }
 
   /// Keeps the later of the two times for each access key.
-  package mutating func merge(_ other: TokenUses) { seconds.merge(other.seconds, uniquingKeysWith: max) }
+  package mutating func merge(_ other: TokenUses) { lastUseSeconds.merge(other.lastUseSeconds, uniquingKeysWith: max) }
 
   /// Forgets all access keys that are not in `tokens`.
-  package mutating func keep(_ tokens: TokenList) {
-    let names = Set(tokens.tokens.map(Self.name))
-    seconds = seconds.filter { names.contains($0.key) }
+  package mutating func retainOnly(_ tokens: TokenList) {
+    let names = Set(tokens.tokens.map(Self.digestPrefix))
+    lastUseSeconds = lastUseSeconds.filter { names.contains($0.key) }
   }
 
-  private static func name(_ token: Token) -> UInt64 { token.digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+  private static func digestPrefix(_ token: Token) -> UInt64 { token.digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
   package func write(to writer: inout ByteWriter) {
-    writer.write(seconds.sorted { $0.key < $1.key }) { writer, use in
+    writer.write(lastUseSeconds.sorted { $0.key < $1.key }) { writer, use in
       writer.write(use.key)
       writer.write(use.value)
     }
@@ -155,6 +155,6 @@ package struct TokenUses: Hashable, Sendable {
     let uses = try reader.list(max: 2 * TokenList.countMax) { reader throws(ByteReader.Malformed) in
       (try reader.integer64(), try reader.integer32())
     }
-    seconds = Dictionary(uses, uniquingKeysWith: max)
+    lastUseSeconds = Dictionary(uses, uniquingKeysWith: max)
   }
 }

@@ -6,24 +6,24 @@ import KVHTTP
 package struct VersionExpiry: Sendable {
   /// The time for which a hidden version stays after its rule was removed. It may have been kept for a new rule that
   /// this host does not know yet.
-  package static let unruledSeconds = 10
+  package static let ruleRemovalGraceSeconds = 10
   private static let countingSpanSecondsMin = 20
   /// A date that is more than this far in the future comes from a wrong clock, and is not waited for.
-  private static let misdatedSeconds = 3600
+  private static let futureDateToleranceSeconds = 3600
 
   private let policy: VersionPolicy
   private let expiries: [Expiry]
 
   /// Whether hidden versions may be removed, because their rule was removed or versioning was suspended.
-  private let isReleased: Bool
+  private let mayRemoveHiddenVersions: Bool
   /// Whether a follower writes the key, in which case nothing expires. An import brings old times, and must be complete
   /// before any rule acts on them. At a second site, only the follower removes versions.
-  private let isFollowed: Bool
+  private let isWrittenByFollower: Bool
 
   package init(of key: [UInt8], _ settings: SharedSettings) {
     policy = VersionPolicy(of: key, settings.rules)
-    isFollowed = FollowedPrefixes(settings.rules).contains(key)
-    isReleased = settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
+    isWrittenByFollower = FollowedPrefixes(settings.rules).contains(key)
+    mayRemoveHiddenVersions = settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
     expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
 
@@ -43,7 +43,7 @@ package struct VersionExpiry: Sendable {
   package func needsCurrent(for record: VersionRecord) -> Bool { record.isNull && policy.versioning != nil }
 
   /// Returns whether an old version is visible through S3.
-  package func isShown(_ record: VersionRecord, current: VersionRecord?) -> Bool {
+  package func isVisibleInS3(_ record: VersionRecord, current: VersionRecord?) -> Bool {
     !record.isNull || policy.versioning != nil && record.isShownToS3(current: current)
   }
 
@@ -52,61 +52,61 @@ package struct VersionExpiry: Sendable {
   package func tagLists(
     removing old: ListedValue, current: VersionRecord?, newerCount: Int, at now: HTTPDate
   ) -> [[Expiry.Tag]] {
-    guard !isFollowed, let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
+    guard !isWrittenByFollower, let record = old.versionRecord, let replacedAt = record.replacedAtMilliseconds,
       !record.lock.forbidsRemoval(at: now, bypassesGovernance: false)
     else { return [] }
     // If the version was replaced before it was stored, one of the clocks was wrong. The later date counts, unless it
     // is far in the future.
     let storedAt = record.storedAtMilliseconds
     let age = Self.age(
-      of: Self.age(of: storedAt, at: now) >= -Self.misdatedSeconds ? max(replacedAt, storedAt) : replacedAt, at: now)
-    guard isShown(record, current: current) else { return releasesHidden(ofAge: age) ? [[]] : [] }
+      of: Self.age(of: storedAt, at: now) >= -Self.futureDateToleranceSeconds ? max(replacedAt, storedAt) : replacedAt, at: now)
+    guard isVisibleInS3(record, current: current) else { return mayRemoveHiddenVersion(ofAge: age) ? [[]] : [] }
     guard age >= policy.keepSeconds ?? 0 else { return [] }
     return expiries.filter {
       age >= $0.oldVersionSeconds ?? .max && newerCount >= $0.newerVersionCount ?? 0
-        && $0.fits(byteCount: old.byteCount)
+        && $0.appliesToSize(byteCount: old.byteCount)
     }.map(\.tags)
   }
 
   /// Returns whether a current delete marker is due, provided that its key has no old versions.
-  package func removesLone(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
-    if isFollowed { return false }
+  package func removesLoneMarker(_ marker: VersionRecord, at now: HTTPDate) -> Bool {
+    if isWrittenByFollower { return false }
     // Keep the marker for the keep time even if the value was removed early, so that an undo can see that the key had a
     // value.
     let age = Self.age(of: marker.storedAtMilliseconds, at: now)
-    guard isShown(marker, current: marker) else { return releasesHidden(ofAge: age) }
+    guard isVisibleInS3(marker, current: marker) else { return mayRemoveHiddenVersion(ofAge: age) }
     guard age >= policy.keepSeconds ?? .min else { return false }
     let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
     return expiries.contains { expiry in
       guard !expiry.isFiltered else { return false }
-      return expiry.removesLoneMarkers == true || expiry.end(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
+      return expiry.removesLoneMarkers == true || expiry.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
     }
   }
 
   /// Returns the seconds at which the passage of time alone can make an old version or a current delete marker due.
-  package func moments(of record: VersionRecord) -> [Int] {
+  package func possibleDueTimes(of record: VersionRecord) -> [Int] {
     let seconds = { HTTPDate(millisecondsSince1970: $0).secondsSince1970 }
     let storedAt = HTTPDate(millisecondsSince1970: record.storedAtMilliseconds)
-    var spans = [policy.keepSeconds, isReleased ? Self.unruledSeconds : nil].compactMap(\.self)
+    var spans = [policy.keepSeconds, mayRemoveHiddenVersions ? Self.ruleRemovalGraceSeconds : nil].compactMap(\.self)
     var moments = record.lock.retention.map { [seconds($0.untilMilliseconds + 999)] } ?? []
     var starts = [storedAt.secondsSince1970]
     if let replacedAt = record.replacedAtMilliseconds.map(seconds) {
       starts = [replacedAt] + starts.filter { $0 > replacedAt }
       spans += expiries.compactMap(\.oldVersionSeconds)
     } else {
-      moments += expiries.compactMap { $0.end(ofBytes: 0, storedAt: storedAt).map { $0.secondsSince1970 + 1 } }
+      moments += expiries.compactMap { $0.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0.secondsSince1970 + 1 } }
     }
     return moments + starts.flatMap { start in spans.map { start + $0 + ExpirySchedule.marginSeconds } }
   }
 
   /// Returns whether an old version stays although no rule keeps it, which suggests that its rule was lost.
   package func lacksRule(_ record: VersionRecord, current: VersionRecord?) -> Bool {
-    policy.keepSeconds == nil && (isShown(record, current: current) ? policy.versioning == nil : !isReleased)
+    policy.keepSeconds == nil && (isVisibleInS3(record, current: current) ? policy.versioning == nil : !mayRemoveHiddenVersions)
   }
 
-  private func releasesHidden(ofAge seconds: Int) -> Bool {
+  private func mayRemoveHiddenVersion(ofAge seconds: Int) -> Bool {
     if let keepSeconds = policy.keepSeconds { return seconds >= keepSeconds }
-    return isReleased && (seconds >= Self.unruledSeconds || seconds < -Self.misdatedSeconds)
+    return mayRemoveHiddenVersions && (seconds >= Self.ruleRemovalGraceSeconds || seconds < -Self.futureDateToleranceSeconds)
   }
 
   private static func age(of milliseconds: Int64, at now: HTTPDate) -> Int {

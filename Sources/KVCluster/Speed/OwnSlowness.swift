@@ -3,12 +3,12 @@ import KVCore
 /// A notice that a host sends each second to a peer that it finds slow.
 package struct SlownessNote: Hashable, Sendable {
   /// Whether the peer has been slow for long enough to report it to the administrator.
-  package let isLasting: Bool
+  package let isPersistent: Bool
   /// The duration of a sync on the sender's disks.
   package let syncMicroseconds: UInt32
 
-  package init(isLasting: Bool, syncMicroseconds: UInt32) {
-    (self.isLasting, self.syncMicroseconds) = (isLasting, syncMicroseconds)
+  package init(isPersistent: Bool, syncMicroseconds: UInt32) {
+    (self.isPersistent, self.syncMicroseconds) = (isPersistent, syncMicroseconds)
   }
 }
 
@@ -16,7 +16,7 @@ package struct SlownessNote: Hashable, Sendable {
 /// cause can be measured only locally.
 package struct OwnSlowness: Sendable {
   /// The time for which a notice counts. Notices to a stalling host arrive late.
-  private static let memory = Duration.seconds(5)
+  private static let complaintLifetime = Duration.seconds(5)
   /// The host counts as stalling if its timers are late for more than this fraction of the time.
   private static let stallShareMin = 0.3
   /// The disk is considered the cause if a sync takes this many times as long as at the peer, and at least
@@ -31,9 +31,9 @@ package struct OwnSlowness: Sendable {
     /// The problem to report for slow syncs; nil if syncs were fast at the last notice.
     var slowSyncs: Problem?
 
-    func isCurrent(at now: Instant) -> Bool { notedAt.map { now.since($0) < memory } ?? false }
+    func isCurrent(at now: Instant) -> Bool { notedAt.map { now.since($0) < complaintLifetime } ?? false }
 
-    func isLasting(at now: Instant) -> Bool { lastingAt.map { now.since($0) < memory } ?? false }
+    func isPersistent(at now: Instant) -> Bool { lastingAt.map { now.since($0) < complaintLifetime } ?? false }
   }
 
   private var host = Complaint()
@@ -56,7 +56,7 @@ package struct OwnSlowness: Sendable {
     let usual = Int(note.syncMicroseconds)
     func enter(in complaint: inout Complaint) {
       complaint.notedAt = now
-      if note.isLasting { complaint.lastingAt = now }
+      if note.isPersistent { complaint.lastingAt = now }
       complaint.slowSyncs =
         syncMicroseconds < max(Self.syncFactor * usual, Self.syncMicrosecondsMin)
         ? nil : Problem(.slowDisk, figures: ["sync_us": syncMicroseconds, "usual_us": usual])
@@ -67,8 +67,8 @@ package struct OwnSlowness: Sendable {
   }
 
   /// Records the actual duration of a sleep that should have lasted `wanted`. Samples decay over about five seconds.
-  package mutating func slept(_ duration: Duration, inPlaceOf wanted: Duration) {
-    let kept = max(1 - duration.inSeconds / Self.memory.inSeconds, 0)
+  package mutating func recordSleep(_ duration: Duration, inPlaceOf wanted: Duration) {
+    let kept = max(1 - duration.inSeconds / Self.complaintLifetime.inSeconds, 0)
     lateSeconds = lateSeconds * kept + max((duration - wanted).inSeconds, 0)
     watchedSeconds = watchedSeconds * kept + duration.inSeconds
   }
@@ -76,8 +76,8 @@ package struct OwnSlowness: Sendable {
   /// Returns the problem that the host reports, if any. Stalls are checked first, because a stalling process also
   /// measures slow syncs.
   package func problem(at now: Instant) -> Problem? {
-    guard host.isLasting(at: now) else {
-      return disksBehindSlowLink(at: now).contains { $0.isLasting(at: now) } ? Problem(.slowLink) : nil
+    guard host.isPersistent(at: now) else {
+      return disksBehindSlowLink(at: now).contains { $0.isPersistent(at: now) } ? Problem(.slowLink) : nil
     }
     if lateSeconds > Self.stallShareMin * watchedSeconds {
       return Problem(.slowHost, figures: ["percent": Int(100 * lateSeconds / watchedSeconds)])
@@ -87,7 +87,7 @@ package struct OwnSlowness: Sendable {
 
   /// Returns the problem that one of the host's disks reports; nil if there is none, or the host is the cause.
   package func problem(ofDisk name: String, at now: Instant) -> Problem? {
-    guard let disk = disks[name], disk.isLasting(at: now), !isSlow(at: now) else { return nil }
+    guard let disk = disks[name], disk.isPersistent(at: now), !isSlow(at: now) else { return nil }
     if let problem = disk.slowSyncs { return problem }
     guard disksBehindSlowLink(at: now).isEmpty else { return nil }
     return Problem(

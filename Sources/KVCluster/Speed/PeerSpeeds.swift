@@ -10,12 +10,12 @@ package struct PeerSpeeds: Sendable {
   /// A period is bad if a peer's cost exceeds the usual cost by this factor.
   private static let slowFactor = 4.0
   /// The time for which a measure is kept without new samples.
-  private static let memory = Duration.seconds(30)
+  private static let measurementLifetime = Duration.seconds(30)
   /// The interval between trial requests to a slow host. Slow hosts are avoided, so only trials show that one has
   /// recovered.
-  private static let trialPause = Duration.seconds(5)
+  private static let trialRequestInterval = Duration.seconds(5)
   /// The cost, equal to 8 MiB/s, above which a read tries another owner even if that owner's speed is unknown.
-  private static let crawlCost = 0.125
+  private static let slowTransferCost = 0.125
 
   private var hosts: [String: [SpeedMeasure: SpeedSeries]] = [:]
   package private(set) var slowNames: Set<String> = []
@@ -28,17 +28,17 @@ package struct PeerSpeeds: Sendable {
   }
 
   /// Ends a period and updates `slowNames`. Hosts for which `answers` is false are forgotten: they are down, not slow.
-  package mutating func judge(at now: Instant, on ownHost: String, answers: (String) -> Bool) {
+  package mutating func evaluate(at now: Instant, on ownHost: String, answers: (String) -> Bool) {
     hosts = hosts.filter { answers($0.key) }
-    for measure in SpeedMeasure.allCases { judge(measure, at: now, on: ownHost) }
+    for measure in SpeedMeasure.allCases { evaluate(measure, at: now, on: ownHost) }
     slowNames = Set(hosts.filter { $0.value.values.contains(where: \.isSlow) }.keys)
   }
 
-  private mutating func judge(_ measure: SpeedMeasure, at now: Instant, on ownHost: String) {
+  private mutating func evaluate(_ measure: SpeedMeasure, at now: Instant, on ownHost: String) {
     var costs: [(name: String, cost: Double)] = []
     for name in Array(hosts.keys) {
       if let cost = hosts[name]?[measure]?.endPeriod(at: now) { costs.append((name, cost)) }
-      if let last = hosts[name]?[measure]?.lastSampleAt, now.since(last) > Self.memory { hosts[name]?[measure] = nil }
+      if let last = hosts[name]?[measure]?.lastSampleAt, now.since(last) > Self.measurementLifetime { hosts[name]?[measure] = nil }
     }
     for (name, cost) in costs {
       // An upload goes to all owners in lockstep, so a slow owner hides the speed of the others.
@@ -46,7 +46,7 @@ package struct PeerSpeeds: Sendable {
         cost > measure.costMin
         && baseline(for: name, measure, at: now, on: ownHost).map { cost > Self.slowFactor * $0 }
           ?? (measure == .upload && hosts.count > 1)
-      hosts[name]?[measure]?.judge(isBad: isBad, at: now)
+      hosts[name]?[measure]?.updateScore(isBad: isBad, at: now)
     }
   }
 
@@ -74,25 +74,25 @@ package struct PeerSpeeds: Sendable {
   }
 
   /// Returns whether a host has been slow for long enough to report it to the administrator.
-  package func isLasting(_ name: String) -> Bool { hosts[name]?.values.contains(where: \.isLasting) ?? false }
+  package func isPersistentlySlow(_ name: String) -> Bool { hosts[name]?.values.contains(where: \.isPersistentlySlow) ?? false }
 
   /// Returns whether the next request of this kind to a slow host should be a trial, sent as if the host were healthy.
   /// If so, schedules the following trial.
   package mutating func claimTrial(_ measure: SpeedMeasure, of name: String, at now: Instant) -> Bool {
     guard let series = hosts[name]?[measure], series.isSlow, now >= series.nextTrial ?? now else { return false }
-    hosts[name]?[measure]?.nextTrial = now.advanced(by: Self.trialPause)
+    hosts[name]?[measure]?.nextTrial = now.advanced(by: Self.trialRequestInterval)
     return series.nextTrial != nil
   }
 
   /// Returns whether a transfer of `byteCount` bytes that has taken `waited` would be much faster from one of the hosts
   /// in `names`.
-  package func isCrawling(_ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String])
+  package func isTransferTooSlow(_ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String])
     -> Bool
   {
     let others = names.filter { !slowNames.contains($0) }
     let usual = median(\.usualCost, measure, of: others.contains).map {
       max(Self.slowFactor * $0, measure.costMin)
     }
-    return !others.isEmpty && SpeedSeries.cost(of: waited, byteCount: byteCount) > usual ?? Self.crawlCost
+    return !others.isEmpty && SpeedSeries.cost(of: waited, byteCount: byteCount) > usual ?? Self.slowTransferCost
   }
 }

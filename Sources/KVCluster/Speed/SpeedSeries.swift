@@ -39,7 +39,7 @@ struct SpeedSeries: Sendable {
   /// The time for which a sample counts as current. A congested link delays responses for seconds.
   private static let freshSpan = Duration.seconds(3)
   /// The time for which periods must have been bad before the administrator is notified.
-  private static let lastingMin = Duration.seconds(10)
+  private static let persistentDurationMin = Duration.seconds(10)
   /// A host that is avoided has little load, and may appear to have recovered. If it becomes slow again within this
   /// time, it stays marked as slow for this long.
   private static let relapseSpan = Duration.seconds(30)
@@ -62,7 +62,7 @@ struct SpeedSeries: Sendable {
     max(waited.inSeconds, 1e-6) / max(Double(byteCount) / Double(1 << 20), 1)
   }
 
-  var isLasting: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.lastingMin } == true }
+  var isPersistentlySlow: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.persistentDurationMin } == true }
 
   /// The response time (per MiB for large values) with which other hosts are compared. It is the greater of the average and the last period's, because if this host's own link becomes
   /// slow, the averages of all hosts are too low for a while.
@@ -86,7 +86,7 @@ struct SpeedSeries: Sendable {
     return cost
   }
 
-  mutating func judge(isBad: Bool, at now: Instant) {
+  mutating func updateScore(isBad: Bool, at now: Instant) {
     score = min(max(score + (isBad ? 1 : -1), 0), Self.scoreMax)
     let wasSlow = isSlow
     let isRecent = { (time: Instant?) in time.map { now.since($0) < Self.relapseSpan } ?? false }

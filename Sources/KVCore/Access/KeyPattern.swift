@@ -12,14 +12,14 @@ package struct KeyPattern: Hashable, Sendable {
   /// The maximum number of elements, not counting `*`.
   package static let lengthMax = UInt128.bitWidth - 1
   /// Matches only the prefix itself.
-  package static let nothingMore = KeyPattern(checked: [])
+  package static let emptySuffix = KeyPattern(checked: [])
 
   package let elements: [Element]
   /// For each byte, the positions from which that byte advances the match. Bit `n` means that the first `n` elements
   /// other than `*` have matched.
-  private var placesOfByte: [UInt8: UInt128] = [:]
-  private var placesOfAnyCharacter: UInt128 = 0
-  private var placesOfAnyText: UInt128 = 0
+  private var positionsByByte: [UInt8: UInt128] = [:]
+  private var anyCharacterPositions: UInt128 = 0
+  private var anyTextPositions: UInt128 = 0
   private var end: UInt128 = 1
 
   /// Returns nil if the pattern exceeds `lengthMax`.
@@ -32,9 +32,9 @@ package struct KeyPattern: Hashable, Sendable {
     self.elements = elements
     for element in elements {
       switch element {
-      case .byte(let byte): placesOfByte[byte, default: 0] |= end
-      case .anyCharacter: placesOfAnyCharacter |= end
-      case .anyText: placesOfAnyText |= end
+      case .byte(let byte): positionsByByte[byte, default: 0] |= end
+      case .anyCharacter: anyCharacterPositions |= end
+      case .anyText: anyTextPositions |= end
       }
       if element != .anyText { end <<= 1 }
     }
@@ -44,8 +44,8 @@ package struct KeyPattern: Hashable, Sendable {
     var places: UInt128 = 1
     for byte in bytes {
       let continuesCharacter = byte & 0xC0 == 0x80
-      let passed = places & ((placesOfByte[byte] ?? 0) | (continuesCharacter ? 0 : placesOfAnyCharacter))
-      places = passed << 1 | places & (placesOfAnyText | (continuesCharacter ? placesOfAnyCharacter << 1 : 0))
+      let passed = places & ((positionsByByte[byte] ?? 0) | (continuesCharacter ? 0 : anyCharacterPositions))
+      places = passed << 1 | places & (anyTextPositions | (continuesCharacter ? anyCharacterPositions << 1 : 0))
       if places == 0 { return false }
     }
     return places & end != 0

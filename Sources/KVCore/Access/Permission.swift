@@ -30,27 +30,27 @@ package enum Permission: String, Sendable, CaseIterable {
 package struct RequiredPermission: Equatable, Sendable {
   package let permission: Permission
   /// The key or the prefix. Empty if the request concerns no key or all keys.
-  package let keys: [UInt8]
+  package let keyOrPrefix: [UInt8]
 
   /// By default the requirement concerns no key or all keys.
-  package init(_ permission: Permission, keys: [UInt8] = []) { (self.permission, self.keys) = (permission, keys) }
+  package init(_ permission: Permission, keyOrPrefix: [UInt8] = []) { (self.permission, self.keyOrPrefix) = (permission, keyOrPrefix) }
 }
 
 extension Request {
   /// The authorization that this request requires. Nil for requests that any client may send, such as a load balancer's
   /// health check, and for messages between nodes.
-  package var need: RequiredPermission? {
+  package var requiredPermission: RequiredPermission? {
     switch self {
-    case .value(let request): RequiredPermission(request.operation.permission, keys: request.key.bytes)
-    case .upload(let request): RequiredPermission(.create, keys: request.key.bytes)
-    case .list(let request): RequiredPermission(.list, keys: request.prefix)
+    case .value(let request): RequiredPermission(request.operation.permission, keyOrPrefix: request.key.bytes)
+    case .upload(let request): RequiredPermission(.create, keyOrPrefix: request.key.bytes)
+    case .list(let request): RequiredPermission(.list, keyOrPrefix: request.prefix)
     case .node(.status, _), .node(.cluster, _), .node(.history, _), .node(.layout, _), .node(.owners, _),
       .node(.page, _), .node(.bundle, _), .node(.slots, _):
       RequiredPermission(.status)
-    case .node(.pass(let key, _), _), .node(.parts(let key), _): RequiredPermission(.read, keys: key.bytes)
-    case .node(.leftovers(let request), _): RequiredPermission(request.frees ? .delete : .list, keys: request.prefix)
-    case .settings(let request): request.need
-    case .versions(let request): request.needs.first
+    case .node(.pass(let key, _), _), .node(.parts(let key), _): RequiredPermission(.read, keyOrPrefix: key.bytes)
+    case .node(.leftovers(let request), _): RequiredPermission(request.freesSpace ? .delete : .list, keyOrPrefix: request.prefix)
+    case .settings(let request): request.requiredPermission
+    case .versions(let request): request.requiredPermissions.first
     case .node(.health, _), .node(.reach, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _),
       .message:
       nil
@@ -82,7 +82,7 @@ package struct Grant: Sendable, Equatable {
   /// Traps if a permission that does not apply to keys is given a prefix.
   package init(_ permissions: Set<Permission>, prefix: [UInt8] = []) {
     precondition(prefix.isEmpty || permissions.allSatisfy(\.isAboutKeys), "status has no keys")
-    (self.permissions, self.prefix) = (Self.complete(permissions), prefix)
+    (self.permissions, self.prefix) = (Self.includingImplied(permissions), prefix)
   }
 
   /// Creates the grant for the access that a public rule allows or a denial excludes.
@@ -92,11 +92,11 @@ package struct Grant: Sendable, Equatable {
   }
 
   fileprivate func covers(_ need: RequiredPermission) -> Bool {
-    permissions.contains(need.permission) && need.keys.starts(with: prefix)
-      && pattern?.matches(need.keys.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
+    permissions.contains(need.permission) && need.keyOrPrefix.starts(with: prefix)
+      && pattern?.matches(need.keyOrPrefix.dropFirst(prefix.count)) != false && !exceptions.contains { $0.covers(need) }
   }
 
-  private static func complete(_ permissions: Set<Permission>) -> Set<Permission> {
+  private static func includingImplied(_ permissions: Set<Permission>) -> Set<Permission> {
     Set(permissions.flatMap(\.implied))
   }
 
@@ -123,7 +123,7 @@ package struct Grant: Sendable, Equatable {
     guard prefix.count <= Key.bytesMax else {
       throw SettingError(expected: "a prefix of at most \(Key.bytesMax) bytes, as no key is longer")
     }
-    self.permissions = Self.complete(permissions)
+    self.permissions = Self.includingImplied(permissions)
   }
 
   /// The grant in the syntax that `init(parsing:)` accepts.

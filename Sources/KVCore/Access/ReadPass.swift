@@ -14,18 +14,18 @@ package struct ReadPass: Equatable, Sendable {
   /// The key of the value.
   package let key: [UInt8]
   /// The name of the access key on whose behalf the pass was issued.
-  package let holder: String
+  package let accessKeyName: String
   /// The time at which the pass expires.
   package let until: HTTPDate
-  private let code: [UInt8]
+  private let authenticationCode: [UInt8]
 
   /// Creates and signs a pass. `code` must return the HMAC-SHA-256 of its argument.
   package init(
-    to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, code: ([UInt8]) -> [UInt8]
+    to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, authenticationCode: ([UInt8]) -> [UInt8]
   ) {
-    (self.key, self.holder) = (key.bytes, holder)
+    (self.key, self.accessKeyName) = (key.bytes, holder)
     until = HTTPDate(secondsSince1970: now.secondsSince1970 + seconds)
-    self.code = code(Self.signed(key.bytes, holder, until))
+    self.authenticationCode = authenticationCode(Self.textToSign(key.bytes, holder, until))
   }
 
   /// Parses the pass in a request without verifying its signature. Returns nil if the request has no pass, or asks for
@@ -39,12 +39,12 @@ package struct ReadPass: Equatable, Sendable {
     guard words.count == 3, let seconds = Int(decimalDigits: String(decoding: words[0], as: UTF8.self)),
       let code = Hexadecimal.bytes(words[1])
     else { return nil }
-    (self.key, self.code) = (key, code)
-    (holder, until) = (String(decoding: words[2], as: UTF8.self), HTTPDate(secondsSince1970: seconds))
+    (self.key, self.authenticationCode) = (key, code)
+    (accessKeyName, until) = (String(decoding: words[2], as: UTF8.self), HTTPDate(secondsSince1970: seconds))
   }
 
   /// The value of the query parameter.
-  package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(code))-\(holder)" }
+  package var text: String { "\(until.secondsSince1970)-\(Hexadecimal.digits(authenticationCode))-\(accessKeyName)" }
 
   /// The error message for a pass with an invalid signature. The message does not reveal which access keys exist.
   package static let invalidSignatureMessage =
@@ -53,7 +53,7 @@ package struct ReadPass: Equatable, Sendable {
   /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether `code` is the
   /// signature of `text` for the pass's holder.
   package func rejectionReason(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
-    guard recognises(code, Self.signed(key, holder, until)) else {
+    guard recognises(authenticationCode, Self.textToSign(key, accessKeyName, until)) else {
       return Self.invalidSignatureMessage
     }
     return now < until ? nil : "the pass was good until \(until.timestamp)"
@@ -61,7 +61,7 @@ package struct ReadPass: Equatable, Sendable {
 
   /// Returns the text to sign. Requests between nodes are signed with the same secret, but their text never begins like
   /// this one.
-  private static func signed(_ key: [UInt8], _ holder: String, _ until: HTTPDate) -> [UInt8] {
+  private static func textToSign(_ key: [UInt8], _ holder: String, _ until: HTTPDate) -> [UInt8] {
     Array("\(parameter)\n\(until.secondsSince1970)\n\(holder)\n".utf8) + key
   }
 }

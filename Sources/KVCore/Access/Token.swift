@@ -3,7 +3,7 @@ import KVHTTP
 /// An access key: a named client that is identified by a secret, and its permissions.
 package struct Token: Sendable, Equatable {
   /// The prefix of every access key's text, by which people and secret scanners recognise it.
-  package static let opening = "kvnode_"
+  package static let textPrefix = "kvnode_"
   /// The number of random bytes after the prefix, each written as two hexadecimal digits. This is far too many to
   /// guess.
   package static let randomByteCount = 32
@@ -28,15 +28,15 @@ package struct Token: Sendable, Equatable {
   }
 
   /// Returns the text of a new access key made from random bytes.
-  package static func text(_ randomBytes: [UInt8]) -> String { opening + Hexadecimal.digits(randomBytes) }
+  package static func text(_ randomBytes: [UInt8]) -> String { textPrefix + Hexadecimal.digits(randomBytes) }
 
   /// Returns `text` with all access keys masked, for displaying input into which a user may have pasted one by mistake.
   package static func masked(_ text: String) -> String {
-    guard text.contains(opening) else { return text }
+    guard text.contains(textPrefix) else { return text }
     var masked = ""
     var rest = text[...]
-    while let range = rest.firstRange(of: opening) {
-      masked += rest[..<range.lowerBound] + opening + "…"
+    while let range = rest.firstRange(of: textPrefix) {
+      masked += rest[..<range.lowerBound] + textPrefix + "…"
       rest = rest[range.upperBound...].drop(while: \.isHexDigit)
     }
     return masked + rest
@@ -44,45 +44,45 @@ package struct Token: Sendable, Equatable {
 
   /// The line that represents this access key in the tokens file, without its LF.
   package var line: String {
-    var words = ["\(Self.digestOpening)\(Hexadecimal.digits(digest))"]
-    if let signingSecret { words.append("\(Self.secretOpening)\(signingSecret)") }
+    var words = ["\(Self.digestPrefix)\(Hexadecimal.digits(digest))"]
+    if let signingSecret { words.append("\(Self.secretPrefix)\(signingSecret)") }
     words.append("\(grants)")
-    if let until { words.append("\(Self.untilOpening)\(until)") }
+    if let until { words.append("\(Self.untilPrefix)\(until)") }
     return "\(name)=\(words.joined(separator: " "))"
   }
 
   private static let digestByteCount = 32
-  private static let digestOpening = "sha256:"
-  private static let untilOpening = "until="
-  private static let secretOpening = "s3:"
+  private static let digestPrefix = "sha256:"
+  private static let untilPrefix = "until="
+  private static let secretPrefix = "s3:"
   /// The allowed lengths of an S3 secret. The minimum is that of MinIO, so that its keys can be imported.
-  package static let secretBytes = 8...128
+  package static let secretLengthRange = 8...128
 
   /// Parses the part of a line that follows the name and the equals sign.
   fileprivate init(name: String, parsing text: String) throws(SettingError) {
     let words = text.split { $0 == " " || $0 == "\t" }
-    guard let first = words.first, first.hasPrefix(Self.digestOpening),
-      let digest = Hexadecimal.bytes(Array(first.utf8.dropFirst(Self.digestOpening.utf8.count))[...]),
+    guard let first = words.first, first.hasPrefix(Self.digestPrefix),
+      let digest = Hexadecimal.bytes(Array(first.utf8.dropFirst(Self.digestPrefix.utf8.count))[...]),
       digest.count == Self.digestByteCount
     else {
       throw SettingError(expected: "sha256: and the 64 hexadecimal digits of the access key's hash, then permissions")
     }
     var rest = words.dropFirst()
     var secret: String?
-    if let word = rest.first, word.hasPrefix(Self.secretOpening) {
-      let text = String(word.dropFirst(Self.secretOpening.count))
-      guard Self.secretBytes.contains(text.utf8.count), text.utf8.allSatisfy(HTTPByte.isVisible) else {
+    if let word = rest.first, word.hasPrefix(Self.secretPrefix) {
+      let text = String(word.dropFirst(Self.secretPrefix.count))
+      guard Self.secretLengthRange.contains(text.utf8.count), text.utf8.allSatisfy(HTTPByte.isVisible) else {
         throw SettingError(
           expected:
-            "s3: and a secret of \(Self.secretBytes.lowerBound) to \(Self.secretBytes.upperBound) letters, digits and signs"
+            "s3: and a secret of \(Self.secretLengthRange.lowerBound) to \(Self.secretLengthRange.upperBound) letters, digits and signs"
         )
       }
       secret = text
       rest = rest.dropFirst()
     }
     var until: Day?
-    if let last = rest.last, last.hasPrefix(Self.untilOpening) {
-      until = try Day(parsing: String(last.dropFirst(Self.untilOpening.count)))
+    if let last = rest.last, last.hasPrefix(Self.untilPrefix) {
+      until = try Day(parsing: String(last.dropFirst(Self.untilPrefix.count)))
       rest = rest.dropLast()
     }
     self.init(
@@ -131,9 +131,9 @@ package struct TokenList: Sendable, Equatable {
       // No error message quotes the line, because it may contain a misplaced access key.
       switch item {
       case .malformed(let problem) where problem.line == nil: problems.append(problem)
-      case .malformed(let problem): problems.append(Self.problem(name, problem.line, "expected \(Self.form)"))
+      case .malformed(let problem): problems.append(Self.problem(name, problem.line, "expected \(Self.lineSyntax)"))
       case .section(_, let line):
-        problems.append(Self.problem(name, line, "a section: expected \(Self.form), for there are none here"))
+        problems.append(Self.problem(name, line, "a section: expected \(Self.lineSyntax), for there are none here"))
       case .assignment(let assignment):
         do throws(SettingError) {
           if let earlier = lines[assignment.key] {
@@ -157,7 +157,7 @@ package struct TokenList: Sendable, Equatable {
     self.init(tokens)
   }
 
-  private static let form = "name=sha256:… permissions"
+  private static let lineSyntax = "name=sha256:… permissions"
 
   private static func problem(_ file: String, _ line: Int?, _ message: String) -> ConfigurationProblem {
     ConfigurationProblem(file: file, line: line, message: message)

@@ -7,7 +7,7 @@ package enum Geometry {
   private static var isSmall: Bool { small.load(ordering: .relaxed) }
 
   /// Switches this process to the small geometry. Only a simulation calls this, and it must do so before anything else.
-  package static func shrink() { small.store(true, ordering: .relaxed) }
+  package static func useSimulationSizes() { small.store(true, ordering: .relaxed) }
 
   /// The number of bits in a group's number, and also in a slot's place within its group.
   static var slotHalfBits: Int { isSmall ? 3 : 8 }

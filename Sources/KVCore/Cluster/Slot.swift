@@ -12,11 +12,11 @@ package struct Slot: Hashable, Comparable, Sendable {
 
   /// Reads the slot from the first two bytes of a digest.
   package init(digestByte0: UInt8, digestByte1: UInt8) {
-    self.init(group: Int(digestByte0) & (Self.groupCount - 1), place: Int(digestByte1) & (Self.countPerGroup - 1))
+    self.init(group: Int(digestByte0) & (Self.groupCount - 1), indexInGroup: Int(digestByte1) & (Self.countPerGroup - 1))
   }
 
   /// Creates the slot at position `place` within a group.
-  package init(group: Int, place: Int) { self.init(number: group << Self.bits | place) }
+  package init(group: Int, indexInGroup: Int) { self.init(number: group << Self.bits | indexInGroup) }
 
   /// Traps unless `number` is in `0..<count`.
   package init(number: Int) {
@@ -25,12 +25,12 @@ package struct Slot: Hashable, Comparable, Sendable {
   }
 
   /// The slots of a group, in order.
-  package static func all(inGroup group: Int) -> [Slot] { (0..<countPerGroup).map { Slot(group: group, place: $0) } }
+  package static func all(inGroup group: Int) -> [Slot] { (0..<countPerGroup).map { Slot(group: group, indexInGroup: $0) } }
 
   /// The slot's group. The slots of a group move together, and their values share a directory.
   package var group: Int { number >> Self.bits }
   /// The slot's position within its group.
-  package var place: Int { number & (Self.countPerGroup - 1) }
+  package var indexInGroup: Int { number & (Self.countPerGroup - 1) }
 
   package static func < (left: Slot, right: Slot) -> Bool { left.number < right.number }
 }

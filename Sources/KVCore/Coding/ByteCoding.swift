@@ -186,7 +186,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-  package mutating func flagAndMore() throws(Malformed) -> (flag: Bool, hasMore: Bool) {
+  package mutating func flagAndExtensionBit() throws(Malformed) -> (flag: Bool, hasMore: Bool) {
     let bits = try byte()
     guard bits < 4 else { throw Malformed("\(bits) where 0 to 3 belongs") }
     return (bits & 1 != 0, bits & 2 != 0)

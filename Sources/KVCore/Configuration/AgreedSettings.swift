@@ -76,7 +76,7 @@ package struct AgreedSettings: Sendable, Equatable, CustomStringConvertible {
   package subscript(setting: Setting) -> String? { summaries[setting.name] }
 
   /// A copy that contains only the security settings.
-  package var aboutSecurity: AgreedSettings {
+  package var securitySettingsOnly: AgreedSettings {
     var settings = self
     for setting in Self.all where !setting.isAboutSecurity { settings.summaries[setting.name] = nil }
     return settings

@@ -64,7 +64,7 @@ package struct Configuration: Sendable, Equatable {
 
   /// This configuration with an empty peer list replaced by a list of this host alone. Disks and versions need a layout
   /// even if there is no other host.
-  package var listingItself: Configuration {
+  package var withSelfAsDefaultPeer: Configuration {
     guard peers.isEmpty else { return self }
     var configuration = self
     let port = listen.first?.port ?? 0
@@ -74,7 +74,7 @@ package struct Configuration: Sendable, Equatable {
   }
 
   /// Returns the configuration for one of the host's additional disks, whose store is in `directory`.
-  package func ofDisk(_ number: Int, in directory: String) -> Configuration {
+  package func forDisk(_ number: Int, in directory: String) -> Configuration {
     var configuration = self
     (configuration.nodeName, configuration.dataDirectory) = (MemberName.of(nodeName, disk: number), directory)
     configuration.cacheSize = .bytes(0)
@@ -86,7 +86,7 @@ package struct Configuration: Sendable, Equatable {
 
   /// Returns whether the named host has weight 0 and so stores nothing. Such a host is not a member of the layout and
   /// has no vote.
-  package func onlyRelays(_ name: String) -> Bool { peers.contains { $0.weight == 0 && $0.name == name } }
+  package func isRelayOnlyHost(_ name: String) -> Bool { peers.contains { $0.weight == 0 && $0.name == name } }
 
   /// Creates the default configuration for a node with the given name.
   package init(nodeName: String) {
@@ -108,7 +108,7 @@ package struct Configuration: Sendable, Equatable {
     files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool = true,
     caseSensitive: Set<String> = [], isMember: (_ name: String, _ dataDirectory: String) -> Bool = { _, _ in false }
   ) throws(ConfigurationError) -> (configuration: Configuration, warnings: [ConfigurationProblem]) {
-    var reader = ConfigurationReader(files, hostName: hostName, isNode: isNode, caseSensitive: caseSensitive)
+    var reader = ConfigurationReader(files, hostName: hostName, isNode: isNode, caseSensitiveSections: caseSensitive)
     return try reader.finish(isMember: isMember)
   }
 
@@ -119,7 +119,7 @@ package struct Configuration: Sendable, Equatable {
     of files: [(name: String, contents: [UInt8])], hostName: String
   ) -> (nodeName: String, dataDirectory: String, sections: [String]) {
     let reader = ConfigurationReader(
-      files, hostName: hostName, isNode: false, caseSensitive: Set(SettingNames.sections))
+      files, hostName: hostName, isNode: false, caseSensitiveSections: Set(SettingNames.sections))
     let sections = SettingNames.sections.filter(reader.sectionsInOtherCase.contains)
     return (reader.configuration.nodeName, reader.configuration.dataDirectory, sections)
   }

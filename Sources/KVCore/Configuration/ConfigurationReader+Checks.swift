@@ -13,7 +13,7 @@ extension ConfigurationReader {
     checkTokens()
     checkTLS()
     checkDomain()
-    peerList.sharedAddresses.forEach { errors.append($0) }
+    peerList.duplicateAddressProblems.forEach { errors.append($0) }
     checkName(isMember)
     guard errors.problems.isEmpty else {
       throw ConfigurationError(problems: errors.problems, warnings: warnings.problems)
@@ -26,7 +26,7 @@ extension ConfigurationReader {
 
   private mutating func checkAdminListen() {
     let admin = configuration.adminListen
-    guard !refused.contains("AdminListen"),
+    guard !rejectedKeys.contains("AdminListen"),
       let client = configuration.listen.first(where: { $0.overlaps(admin) })
     else { return }
     let expected = "expected an address that is not in use"
@@ -53,7 +53,7 @@ extension ConfigurationReader {
   /// Rejects more copies than there are storing hosts, since no disk holds two copies of a value. With `Disks=` the
   /// check is skipped, because only the running hosts know the number of disks.
   private mutating func checkCopies() {
-    guard let assignment = effectiveAssignments["Replicas"], !refused.contains("Replicas"),
+    guard let assignment = effectiveAssignments["Replicas"], !rejectedKeys.contains("Replicas"),
       configuration.diskPatterns.isEmpty
     else { return }
     let count = max(configuration.peers.count { $0.weight > 0 }, 1)
@@ -154,7 +154,7 @@ extension ConfigurationReader {
 
   /// Checks that the node has a valid name and, if there is a peer list, that the node is listed or is being removed.
   private mutating func checkName(_ isMember: (String, String) -> Bool) {
-    guard isNode, !refused.contains("Name") else { return }
+    guard isNode, !rejectedKeys.contains("Name") else { return }
     let name = configuration.nodeName
     if effectiveAssignments["Name"] == nil {
       do throws(SettingError) {

@@ -5,7 +5,7 @@ struct ConfigurationReader {
   /// The keys of a section with fixed keys, each with the function that applies its value.
   typealias Keys = [(name: String, read: @Sendable (inout ConfigurationReader, Assignment) -> Void)]
 
-  private let caseSensitive: Set<String>
+  private let caseSensitiveSections: Set<String>
   let mainFile: String?
   let isNode: Bool
   let defaults: Configuration
@@ -19,12 +19,12 @@ struct ConfigurationReader {
   var effectiveAssignments: [String: Assignment] = [:]
   /// The keys of the fixed sections whose value was rejected. Later checks skip them, because their fields hold a value
   /// that the user did not write.
-  var refused: Set<String> = []
+  var rejectedKeys: Set<String> = []
   var errors = ConfigurationProblemList()
   var warnings = ConfigurationProblemList()
 
-  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitive: Set<String>) {
-    (mainFile, self.isNode, self.caseSensitive) = (files.first?.name, isNode, caseSensitive)
+  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitiveSections: Set<String>) {
+    (mainFile, self.isNode, self.caseSensitiveSections) = (files.first?.name, isNode, caseSensitiveSections)
     defaults = Configuration(nodeName: hostName)
     configuration = defaults
     for (name, contents) in files { read(SettingsFile(name: name, contents: contents)) }
@@ -60,15 +60,15 @@ struct ConfigurationReader {
       ignore(IgnoredLine(unknownSection: written, keys: keys, file: file, line: line))
       return nil
     }
-    guard written != name, caseSensitive.contains(name) else { return name }
+    guard written != name, caseSensitiveSections.contains(name) else { return name }
     sectionsInOtherCase.insert(name)
-    let message = "[\(ConfigurationProblem.shortened(written))]: \(Self.stillIgnored) [\(name)]"
+    let message = "[\(ConfigurationProblem.shortened(written))]: \(Self.stillIgnoredMessage) [\(name)]"
     let problem = ConfigurationProblem(file: file, line: line, message: message)
     ignore(IgnoredLine(problem, isAboutSecurity: SettingNames.isAboutSecurity(section: name)))
     return nil
   }
 
-  private static let stillIgnored =
+  private static let stillIgnoredMessage =
     "still ignored, as before the upgrade; correct the error that kvnode --check-config shows, and write"
 
   private mutating func read(_ written: Assignment, in section: String) {
@@ -79,10 +79,10 @@ struct ConfigurationReader {
     guard let key = keys.first(where: { SettingNames.match(written.key, $0.name) }) else {
       return ignore(IgnoredLine(unknownKey: written, in: section))
     }
-    if written.key != key.name, caseSensitive.contains(section) {
+    if written.key != key.name, caseSensitiveSections.contains(section) {
       sectionsInOtherCase.insert(section)
       let isAboutSecurity = SettingNames.Setting(section: section, key: key.name).isAboutSecurity
-      return ignore(IgnoredLine(written, "\(Self.stillIgnored) \(key.name)=", isAboutSecurity: isAboutSecurity))
+      return ignore(IgnoredLine(written, "\(Self.stillIgnoredMessage) \(key.name)=", isAboutSecurity: isAboutSecurity))
     }
     let assignment = Assignment(file: written.file, line: written.line, key: key.name, value: written.value)
     let errorCount = errors.problems.count
@@ -206,7 +206,7 @@ struct ConfigurationReader {
       configuration[keyPath: field] =
         assignment.value.isEmpty ? defaults[keyPath: field] : try parse(assignment.value)
     } catch {
-      refused.insert(assignment.key)
+      rejectedKeys.insert(assignment.key)
       refuse(assignment, error)
     }
   }

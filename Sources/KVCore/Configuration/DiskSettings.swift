@@ -4,13 +4,13 @@ package enum DiskSettings {
   /// special.
   private static let punctuation = Set("/._-+@*?[]!".utf8)
 
-  package static func isPlain(_ path: String) -> Bool {
+  package static func hasOnlyAllowedCharacters(_ path: String) -> Bool {
     path.utf8.allSatisfy { $0.isASCIILetter || $0.isASCIIDigit || punctuation.contains($0) }
   }
 
   static func parsePatterns(_ text: String) throws(SettingError) -> [String] {
     try WordList.words(of: text).map { word throws(SettingError) in
-      guard isPlain(String(word)),
+      guard hasOnlyAllowedCharacters(String(word)),
         let path = try? DirectoryPath.parse(String(word))
       else {
         throw SettingError(

@@ -66,7 +66,7 @@ struct PeerListReader {
   var firstAssignment: SettingsFile.Assignment? { entries.first { !$0.isRemoved }?.assignment }
 
   /// An error for each peer that has the same address as an earlier peer.
-  var sharedAddresses: [ConfigurationProblem] {
+  var duplicateAddressProblems: [ConfigurationProblem] {
     var holders: [PeerAddress: (peer: Peer, assignment: SettingsFile.Assignment)] = [:]
     var problems: [ConfigurationProblem] = []
     for case (let assignment, let peer?) in entries.map({ ($0.assignment, $0.peer) }) {

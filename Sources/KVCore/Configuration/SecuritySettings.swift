@@ -143,12 +143,12 @@ package struct Access: Sendable, Equatable {
   package var checksPermissions: Bool { hasTokens || anonymous != nil }
 
   /// The permissions of every client, with or without an access key, when `checksPermissions` is true.
-  package var commonGrants: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
+  package var grantsForEveryClient: Grants { anonymous?.adding(publicGrants) ?? publicGrants }
 
   /// Returns the permissions of a client without an access key. If access keys are configured but `Anonymous=` is not,
   /// clients on this host have all permissions, and clients on other hosts have only the public ones.
   package func anonymousGrants(isOwnHost: Bool) -> Grants {
-    anonymous == nil && (!hasTokens || isOwnHost) ? .all : commonGrants
+    anonymous == nil && (!hasTokens || isOwnHost) ? .all : grantsForEveryClient
   }
 
   /// Whether neither `AllowedClients=` nor `AllowedPeers=` is set.

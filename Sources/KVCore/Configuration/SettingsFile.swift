@@ -55,10 +55,10 @@ struct SettingsFile {
         joined[joined.count - 1] = UInt8(ascii: " ")
         continued = (joined, firstLine)
       } else {
-        readWhole(joined[...], line: firstLine)
+        readLogicalLine(joined[...], line: firstLine)
       }
     }
-    if let continued { readWhole(continued.bytes[...], line: continued.firstLine) }
+    if let continued { readLogicalLine(continued.bytes[...], line: continued.firstLine) }
   }
 
   /// Returns whether the line is valid text, and records a problem if it is not.
@@ -89,7 +89,7 @@ struct SettingsFile {
   }
 
   /// Reads a line with its continuations.
-  private mutating func readWhole(_ bytes: ArraySlice<UInt8>, line: Int) {
+  private mutating func readLogicalLine(_ bytes: ArraySlice<UInt8>, line: Int) {
     let bytes = TextFile.trimmed(bytes)
     guard let first = bytes.first else { return }
     let text = ConfigurationProblem.shortened(Self.text(bytes))

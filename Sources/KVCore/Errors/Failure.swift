@@ -101,7 +101,7 @@ package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
   }
 
   /// Returns the failure for a request that has a body but must not have one.
-  package static func needlessBody(of request: Request) -> Failure {
+  package static func unexpectedBody(of request: Request) -> Failure {
     var subject = request.subject
     if case .value(let request) = request { subject = "\(request.operation.method) \(request.key)" }
     return Failure(.badRequest, "\(subject): a body makes no sense here")

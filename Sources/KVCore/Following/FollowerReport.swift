@@ -11,11 +11,11 @@ package struct FollowerReport: Equatable, Sendable {
   /// Everything that the source acknowledged before this time has been copied; nil until a pass has succeeded. A
   /// follower sends each time only once, and the cluster keeps the latest, because a follower that keeps running across
   /// a restore must not repeat a time from before the restore.
-  package var completeMilliseconds: Int64?
+  package var completeUpToMilliseconds: Int64?
   /// When the cluster received the report.
   package var receivedMilliseconds: Int64 = 0
   /// Whether the removal of old versions is paused because of a mass deletion at the source.
-  package var isHolding = false
+  package var isVersionRemovalPaused = false
   /// The reason why the last pass failed, sanitized for a terminal.
   package private(set) var failure: String?
 
@@ -41,8 +41,8 @@ package struct FollowerReport: Equatable, Sendable {
     var writer = ByteWriter()
     writer.write(UInt8(1))
     for time in [sinceMilliseconds, receivedMilliseconds] { writer.write(time) }
-    writer.write(completeMilliseconds) { $0.write($1) }
-    writer.write(isHolding)
+    writer.write(completeUpToMilliseconds) { $0.write($1) }
+    writer.write(isVersionRemovalPaused)
     writer.write(failure) { $0.write($1) }
     return writer.bytes
   }
@@ -51,8 +51,8 @@ package struct FollowerReport: Equatable, Sendable {
     var reader = ByteReader(bytes)
     guard try reader.byte() == 1 else { throw ByteReader.Malformed("a report of a later release") }
     (sinceMilliseconds, receivedMilliseconds) = (try reader.milliseconds(), try reader.milliseconds())
-    completeMilliseconds = try reader.optional { reader throws(ByteReader.Malformed) in try reader.milliseconds() }
-    isHolding = try reader.bool()
+    completeUpToMilliseconds = try reader.optional { reader throws(ByteReader.Malformed) in try reader.milliseconds() }
+    isVersionRemovalPaused = try reader.bool()
     let text = try reader.optional { reader throws(ByteReader.Malformed) in try reader.text(max: Self.bytesMax) }
     failure = text.map { PrintableText.sanitize($0.utf8) }
     try reader.end()
@@ -60,9 +60,9 @@ package struct FollowerReport: Equatable, Sendable {
 
   /// Adds the report's fields to the JSON object of its rule.
   package func add(to object: inout JSONObject) {
-    if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate.timestamp(milliseconds: time)) }
+    if let time = completeUpToMilliseconds { object.add("complete_up_to", HTTPDate.timestamp(milliseconds: time)) }
     if let failure { object.add("failure", failure) }
-    if isHolding { object.add("holding", 1) }
+    if isVersionRemovalPaused { object.add("holding", 1) }
   }
 
   /// `complete up to 2026-01-31T12:00:00Z`.

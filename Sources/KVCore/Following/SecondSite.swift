@@ -3,7 +3,7 @@ import KVHTTP
 /// A host's view of a prefix that follows another store permanently.
 package struct SecondSite: Equatable, Sendable {
   /// How long a follower may fail or stay silent, and how far a working follower may lag, before a problem is reported.
-  package static let troubleSecondsMax: Int64 = 60
+  package static let failureSecondsMax: Int64 = 60
   package static let lagSecondsMax: Int64 = 900
 
   package let prefix: [UInt8]
@@ -22,24 +22,24 @@ package struct SecondSite: Equatable, Sendable {
 
   /// Returns the reason why the second site needs attention, or nil. The lag limit does not apply to the first copy,
   /// which may take days.
-  package func trouble(atMilliseconds now: Int64) -> String? {
+  package func problemReason(atMilliseconds now: Int64) -> String? {
     let age = { (time: Int64) in (now - time) / 1000 }
     let reason: String? =
-      if age(report.receivedMilliseconds) > Self.troubleSecondsMax {
+      if age(report.receivedMilliseconds) > Self.failureSecondsMax {
         "its follower does not run, or its reports cannot be read"
       } else if let failure = report.failure {
-        age(report.completeMilliseconds ?? report.sinceMilliseconds) > Self.troubleSecondsMax ? failure : nil
+        age(report.completeUpToMilliseconds ?? report.sinceMilliseconds) > Self.failureSecondsMax ? failure : nil
       } else {
-        age(report.completeMilliseconds ?? now) > Self.lagSecondsMax ? "a pass takes long, as over a slow link" : nil
+        age(report.completeUpToMilliseconds ?? now) > Self.lagSecondsMax ? "a pass takes long, as over a slow link" : nil
       }
-    return reason.map { "\(name) is \(FollowerReport.text(ofComplete: report.completeMilliseconds)): \($0)" }
+    return reason.map { "\(name) is \(FollowerReport.text(ofComplete: report.completeUpToMilliseconds)): \($0)" }
   }
 }
 
 extension [SecondSite] {
   /// The time up to which all prefixes are complete; nil if any of them is not complete yet.
-  package var completeMilliseconds: Int64? {
-    let times = compactMap(\.report.completeMilliseconds)
+  package var completeUpToMilliseconds: Int64? {
+    let times = compactMap(\.report.completeUpToMilliseconds)
     return times.count == count ? times.min() : nil
   }
 
@@ -53,9 +53,9 @@ extension [SecondSite] {
   /// Returns the problems of the followers. Only the first lagging prefix is described, because a status is limited in
   /// size.
   package func problems(atMilliseconds now: Int64) -> [Problem] {
-    let (troubles, holding) = (compactMap { $0.trouble(atMilliseconds: now) }, filter(\.report.isHolding))
+    let (troubles, holding) = (compactMap { $0.problemReason(atMilliseconds: now) }, filter(\.report.isVersionRemovalPaused))
     let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""
-    let behind = filter { $0.trouble(atMilliseconds: now) != nil }
+    let behind = filter { $0.problemReason(atMilliseconds: now) != nil }
     let firstPrefix = { (sites: [SecondSite]) in sites.prefix(1).map { String(decoding: $0.prefix, as: UTF8.self) } }
     return [
       troubles.first.map { Problem(.followerBehind, $0 + others, targets: firstPrefix(behind)) },

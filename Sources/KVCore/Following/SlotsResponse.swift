@@ -63,11 +63,11 @@ package struct SlotsResponse: Equatable, Sendable {
     slotDigests = try reader.list(max: Slot.countPerGroup) { reader throws(ByteReader.Malformed) in
       try reader.optional(number)
     }
-    listings = try reader.list(max: SlotsRequest.placesMax) { reader throws(ByteReader.Malformed) in
+    listings = try reader.list(max: SlotsRequest.slotIndicesMax) { reader throws(ByteReader.Malformed) in
       try reader.list(max: .max, SlotKey.init(reading:))
     }
     try reader.end()
-    let counts = request.group == nil ? [Slot.groupCount, 0, 0] : [1, Slot.countPerGroup, request.places.count]
+    let counts = request.group == nil ? [Slot.groupCount, 0, 0] : [1, Slot.countPerGroup, request.slotIndices.count]
     guard [groupDigests.count, slotDigests.count, listings.count] == counts,
       listings.joined().allSatisfy({ $0.key.starts(with: request.prefix) })
     else { throw ByteReader.Malformed("other slots or keys than were asked for") }

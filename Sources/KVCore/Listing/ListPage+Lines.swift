@@ -16,7 +16,7 @@ extension ListPage {
       }
       text.append(HTTPByte.lineFeed)
     }
-    for node in missing { text += "missing\t\(node)\n".utf8 }
+    for node in missingNodes { text += "missing\t\(node)\n".utf8 }
     text += (next.map { "next\t\(ListToken.encode($0))\n" } ?? "end\n").utf8
     return text
   }
@@ -77,7 +77,7 @@ extension ListPage {
     }
     guard isComplete, text.last == HTTPByte.lineFeed else { throw Self.malformed }
     self.init(entries: entries, next: next)
-    (self.missing, self.member) = (missing, member)
+    (self.missingNodes, self.member) = (missing, member)
   }
 
   /// A cursor over the lines of a text.

@@ -53,7 +53,7 @@ extension ListedValue {
 
   /// Gives the entry a version record with `number` if it has none. An old version lacks its record if its file is
   /// unreadable or was copied without extended attributes.
-  package mutating func numberIfUnrecorded(_ number: VersionID) {
+  package mutating func addVersionRecordIfMissing(_ number: VersionID) {
     guard versionRecord == nil else { return }
     versionRecord = VersionRecord(number: number, storedAtMilliseconds: max(modifiedAt.millisecondsSince1970, 0))
   }
@@ -95,14 +95,14 @@ package struct ListPage: Equatable, Sendable {
   package static let textBytesMax = 1 << 20
   /// The maximum size of an encoded page. It allows for every byte being escaped as `%XX` or `\u00XX`, and for one
   /// extra entry.
-  package static let writtenBytesMax = 6 * (textBytesMax + 4096)
+  package static let encodedBytesMax = 6 * (textBytesMax + 4096)
 
   /// The entries, in byte order.
   package let entries: [ListEntry]
   /// The first key that no longer fits, or nil if all fit.
   package let next: [UInt8]?
   /// The nodes whose values may be missing.
-  package var missing: [String] = []
+  package var missingNodes: [String] = []
   /// The disk whose entries the page contains, if values have several copies.
   package var member: Member?
 
@@ -128,16 +128,16 @@ package struct ListPage: Equatable, Sendable {
       return .value(value)
     }
     var page = ListPage(entries: plain, next: next)
-    (page.missing, page.member) = (missing, member)
+    (page.missingNodes, page.member) = (missingNodes, member)
     return page
   }
 
   /// Returns the page encoded in the given format.
-  package func written(as format: ListRequest.Format) -> [UInt8] {
+  package func serialized(as format: ListRequest.Format) -> [UInt8] {
     switch format {
     case .json: json
     case .lines: lines
-    case .keysAlone: keysAlone
+    case .keysAlone: keysOnlyJSON
     }
   }
 
@@ -169,7 +169,7 @@ package struct ListPage: Equatable, Sendable {
     text +=
       "],\"keys\":[\(keys.joined(separator: ","))],\"prefixes\":[\(groups.map { "\"\($0)\"" }.joined(separator: ","))]"
     if let next { text += ",\"next\":\"\(ListToken.encode(next))\"" }
-    if !missing.isEmpty { text += ",\"missing\":[\(missing.map(JSONText.quoted).joined(separator: ","))]" }
+    if !missingNodes.isEmpty { text += ",\"missing\":[\(missingNodes.map(JSONText.quoted).joined(separator: ","))]" }
     return Array("\(text)}\n".utf8)
   }
 

@@ -25,7 +25,7 @@ package struct ListPageBuilder: Sendable {
     if isInOrder, let last = entries.last { isInOrder = last.name.lexicographicallyPrecedes(entry.name) }
     entries.append(entry)
     textBytes += entry.textBytes
-    if entries.count > 2 * limit + Self.slackEntries || textBytes > 2 * ListPage.textBytesMax { cut() }
+    if entries.count > 2 * limit + Self.slackEntries || textBytes > 2 * ListPage.textBytesMax { truncateToLimit() }
   }
 
   /// Ends the page before `name`, because the entries from that name on are not all known.
@@ -39,7 +39,7 @@ package struct ListPageBuilder: Sendable {
 
   /// Finishes and returns the page.
   package consuming func page() -> ListPage {
-    cut()
+    truncateToLimit()
     skipGroup()
     return ListPage(entries: entries, next: next)
   }
@@ -57,7 +57,7 @@ package struct ListPageBuilder: Sendable {
     return group[..<last] + [group[last] + 1]
   }
 
-  private mutating func cut() {
+  private mutating func truncateToLimit() {
     if !isInOrder { sort() }
     // Keeps at least one entry, however long it is, so that paging always makes progress.
     while let last = entries.last {

@@ -5,10 +5,10 @@
 /// without the reduced limit fills it.
 extension ListRequest {
   /// Returns the first request to send to each host. The margin is at least four standard deviations.
-  package func share(copies: Int, hostCount: Int) -> ListRequest {
+  package func perHostRequest(copies: Int, hostCount: Int) -> ListRequest {
     var share = self
     // Reserved keys may all be in one slot.
-    if !isOfReserved { share.limit = min(limit, limit * copies / hostCount * 9 / 8 + 33) }
+    if !listsReservedKeys { share.limit = min(limit, limit * copies / hostCount * 9 / 8 + 33) }
     return share
   }
 
@@ -30,7 +30,7 @@ extension ListPage {
     for entry in entries + other.entries { gathering.insert(entry) }
     if let next = other.next { gathering.end(before: next) }
     var page = gathering.page()
-    page.missing = Set(missing + other.missing).sorted()
+    page.missingNodes = Set(missingNodes + other.missingNodes).sorted()
     return page
   }
 }

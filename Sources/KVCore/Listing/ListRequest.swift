@@ -30,22 +30,22 @@ package struct ListRequest: Equatable, Sendable {
   /// Whether unresponsive nodes are skipped and named in the page, instead of failing the listing.
   package var isPartial = false
   /// Whether to list only the values on the node that receives the request.
-  package var isOwnOnly = false
+  package var listsLocalValuesOnly = false
   /// Whether to list only the requesting disk instead of its whole host. Never sent to other nodes.
-  package var isOfOneDisk = false
+  package var listsOneDiskOnly = false
   /// Whether to list only part lists, and values without a checksum, which might be part lists. Never sent to other
   /// nodes.
-  package var isOfPartLists = false
+  package var listsPartListsOnly = false
   /// Whether to list stranded values, which are stored on one node but owned by another.
-  package var isStranded = false
+  package var listsStrandedValues = false
   /// Set if the request comes from another node. Only this node's values are then listed.
-  package var relayed: RelayMark?
+  package var relayMark: RelayMark?
 
   /// A listing of all values with the prefix.
   package init(prefix: [UInt8]) { self.prefix = prefix }
 
   /// Whether the listing is of reserved keys, which other listings omit.
-  package var isOfReserved: Bool { Key.isReserved(prefix) }
+  package var listsReservedKeys: Bool { Key.isReserved(prefix) }
 
   /// Returns the group that `key` belongs to, or nil if the key is listed individually.
   package func group(of key: [UInt8]) -> [UInt8]? {

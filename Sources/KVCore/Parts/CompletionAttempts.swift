@@ -24,7 +24,7 @@ package struct CompletionAttempts: Equatable, Sendable {
     guard hasBegun, !lines.isEmpty else { return }
     let fields = try? HTTPFields.parse(section: lines)
     let stated = fields.flatMap { try? Preconditions($0, now: HTTPDate(secondsSince1970: 0)) }
-    self = CompletionAttempts(unknownUnder: stated.flatMap { $0.isEmpty ? nil : $0 } ?? .never)
+    self = CompletionAttempts(unknownUnder: stated.flatMap { $0.isEmpty ? nil : $0 } ?? .alwaysFailing)
     let listed = fields?[Self.fieldName]?.split(separator: " ").map(String.init) ?? []
     if !listed.isEmpty { names = listed }
   }

@@ -7,19 +7,19 @@ package struct LeftoversRequest: Equatable, Sendable {
   /// The key prefix that selects the uploads.
   package let prefix: [UInt8]
   /// Whether the space is to be freed.
-  package let frees: Bool
+  package let freesSpace: Bool
   /// Unfinished uploads are included only if they have been idle for this long.
   package let idleSeconds: Int
 
-  package init(below prefix: [UInt8], frees: Bool, idleSeconds: Int) {
-    (self.prefix, self.frees, self.idleSeconds) = (prefix, frees, idleSeconds)
+  package init(below prefix: [UInt8], freesSpace: Bool, idleSeconds: Int) {
+    (self.prefix, self.freesSpace, self.idleSeconds) = (prefix, freesSpace, idleSeconds)
   }
 }
 
 /// The space that uploads occupy in addition to the stored values, counted for one copy.
 package struct Leftovers: Equatable, Sendable {
   /// The maximum size of the JSON form.
-  package static let writtenBytesMax = 4096
+  package static let encodedBytesMax = 4096
 
   /// Uploads that can still be completed, and have parts.
   package var unfinishedUploads = 0

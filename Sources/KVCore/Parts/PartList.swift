@@ -24,7 +24,7 @@ package struct PartName: Hashable, Sendable {
   /// The key prefix of all parts.
   package static let prefix = Key.reservedPrefix + Array("part/".utf8)
   /// The name of the field in which a part records the percent-encoded key of its value.
-  package static let keyField = "\(ValueFields.ownPrefix)Key"
+  package static let keyField = "\(ValueFields.userMetadataPrefix)Key"
   private static let numberMask: UInt64 = (1 << 48) - 1
 
   package let upload: UploadHandle
@@ -89,9 +89,9 @@ package struct ValuePart: Equatable, Sendable {
 package struct PartList: Equatable, Sendable {
   package static let partsMax = 10_000
   /// The maximum size of an encoded list.
-  package static let writtenBytesMax = 1 << 20
+  package static let encodedBytesMax = 1 << 20
   private static let magic = "kvnode parts "
-  private static let opening = "\(magic)1 "
+  private static let headerPrefix = "\(magic)1 "
 
   package let upload: UploadHandle
   /// The parts in order, starting at offset 0 and without gaps.
@@ -103,19 +103,19 @@ package struct PartList: Equatable, Sendable {
   package var byteCount: Int { parts.last?.offsets.upperBound ?? 0 }
 
   /// The encoded list: a header line, and one line per part.
-  package var written: [UInt8] {
+  package var encoded: [UInt8] {
     let lines = parts.map { "\($0.name.digits) \($0.offsets.count) \($0.checksum)\n" }
-    return Array(("\(Self.opening)\(upload)\n" + lines.joined()).utf8)
+    return Array(("\(Self.headerPrefix)\(upload)\n" + lines.joined()).utf8)
   }
 
   /// Returns whether `text` begins like a list of this or a later format version.
-  package static func begins(_ text: [UInt8]) -> Bool { text.starts(with: magic.utf8) }
+  package static func hasMagicPrefix(_ text: [UInt8]) -> Bool { text.starts(with: magic.utf8) }
 
   /// Returns whether the list of a value of `valueBytes` can have the size `writtenBytes`. Listings know only a list's
   /// size, not its content.
-  static func mayHave(writtenBytes: Int, valueBytes: Int) -> Bool {
+  static func isPlausibleSize(writtenBytes: Int, valueBytes: Int) -> Bool {
     // A part's line has 47 bytes plus the digits of its length.
-    let (linesBytes, lineBytes) = (writtenBytes - opening.utf8.count - 25, 48...47 + "\(valueBytes)".utf8.count)
+    let (linesBytes, lineBytes) = (writtenBytes - headerPrefix.utf8.count - 25, 48...47 + "\(valueBytes)".utf8.count)
     let partCount = min(linesBytes / lineBytes.lowerBound, partsMax)
     return linesBytes >= 0 && linesBytes <= partCount * lineBytes.upperBound
   }
@@ -123,8 +123,8 @@ package struct PartList: Equatable, Sendable {
   /// Returns nil unless the text is a complete list.
   package init?(parsing text: [UInt8]) {
     let lines = text.split(separator: HTTPByte.lineFeed, omittingEmptySubsequences: false)
-    guard text.last == HTTPByte.lineFeed, lines.count - 2 <= Self.partsMax, text.starts(with: Self.opening.utf8),
-      let upload = UploadHandle(lines[0].dropFirst(Self.opening.utf8.count))
+    guard text.last == HTTPByte.lineFeed, lines.count - 2 <= Self.partsMax, text.starts(with: Self.headerPrefix.utf8),
+      let upload = UploadHandle(lines[0].dropFirst(Self.headerPrefix.utf8.count))
     else { return nil }
     var parts: [ValuePart] = []
     for line in lines.dropFirst().dropLast() {
@@ -163,7 +163,7 @@ package enum PartSize {
 
   /// Returns how many bytes of a value of unknown length are received into one file, and the size of the parts into
   /// which that file divides.
-  package static func firstFile(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (bytes: Int, partBytes: Int) {
+  package static func initialFileSizes(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (bytes: Int, partBytes: Int) {
     // The remaining free space is left for other writes, and for the upload's record and list.
     let limit = min(splitAboveBytes, max(roomBytes / 8 * 7, splitBytesMin))
     let count = (limit - 1) / bytes(splitAboveBytes: splitAboveBytes, diskBytes: diskBytes, valueBytes: limit) + 1

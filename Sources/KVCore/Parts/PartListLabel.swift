@@ -3,11 +3,11 @@ import KVHTTP
 /// The metadata of a value in parts that is available without reading its part list.
 ///
 /// The label is stored as the list's Content-Type, because every release stores, copies and lists that field.
-package struct PartListLabel: Equatable, Sendable {
+package struct PartListMetadata: Equatable, Sendable {
   package static let mediaType = "application/vnd.kvnode.parts"
   /// The field in which a list stores the digests of the whole value. Repr-Digest cannot be used, because it would be
   /// checked against the list's own bytes.
-  static let digestField = "\(ValueFields.ownPrefix)Kvnode-Digest"
+  static let digestField = "\(ValueFields.userMetadataPrefix)Kvnode-Digest"
   /// The placeholder for an unknown checksum, because earlier releases require one.
   private static let noChecksum = ValueChecksum(high: 0, low: 0)
 
@@ -45,10 +45,10 @@ package struct PartListLabel: Equatable, Sendable {
 
 extension ValueFields {
   /// Whether the Content-Type begins like a label. Releases without parts let clients store such values.
-  package var hasReservedType: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) ?? false }
+  package var hasReservedType: Bool { contentType?.utf8.starts(with: PartListMetadata.mediaType.utf8) ?? false }
 
   /// Whether the value is labelled as a part list. Only its content can prove that it is one.
-  package var isPartList: Bool { hasReservedType && PartListLabel(parsing: contentType) != nil }
+  package var isPartList: Bool { hasReservedType && PartListMetadata(parsing: contentType) != nil }
 
   /// The key of the value that a part with these fields belongs to.
   package var valueKey: Key? {
@@ -60,23 +60,23 @@ extension ValueFields {
 
   /// Returns the fields for the part list of a value with these fields. Throws if they do not fit together with the
   /// label.
-  package func ofList(
+  package func partListFields(
     byteCount: Int, checksum: ValueChecksum, digests: String?
   ) throws(HTTPSyntaxError) -> ValueFields {
-    let label = PartListLabel(byteCount: byteCount, checksum: checksum, contentType: contentType)
-    var fields = others(without: PartListLabel.digestField, contentType: label.text)
-    if let digests { fields.append(PartListLabel.digestField, digests) }
+    let label = PartListMetadata(byteCount: byteCount, checksum: checksum, contentType: contentType)
+    var fields = copiedFields(without: PartListMetadata.digestField, contentType: label.text)
+    if let digests { fields.append(PartListMetadata.digestField, digests) }
     return try ValueFields(fields)
   }
 
   /// Returns the fields of the whole value, given that these are the fields of its part list.
-  fileprivate func ofWhole(_ label: PartListLabel) -> ValueFields? {
-    var fields = others(without: PartListLabel.digestField, contentType: label.contentType)
-    if let digests = others[PartListLabel.digestField] { fields.append(Self.digestName, digests) }
+  fileprivate func wholeValueFields(_ label: PartListMetadata) -> ValueFields? {
+    var fields = copiedFields(without: PartListMetadata.digestField, contentType: label.contentType)
+    if let digests = others[PartListMetadata.digestField] { fields.append(Self.digestName, digests) }
     return try? ValueFields(ofStored: fields)
   }
 
-  private func others(without name: String, contentType: String?) -> HTTPFields {
+  private func copiedFields(without name: String, contentType: String?) -> HTTPFields {
     var fields: HTTPFields = ["Content-Type": contentType ?? Self.standardContentType]
     for field in others where field.name.lowercased() != name.lowercased() { fields.append(field.name, field.value) }
     return fields
@@ -85,12 +85,12 @@ extension ValueFields {
 
 extension ValueHead {
   /// Whether the value has the label of a list, and is not too long to be one.
-  package var isPartList: Bool { fields.isPartList && byteCount <= PartList.writtenBytesMax }
+  package var isPartList: Bool { fields.isPartList && byteCount <= PartList.encodedBytesMax }
 
   /// The head of the whole value if this is the head of its part list. Nil for other values, or if the label cannot be
   /// parsed.
-  package var whole: ValueHead? {
-    guard isPartList, let label = PartListLabel(parsing: fields.contentType), let fields = fields.ofWhole(label)
+  package var wholeValueHead: ValueHead? {
+    guard isPartList, let label = PartListMetadata(parsing: fields.contentType), let fields = fields.wholeValueFields(label)
     else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
     (whole.consistency, whole.blob, whole.versionRecord) = (consistency, blob, versionRecord)
@@ -101,24 +101,24 @@ extension ValueHead {
 extension ListPage {
   /// The page as clients see it: with the length, checksum and type of each whole value in place of its list's.
   package var withWholeValues: ListPage {
-    var page = ListPage(entries: entries.map(Self.whole), next: next)
-    (page.missing, page.member) = (missing, member)
+    var page = ListPage(entries: entries.map(Self.wholeValueEntry), next: next)
+    (page.missingNodes, page.member) = (missingNodes, member)
     return page
   }
 
-  private static func whole(_ entry: ListEntry) -> ListEntry {
+  private static func wholeValueEntry(_ entry: ListEntry) -> ListEntry {
     guard case .value(let list) = entry, list.mayBeList else { return entry }
-    return .value(list.whole)
+    return .value(list.wholeValueEntry)
   }
 }
 
 extension ListedValue {
-  fileprivate var mayBeList: Bool { contentType?.utf8.starts(with: PartListLabel.mediaType.utf8) == true }
+  fileprivate var mayBeList: Bool { contentType?.utf8.starts(with: PartListMetadata.mediaType.utf8) == true }
 
   /// The entry as clients see it: for a part list, the entry of the whole value.
-  package var whole: ListedValue {
-    guard mayBeList, let label = PartListLabel(parsing: contentType),
-      PartList.mayHave(writtenBytes: byteCount, valueBytes: label.byteCount)
+  package var wholeValueEntry: ListedValue {
+    guard mayBeList, let label = PartListMetadata(parsing: contentType),
+      PartList.isPlausibleSize(writtenBytes: byteCount, valueBytes: label.byteCount)
     else { return self }
     var value = ListedValue(
       key: key, byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt,

@@ -50,7 +50,7 @@ package struct ResumableRequest: Equatable, Sendable {
 
   /// Whether the client speaks version 5 or 6 (drafts 03 to 05). The responses differ in those versions, and clients
   /// such as tus-js-client consider an upload complete once it has reached its length.
-  package var isEarlyVersion: Bool { interopVersion ?? .max <= 6 }
+  package var usesEarlyDraft: Bool { interopVersion ?? .max <= 6 }
 
   /// The operation under which the request is counted and logged.
   package var operation: Operation {

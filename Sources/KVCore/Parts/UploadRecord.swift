@@ -19,7 +19,7 @@ package struct UploadRecord: Equatable, Sendable {
 
   /// The maximum number of fragments that one part may have before they are joined.
   package static let fragmentsMax = 100
-  package static let writtenBytesMax = 1 << 20
+  package static let encodedBytesMax = 1 << 20
   /// The Content-Type of a record that is valid only while its request keeps renewing it. The type is visible in
   /// listings.
   package static let leaseType = "application/vnd.kvnode.lease"
@@ -32,7 +32,7 @@ package struct UploadRecord: Equatable, Sendable {
   /// The size of all parts but the last, once their fragments are joined.
   package let partBytes: Int
   /// The header lines of the request that began the upload: the value's metadata, preconditions and digests.
-  package var terms: [UInt8] = []
+  package var creationHeaderLines: [UInt8] = []
   /// The length of the value, once it is known.
   package var byteCount: Int?
   package var phase = Phase.open
@@ -52,13 +52,13 @@ package struct UploadRecord: Equatable, Sendable {
   /// Returns the key of an upload's record. The record is in the value's slot, so that the upload needs no additional
   /// host to be up.
   package static func key(of handle: UploadHandle, at slot: Slot) -> Key {
-    let digits = Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)])
+    let digits = Hexadecimal.digits([UInt8(slot.group), UInt8(slot.indexInGroup)])
     return Key(reserved: Key.reservedPrefix + "at/\(digits)".utf8 + recordInfix + handle.description.utf8)
   }
 
   /// Returns whether `key` is the key of an upload's record.
   package static func isStored(under key: Key) -> Bool {
-    key.namedSlot != nil
+    key.explicitSlot != nil
       && key.bytes.dropFirst(Key.reservedPrefix.count + "at/0000".utf8.count).starts(with: recordInfix)
   }
 
@@ -106,13 +106,13 @@ package struct UploadRecord: Equatable, Sendable {
   }
 
   /// The encoded record.
-  package var written: [UInt8] {
+  package var encoded: [UInt8] {
     var writer = ByteWriter()
     writer.write(Self.version)
     writer.write(handle.description)
     writer.write(key.bytes)
     writer.write(UInt64(partBytes))
-    writer.write(terms)
+    writer.write(creationHeaderLines)
     writer.write(byteCount) { $0.write(UInt64($1)) }
     writer.write(phase.rawValue)
     writer.write(attemptLines)
@@ -135,7 +135,7 @@ package struct UploadRecord: Equatable, Sendable {
       let key = try? Key(try reader.bytes(max: Key.bytesMax))
     else { throw Malformed("it is not a record of version \(Self.version)") }
     self.init(handle, of: key, partBytes: max(Int(try reader.count()), 1), byteCount: nil)
-    terms = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
+    creationHeaderLines = try reader.bytes(max: HTTPHeadLimits.headBytesMax)
     byteCount = try reader.optional { reader throws(Malformed) in Int(try reader.count()) }
     guard let phase = Phase(rawValue: try reader.byte()) else { throw Malformed("an unknown phase") }
     self.phase = phase

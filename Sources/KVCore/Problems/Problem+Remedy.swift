@@ -10,34 +10,34 @@ extension Problem {
       Remedy(
         "A host has missed a change of the list, and can fetch it from the others.",
         Remedy.Command(["kvctl", "host", "catch-up"], on: .everyHost))
-    case .configurationChanged where isSet("invalid"), .configurationRefused:
-      Remedy("Correct the error that the first command shows.", onHost("kvnode --check-config"), onHost(Self.reload))
+    case .configurationChanged where hasFlag("invalid"), .configurationRefused:
+      Remedy("Correct the error that the first command shows.", commandOnHost("kvnode --check-config"), commandOnHost(Self.reload))
     case .configurationChanged:
       Remedy(
-        "The node is still using its earlier configuration.", onHost(isSet("restart") ? Self.restart : Self.reload))
-    case .diskFailed: Remedy(wording.advice, onHost(disk == nil ? Self.restart : Self.reload))
-    case .statusDenied where isSet("needs_root"):
-      Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatus)
-    case .commandUnfinished: Remedy(wording.advice, onHost("kvctl", arguments: targets))
-    case .following: Remedy(wording.advice).or("Or abandon the import.", unfollowing)
-    case .followerBehind: Remedy(wording.advice).or("If the first site is lost, stop following it.", unfollowing)
-    case .followerHolding: Remedy(wording.advice).or("If not, stop following, and undo them.", unfollowing)
+        "The node is still using its earlier configuration.", commandOnHost(hasFlag("restart") ? Self.restart : Self.reload))
+    case .diskFailed: Remedy(wording.advice, commandOnHost(disk == nil ? Self.restart : Self.reload))
+    case .statusDenied where hasFlag("needs_root"):
+      Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatusCommand)
+    case .commandUnfinished: Remedy(wording.advice, commandOnHost("kvctl", arguments: targets))
+    case .following: Remedy(wording.advice).or("Or abandon the import.", unfollowCommand)
+    case .followerBehind: Remedy(wording.advice).or("If the first site is lost, stop following it.", unfollowCommand)
+    case .followerHolding: Remedy(wording.advice).or("If not, stop following, and undo them.", unfollowCommand)
     default: Remedy(wording.advice, usualCommand)
     }
   }
 
   private static let (reload, restart) = ("systemctl reload kvnode", "systemctl restart kvnode")
-  private static let sudoStatus = Remedy.Command(["sudo", "kvctl", "status"], on: .here)
+  private static let sudoStatusCommand = Remedy.Command(["sudo", "kvctl", "status"], on: .here)
 
   /// The command for a kind of problem whose remedy does not depend on the state.
   private var usualCommand: Remedy.Command? {
     switch code {
-    case .unhealthy, .changeBlocked, .notServing, .stalled, .other: onHost("journalctl -u kvnode -p warning")
-    case .slowMount, .indexFailed: onHost(Self.restart)
-    case .lineIgnored: onHost(Self.reload)
-    case .snapshotLeft: onHost("kvctl snapshot discard")
-    case .notAdopted: onHost("kvctl adopt")
-    case .partsMissing, .quarantined, .stranded: onHost("kvctl check")
+    case .unhealthy, .changeBlocked, .notServing, .stalled, .other: commandOnHost("journalctl -u kvnode -p warning")
+    case .slowMount, .indexFailed: commandOnHost(Self.restart)
+    case .lineIgnored: commandOnHost(Self.reload)
+    case .snapshotLeft: commandOnHost("kvctl snapshot discard")
+    case .notAdopted: commandOnHost("kvctl adopt")
+    case .partsMissing, .quarantined, .stranded: commandOnHost("kvctl check")
     case .expiryPaused: command("kvctl rule resume", on: .anyHost)
     case .versionsWithoutRule, .prefixNearlyFull, .publicValues: command("kvctl rule list", on: .anyHost)
     case .listsDiffer, .waitingForLists, .refusedByHosts, .accessDiffers, .settingsDiffer:
@@ -51,21 +51,21 @@ extension Problem {
       guard !targets.isEmpty else {
         return Remedy(
           "Each path of Disks= needs an empty file system of its own, and a reload that lets the service write there.",
-          onHost(Self.reload))
+          commandOnHost(Self.reload))
       }
-      return Remedy("Add the disk if it is to store values.", onHost("kvctl disk add", arguments: targets))
+      return Remedy("Add the disk if it is to store values.", commandOnHost("kvctl disk add", arguments: targets))
     }
-    let removal = onHost("kvctl disk remove", arguments: [name])
-    if isSet("readable") { return Remedy("It can still be read, so its values can move to other disks.", removal) }
+    let removal = commandOnHost("kvctl disk remove", arguments: [name])
+    if hasFlag("readable") { return Remedy("It can still be read, so its values can move to other disks.", removal) }
     guard !targets.isEmpty else {
       return Remedy("Mount it again, or remove it so that its copies are rebuilt on other disks.", removal)
     }
     let mounting = code == .diskDown ? "Check the disk (dmesg). Mount it again, or" : "To rebuild the disk,"
     let advice =
-      isSet("spare")
+      hasFlag("spare")
       ? "An empty disk is mounted that can take its place."
       : "\(mounting) mount an empty disk at its mount point and replace it."
-    return Remedy(advice, onHost("kvctl disk replace", arguments: [name] + targets))
+    return Remedy(advice, commandOnHost("kvctl disk replace", arguments: [name] + targets))
       .or("Or remove the disk.", removal)
   }
 
@@ -76,8 +76,8 @@ extension Problem {
         "Replace the authority, and then give the clients the new authority.pem.",
         command("kvctl cert renew --ssh --new-authority", on: .anyHost))
     }
-    guard isSet("site") else {
-      return Remedy("Check the host's clock, and renew its certificate.", onHost("kvctl cert renew"))
+    guard hasFlag("site") else {
+      return Remedy("Check the host's clock, and renew its certificate.", commandOnHost("kvctl cert renew"))
     }
     let removal = targets.isEmpty ? nil : command("kvctl cert remove --ssh", arguments: targets, on: .anyHost)
     return Remedy("Renew this public certificate, and add it in the same way as the first time.")
@@ -85,11 +85,11 @@ extension Problem {
   }
 
   private func remedyForAbsentHost(isManaged: Bool) -> Remedy {
-    let start = onHost("systemctl enable --now kvnode")
+    let start = commandOnHost("systemctl enable --now kvnode")
     guard targets.isEmpty else {
       return Remedy(
         "This machine does not have its listed address. If other hosts have new addresses too, name them as well.",
-        onHost("kvctl host move --ssh", arguments: targets)
+        commandOnHost("kvctl host move --ssh", arguments: targets)
       ).or("If that address is forwarded to the machine, start its service.", start)
     }
     let replacement = host.flatMap { command("kvctl host replace --ssh", arguments: [$0], on: .anyHost) }
@@ -97,13 +97,13 @@ extension Problem {
       .or("If the machine is lost, give a new one its address and the packages.", isManaged ? replacement : nil)
   }
 
-  private var unfollowing: Remedy.Command? {
+  private var unfollowCommand: Remedy.Command? {
     targets.isEmpty ? nil : command("kvctl unfollow", arguments: targets, on: .anyHost)
   }
 
-  private func isSet(_ figure: String) -> Bool { figures[figure] == 1 }
+  private func hasFlag(_ figure: String) -> Bool { figures[figure] == 1 }
 
-  private func onHost(_ fixedWords: String, arguments: [String] = []) -> Remedy.Command? {
+  private func commandOnHost(_ fixedWords: String, arguments: [String] = []) -> Remedy.Command? {
     command(fixedWords, arguments: arguments, on: host.map { .hosts([$0]) } ?? .anyHost)
   }
 

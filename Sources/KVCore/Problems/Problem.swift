@@ -104,14 +104,14 @@ package struct Problem: Equatable, Sendable {
   package var subject: String? { host.map { MemberName.of($0, disk: disk ?? 0) } }
 
   /// Whether the problem keeps the hosts from agreeing on their first layout.
-  package var isFounding: Bool { figures["founding"] == 1 }
+  package var blocksFirstLayout: Bool { figures["founding"] == 1 }
 
   /// Whether the problem is that a host is slower than the others, which the cluster works around.
   package var isAboutSpeed: Bool { [.slowDisk, .slowLink, .slowHost, .writesSlowed].contains(code) }
 
   /// Whether the problem appears in the status's `attention`, which scripts treat as a failure. Most other problems
   /// appear in `health`, `free` and `behind`.
-  package var isInAttention: Bool {
+  package var appearsInAttentionField: Bool {
     if code == .fileSystemUnfit { return severity != .note }
     // The host's `health` does not cover a single disk, so these must appear in `attention`.
     if disk != nil, [.unhealthy, .diskFull, .diskFailed].contains(code) { return true }
@@ -140,7 +140,7 @@ extension [Problem] {
 
   /// The status's `attention` and `noted`; nil if no problem belongs there.
   package var attention: (text: String, isOnlyNoted: Bool)? {
-    let shown = filter(\.isInAttention)
+    let shown = filter(\.appearsInAttentionField)
     return shown.isEmpty ? nil : (shown.map(\.line).joined(separator: "; "), shown.allSatisfy { $0.severity == .note })
   }
 }

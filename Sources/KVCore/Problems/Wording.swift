@@ -6,8 +6,8 @@ package struct Wording: Equatable, Sendable {
   let severity: Problem.Severity
   package let guide: Guide
   /// The phrases that follow one host's name and several hosts' names. For a problem without a host, a whole sentence.
-  package let one: String
-  package let many: String
+  package let singularPhrase: String
+  package let pluralPhrase: String
   /// Advice for the administrator. `Problem.remedy(isManaged:)` adds the commands.
   let advice: String
   /// The host's state in a table.
@@ -17,12 +17,12 @@ package struct Wording: Equatable, Sendable {
     _ severity: Problem.Severity, _ guide: Guide, _ one: String, _ many: String? = nil, advice: String,
     state: String = "needs attention"
   ) {
-    (self.severity, self.guide, self.one, self.many) = (severity, guide, one, many ?? one)
+    (self.severity, self.guide, self.singularPhrase, self.pluralPhrase) = (severity, guide, one, many ?? one)
     (self.advice, self.state) = (advice, state)
   }
 
   package static func of(_ code: Problem.Code) -> Wording {
-    table[code] ?? Wording(.warning, .list, "needs attention", "need attention", advice: readLog)
+    table[code] ?? Wording(.warning, .list, "needs attention", "need attention", advice: readLogAdvice)
   }
 
   /// The wording of `waitingForHost` if the hosts respond, and only some of their disks are missing.
@@ -30,22 +30,22 @@ package struct Wording: Equatable, Sendable {
     .warning, .disk, "waits for a disk that is out of service", "wait for a disk that is out of service",
     advice: "Bring back, replace or remove that disk.")
 
-  private static let readLog = "Look at the log of that host."
-  private static let makeSpace = "Delete values, grow the file system, or add a host."
-  private static let alignLists = "Make [Peers] the same on every host, and reload."
+  private static let readLogAdvice = "Look at the log of that host."
+  private static let freeSpaceAdvice = "Delete values, grow the file system, or add a host."
+  private static let matchPeerListsAdvice = "Make [Peers] the same on every host, and reload."
 
   private static let table: [Problem.Code: Wording] = [
     .starting: Wording(.warning, .disk, "is starting", "are starting", advice: "Wait a moment.", state: "starting"),
-    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", advice: readLog, state: "not healthy"),
+    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", advice: readLogAdvice, state: "not healthy"),
     .diskFull: Wording(
       .critical, .space, "has a full disk and accepts no uploads", "have full disks and accept no uploads",
-      advice: makeSpace, state: "disk full"),
+      advice: freeSpaceAdvice, state: "disk full"),
     .diskFailed: Wording(
       .critical, .disk, "has a disk error and accepts no uploads", "have disk errors and accept no uploads",
       advice: "Check the disk (dmesg), then make the node reopen it.", state: "disk error"),
     .diskNearlyFull: Wording(
       .warning, .space, "has less than 10 % of its disk free", "have less than 10 % of their disks free",
-      advice: makeSpace, state: "disk nearly full"),
+      advice: freeSpaceAdvice, state: "disk nearly full"),
     .diskDown: Wording(
       .critical, .disk, "is out of service", "are out of service",
       advice: "Bring the disk back, or replace it.",
@@ -146,8 +146,8 @@ package struct Wording: Equatable, Sendable {
       advice: "Start kvnode on every host in [Peers] and open its port to the others, or correct [Peers]."),
     .waitingForLists: Wording(
       .warning, .list, "waits for the lists of hosts to agree", "wait for the lists of hosts to agree",
-      advice: alignLists),
-    .changeBlocked: Wording(.warning, .list, "cannot complete a change of the cluster", advice: readLog),
+      advice: matchPeerListsAdvice),
+    .changeBlocked: Wording(.warning, .list, "cannot complete a change of the cluster", advice: readLogAdvice),
     .moveBlocked: Wording(
       .warning, .list, "cannot move some values",
       advice: "If a disk is full, delete values or grow its file system. If a host is down, start it."),
@@ -196,10 +196,10 @@ package struct Wording: Equatable, Sendable {
     .statusDenied: Wording(
       .warning, .list, "does not say how it is", "do not say how they are",
       advice: "Use an access key that allows status: --token-file FILE", state: "?"),
-    .notServing: Wording(.critical, .start, "The cluster does not serve yet", advice: readLog),
+    .notServing: Wording(.critical, .start, "The cluster does not serve yet", advice: readLogAdvice),
     .wrongName: Wording(
       .warning, .list, "A host has the wrong name", advice: "Correct Name= or [Peers], so that each host has one name."),
-    .listsDiffer: Wording(.warning, .list, "The hosts have different lists of hosts", advice: alignLists),
+    .listsDiffer: Wording(.warning, .list, "The hosts have different lists of hosts", advice: matchPeerListsAdvice),
     .accessDiffers: Wording(
       .critical, .list, "The hosts' access settings differ",
       advice: "Copy the settings of [Access] and the file of Tokens= to every host, and reload."),
@@ -217,7 +217,7 @@ package struct Wording: Equatable, Sendable {
 extension Problem {
   package var wording: Wording { code == .waitingForHost && figures["disks"] == 1 ? .waitingForDisk : .of(code) }
 
-  package static func lackingCopies(_ count: Int) -> String {
+  package static func missingCopiesText(_ count: Int) -> String {
     "\(Counted(count, "value lacks its copy", "values lack their copies")) on this host"
   }
 
@@ -228,7 +228,7 @@ extension Problem {
     switch code {
     case .diskFull where free < reserved:
       return "\(Quantity.bytes(free)) free, and \(Quantity.bytes(reserved)) must stay free (MinFree=)"
-        + (count > 0 ? "; \(Self.lackingCopies(count))" : "")
+        + (count > 0 ? "; \(Self.missingCopiesText(count))" : "")
     case .diskNearlyFull: return "\(Quantity.bytes(free)) free of \(Quantity.bytes(figures["total"] ?? 0))"
     case .slowDisk where reason.isEmpty:
       let (own, usual) = ((figures["sync_us"] ?? 0) / 1000, (figures["usual_us"] ?? 0) / 1000)
@@ -273,16 +273,16 @@ extension Problem {
     case .versionsDiffer: "the versions differ: \(detail)"
     case .publicValues: "public without a key: \(detail)"
     case .diskDown where figures["readable"] == nil:
-      "disk \(disk ?? 0) \(wording.one): \(detail) (bring it back, or run \(replacingCommand))"
-    case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.one): \(detail)"
-    case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.one : detail)"
-    case _ where isFounding: "no layout yet: \(detail)"
-    default: detail.isEmpty ? wording.one : detail
+      "disk \(disk ?? 0) \(wording.singularPhrase): \(detail) (bring it back, or run \(diskReplacementCommand))"
+    case .diskDown, .diskGivenUp: "disk \(disk ?? 0) \(wording.singularPhrase): \(detail)"
+    case _ where disk != nil: "disk \(disk ?? 0): \(detail.isEmpty ? wording.singularPhrase : detail)"
+    case _ where blocksFirstLayout: "no layout yet: \(detail)"
+    default: detail.isEmpty ? wording.singularPhrase : detail
     }
   }
 
   /// The command for a disk that is out of service. It names the disk by its number, since `host` may not be set yet.
-  private var replacingCommand: String {
+  private var diskReplacementCommand: String {
     (["kvctl", "disk", targets.isEmpty ? "remove" : "replace", "\(disk ?? 0)"] + targets).commandLine
   }
 }

@@ -14,13 +14,13 @@ package struct Charge: Equatable, Sendable {
   /// is charged the length of its whole value.
   package init?(_ listed: ListedValue) {
     guard let key = Self.clientKey(in: listed.key) else { return nil }
-    self.init(key: key, bytes: listed.whole.byteCount)
+    self.init(key: key, bytes: listed.wholeValueEntry.byteCount)
   }
 
   /// Creates the charge for a part of a multipart upload. Returns nil if the part does not record its value's key.
   package init?(part head: ValueHead) {
     guard let key = head.fields.valueKey else { return nil }
-    self.init(key: key.bytes, bytes: (head.whole ?? head).byteCount)
+    self.init(key: key.bytes, bytes: (head.wholeValueHead ?? head).byteCount)
   }
 
   /// Creates the charge for an unfinished resumable upload. Its parts are not charged individually, because a part does
@@ -41,7 +41,7 @@ package struct Charge: Equatable, Sendable {
 
   /// Returns the prefixes of all stored keys that may be charged to `prefix`.
   package static func storedPrefixes(of prefix: [UInt8]) -> [[UInt8]] {
-    [prefix, Key.oldVersionsPrefix(below: prefix), Key.multipartPrefix + prefix, Key.placedPrefix]
+    [prefix, Key.oldVersionsPrefix(below: prefix), Key.multipartPrefix + prefix, Key.explicitSlotPrefix]
   }
 }
 
@@ -50,8 +50,8 @@ extension ValueRequest {
   /// host that receives the request from the client.
   package var chargedKey: [UInt8]? {
     // Except for a follower's writes, only tag changes and the values of a joining host state their time.
-    let isStoredAlready = options.storedAtNanoseconds != nil && !isOfFollower
-    guard operation == .put, relayed == nil, !isStoredAlready else { return nil }
-    return key.namedSlot == nil ? Charge.clientKey(in: key.bytes) : options.fields.valueKey?.bytes
+    let isStoredAlready = options.storedAtNanoseconds != nil && !isFromFollower
+    guard operation == .put, relayMark == nil, !isStoredAlready else { return nil }
+    return key.explicitSlot == nil ? Charge.clientKey(in: key.bytes) : options.fields.valueKey?.bytes
   }
 }

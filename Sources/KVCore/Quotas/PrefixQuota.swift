@@ -17,24 +17,24 @@ package struct PrefixQuota: Equatable, Sendable {
 
 /// A quota, and how much of it is used.
 package struct QuotaUsage: Equatable, Sendable {
-  package let size: PrefixQuota
+  package let quota: PrefixQuota
   package let usedBytes: Int
   /// False if some disks could not count, so that the use may be higher.
   package let isComplete: Bool
 
   package init(_ size: PrefixQuota, usedBytes: Int, isComplete: Bool = true) {
-    (self.size, self.usedBytes, self.isComplete) = (size, usedBytes, isComplete)
+    (self.quota, self.usedBytes, self.isComplete) = (size, usedBytes, isComplete)
   }
 
   /// Negative if the quota is exceeded.
-  package var remainingBytes: Int { size.bytes - usedBytes }
-  package var isNearlyFull: Bool { remainingBytes <= size.bytes / 10 }
-  package var name: String { PrintableText.shortened(PrintableText.escape(size.prefix), to: 100) }
+  package var remainingBytes: Int { quota.bytes - usedBytes }
+  package var isNearlyFull: Bool { remainingBytes <= quota.bytes / 10 }
+  package var name: String { PrintableText.shortened(PrintableText.escape(quota.prefix), to: 100) }
 
   var usedText: String { (isComplete ? "" : "at least ") + Quantity.bytes(usedBytes) }
 
   /// A sentence such as `team/ uses 612 GiB of its quota of 1.0 TiB`.
-  package var text: String { "\(name) uses \(usedText) of its quota of \(Quantity.bytes(size.bytes))" }
+  package var text: String { "\(name) uses \(usedText) of its quota of \(Quantity.bytes(quota.bytes))" }
 
   package func refusal(ofBytes byteCount: Int, about subject: String) -> Failure {
     let remedy = "delete values, old versions or uploads there, or raise the quota (kvctl rule set PREFIX --quota SIZE)"
@@ -52,7 +52,7 @@ extension [QuotaUsage] {
 }
 
 extension SharedSettings {
-  package var quotas: [PrefixQuota] { rules.compactMap(\.size) }
+  package var quotas: [PrefixQuota] { rules.compactMap(\.quota) }
 
   /// Refuses a change of the quotas that exceeds their maximum number, or that is made by an access key that manages
   /// only some prefixes.

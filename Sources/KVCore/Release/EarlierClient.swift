@@ -19,7 +19,7 @@ package enum EarlierClient {
 
 extension ListPage {
   /// The page as `{"keys":[…],"next":…}`, the only form that the first release's kvctl reads.
-  var keysAlone: [UInt8] {
+  var keysOnlyJSON: [UInt8] {
     var keys: [String] = []
     for case .value(let value) in entries {
       keys.append("\"\(String(decoding: PercentCoding.encode(value.key), as: UTF8.self))\"")

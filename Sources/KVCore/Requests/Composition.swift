@@ -8,7 +8,7 @@ package struct Composition: Equatable, Sendable {
   /// The maximum number of parts in a value.
   package static let partsMax = 10_000
   /// The maximum size of the text form.
-  package static let writtenBytesMax = 16 << 20
+  package static let encodedBytesMax = 16 << 20
 
   /// A range of a source value. The source must have the given checksum.
   package struct Part: Equatable, Sendable {
@@ -32,7 +32,7 @@ package struct Composition: Equatable, Sendable {
   package var byteCount: Int { parts.reduce(0) { $0 + $1.offsets.count } }
 
   /// The text form, with one line per part.
-  package var written: [UInt8] {
+  package var encoded: [UInt8] {
     var text: [UInt8] = []
     for part in parts {
       text += PercentCoding.encode(part.key.bytes)

@@ -105,7 +105,7 @@ package struct Preconditions: Equatable, Sendable {
   }
 
   /// A condition that always fails, whether or not the key has a value.
-  package static let never = Preconditions(matching: "never", nil)
+  package static let alwaysFailing = Preconditions(matching: "never", nil)
 
   /// Whether there are no conditions.
   package var isEmpty: Bool { stated == nil }
@@ -141,7 +141,7 @@ package struct Preconditions: Equatable, Sendable {
 
   /// Returns the conditions for owners that hold a part list instead of the value. Wherever a condition matches the
   /// whole value, it also matches the list's checksum.
-  package func naming(_ list: ValueChecksum, like whole: ValueState, now: HTTPDate) -> Preconditions {
+  package func translatedForPartList(_ list: ValueChecksum, like whole: ValueState, now: HTTPDate) -> Preconditions {
     guard case .conditions(let stated) = stated else { return self }
     var fields = stated.fields
     let tag = "\"\(list.entityTag)\""
@@ -181,7 +181,7 @@ package struct Preconditions: Equatable, Sendable {
     guard case .conditions(let stated) = stated else { return true }
     return switch stated.ifRange {
     case nil: true
-    case .tag(let tag): !tag.isWeak && state.isNamed(tag)
+    case .tag(let tag): !tag.isWeak && state.matchesTag(tag)
     case .date(let date): date == state.modifiedAt && state.modifiedAt < now
     case .unreadable: false
     }
@@ -209,7 +209,7 @@ package struct ValueState: Equatable, Sendable {
   /// When the value was committed, to the second.
   package let modifiedAt: HTTPDate
   /// An additional entity tag that matches the value on reads. The owners' vote on a write does not know this tag.
-  package var otherTag: String?
+  package var alternateEntityTag: String?
   /// Which write has stored the value, if that is known.
   package var version: BlobID?
 
@@ -221,8 +221,8 @@ package struct ValueState: Equatable, Sendable {
 
   /// Returns whether `tag` matches the value, ignoring weakness. Earlier releases used bare hexadecimal digits as tags,
   /// and clients may still have those.
-  fileprivate func isNamed(_ tag: EntityTag) -> Bool {
-    if let otherTag, tag.opaque == otherTag { return true }
+  fileprivate func matchesTag(_ tag: EntityTag) -> Bool {
+    if let alternateEntityTag, tag.opaque == alternateEntityTag { return true }
     guard let checksum else { return false }
     return tag.opaque == checksum.entityTag || tag.opaque == checksum.description
   }
@@ -233,12 +233,12 @@ extension EntityTagList {
   /// matches.
   func matchesStrongly(_ state: ValueState?) -> Bool {
     guard let state else { return false }
-    return isAny || tags.contains { !$0.isWeak && state.isNamed($0) }
+    return isAny || tags.contains { !$0.isWeak && state.matchesTag($0) }
   }
 
   /// Returns whether the list matches the value by weak comparison. An absent value never matches.
   func matchesWeakly(_ state: ValueState?) -> Bool {
     guard let state else { return false }
-    return isAny || tags.contains { state.isNamed($0) }
+    return isAny || tags.contains { state.matchesTag($0) }
   }
 }

@@ -55,14 +55,14 @@ package indirect enum Request: Equatable, Sendable {
   /// The failure to return if the request is reserved for nodes, regardless of the client's permissions; nil if clients
   /// may send it.
   package var nodeOnlyRefusal: Failure? {
-    if let wrapped, wrapped.isOfFollower {
+    if let underlyingPut, underlyingPut.isFromFollower {
       return Failure(.badRequest, "\(subject): \(SourceMetadata.field) is for a plain PUT or DELETE; nothing was done")
     }
-    if let wrapped { return Request.value(wrapped).nodeOnlyRefusal }
+    if let underlyingPut { return Request.value(underlyingPut).nodeOnlyRefusal }
     if case .value(let request) = self, request.options.isComposed {
       return Failure(.badRequest, "\(subject): only nodes make values of others")
     }
-    if case .value(let request) = self, request.options.storedAtNanoseconds != nil, !request.isOfFollower {
+    if case .value(let request) = self, request.options.storedAtNanoseconds != nil, !request.isFromFollower {
       return Failure(.badRequest, "\(subject): only nodes say when a value was stored")
     }
     if case .node(.slots, _) = self { return Failure(.badRequest, "\(subject): ask for those of a bucket, by S3") }
@@ -70,9 +70,9 @@ package indirect enum Request: Equatable, Sendable {
       switch self {
       case .value(let request): request.key.isReserved
       case .upload(let request): request.key.isReserved
-      case .list(let request): request.isOfReserved
+      case .list(let request): request.listsReservedKeys
       case .node(.parts(let key), _): key.isReserved
-      case .versions(let request): Key.isReserved(request.keys)
+      case .versions(let request): Key.isReserved(request.keyOrPrefix)
       case .node, .settings, .message: false
       }
     guard isReserved else { return nil }
@@ -81,16 +81,16 @@ package indirect enum Request: Equatable, Sendable {
   }
 
   /// The PUT that underlies the creation of an upload or the restoring of a version.
-  private var wrapped: ValueRequest? {
+  private var underlyingPut: ValueRequest? {
     if case .upload(let upload) = self, case .create(let request) = upload.action { return request }
     if case .versions(.restore(let request, _)) = self { return request }
     return nil
   }
 
   /// Whether the request claims to come from a follower.
-  package var isOfFollower: Bool {
+  package var isFromFollower: Bool {
     switch self {
-    case .value(let request): request.isOfFollower
+    case .value(let request): request.isFromFollower
     case .versions(.remove(_, _, let isOfFollower)): isOfFollower
     default: false
     }
@@ -134,11 +134,11 @@ package indirect enum Request: Equatable, Sendable {
   }
 
   /// Set if the request comes from another node, either on behalf of a client or for the node itself.
-  package var relayed: RelayMark? {
+  package var relayMark: RelayMark? {
     switch self {
-    case .value(let request): request.relayed
+    case .value(let request): request.relayMark
     case .upload, .settings, .versions: nil
-    case .list(let request): request.relayed
+    case .list(let request): request.relayMark
     case .node(_, let mark): mark
     case .message(let mark): mark
     }

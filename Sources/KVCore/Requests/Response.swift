@@ -77,7 +77,7 @@ package struct ValueHead: Equatable, Sendable {
   package var state: ValueState { ValueState(checksum: checksum, modifiedAt: modifiedAt, version: blob) }
 
   /// Caches the header fields common to all responses, for a value that is expected to be read often.
-  package mutating func prepare(now: HTTPDate) { if modifiedAt <= now { prepared = description(now: now) } }
+  package mutating func cacheHeaderFields(now: HTTPDate) { if modifiedAt <= now { prepared = description(now: now) } }
 
   /// Returns the header fields that describe the value, regardless of the range that is sent.
   package func description(now: HTTPDate) -> HTTPFields {
@@ -106,7 +106,7 @@ package struct ValueHead: Equatable, Sendable {
   /// `state` with the value's S3 entity tag added.
   package var stateWithTags: ValueState {
     var state = state
-    state.otherTag = fields.s3Tag
+    state.alternateEntityTag = fields.s3Tag
     return state
   }
 }

@@ -14,9 +14,9 @@ package struct ValueRequest: Equatable, Sendable {
   /// The consistency that a read requires, if the request states one.
   package var consistency: ReadConsistency?
   /// Set when another node relayed the request.
-  package var relayed: RelayMark?
+  package var relayMark: RelayMark?
   /// The storage of `options`; nil for most requests, which have none.
-  private var stated: Stated?
+  private var optionsStorage: Stated?
 
   /// Boxes the options, which keeps requests small. Every request is passed through many functions, each of which holds
   /// a copy.
@@ -26,15 +26,15 @@ package struct ValueRequest: Equatable, Sendable {
 
   /// Less common options for carrying out the request, and the metadata of the value to be stored.
   package var options: RequestOptions {
-    get { if case .options(let options)? = stated { options } else { RequestOptions() } }
-    set { stated = newValue == RequestOptions() ? nil : .options(newValue) }
+    get { if case .options(let options)? = optionsStorage { options } else { RequestOptions() } }
+    set { optionsStorage = newValue == RequestOptions() ? nil : .options(newValue) }
   }
 
   /// The number of bytes to be stored, if that is known before they arrive.
   package var storedBytes: Int? { options.isComposed ? nil : valueBytes }
 
   /// Whether the request is a follower's copy of a write in another store.
-  package var isOfFollower: Bool { options.versionTerms.original != nil }
+  package var isFromFollower: Bool { options.versionTerms.sourceMetadata != nil }
 
   /// Describes the request in error messages: `GET mykey`.
   package var subject: String { "\(operation.rawValue) \(key)" }
@@ -70,7 +70,7 @@ package struct RequestOptions: Equatable, Sendable {
   /// value's version.
   package var isInternal = false
   /// The versioning options of a write.
-  package var versionTerms = VersionTerms()
+  package var versionTerms = VersioningOptions()
   /// Whether the client expects the new version to be locked. Not relayed to other nodes.
   package var expectsLock = false
 
@@ -153,17 +153,17 @@ package struct LayoutMark: Equatable, Sendable {
 /// Checks a value's size as it comes, against what the client stated and what the node allows.
 package struct ValueSizeCheck {
   private let key: Key
-  private let stated: Int?
+  private let declaredBytes: Int?
   private let bytesMax: Int
 
   package init(of request: ValueRequest, limits: Limits) {
-    (key, stated) = (request.key, request.storedBytes)
+    (key, declaredBytes) = (request.key, request.storedBytes)
     bytesMax = limits.valueBytesMax ?? .max
   }
 
   /// Checks the stated length against the limit. Call this before reading the body.
-  package func checkStated() throws(Failure) {
-    if let stated { try check(stated) }
+  package func checkDeclaredSize() throws(Failure) {
+    if let declaredBytes { try check(declaredBytes) }
   }
 
   /// Throws if the bytes received so far exceed the limit or the stated length.
@@ -172,16 +172,16 @@ package struct ValueSizeCheck {
       throw Failure(
         .tooLarge, "PUT \(key): the value has more than \(Counted(bytesMax, "byte")) (MaxValueSize=)")
     }
-    if let stated, byteCount > stated {
-      throw Failure(.badRequest, "PUT \(key): more than the stated \(Counted(stated, "byte")) arrived")
+    if let declaredBytes, byteCount > declaredBytes {
+      throw Failure(.badRequest, "PUT \(key): more than the stated \(Counted(declaredBytes, "byte")) arrived")
     }
   }
 
   /// Throws if the length of the complete body differs from the stated length.
   package func checkComplete(_ byteCount: Int) throws(Failure) {
-    if let stated, byteCount != stated {
+    if let declaredBytes, byteCount != declaredBytes {
       throw Failure(
-        .badRequest, "PUT \(key): only \(byteCount) of the stated \(Counted(stated, "byte")) arrived")
+        .badRequest, "PUT \(key): only \(byteCount) of the stated \(Counted(declaredBytes, "byte")) arrived")
     }
   }
 }

@@ -58,13 +58,13 @@ package struct Expiry: Equatable, Sendable {
   }
 
   /// Returns whether the rule applies to values of the given size.
-  package func fits(byteCount: Int) -> Bool {
+  package func appliesToSize(byteCount: Int) -> Bool {
     byteCount > largerThanBytes ?? -1 && byteCount < smallerThanBytes ?? .max
   }
 
   /// Returns when a value with the required tags expires, or nil if this rule never deletes the value.
-  package func end(ofBytes byteCount: Int, storedAt: HTTPDate) -> HTTPDate? {
-    guard isEnabled, let moment, fits(byteCount: byteCount) else { return nil }
+  package func expirationDate(ofBytes byteCount: Int, storedAt: HTTPDate) -> HTTPDate? {
+    guard isEnabled, let moment, appliesToSize(byteCount: byteCount) else { return nil }
     return switch moment {
     case .after(let seconds): HTTPDate(secondsSince1970: storedAt.secondsSince1970 + seconds)
     case .at(let date): date

@@ -20,7 +20,7 @@ package struct Following: Equatable, Sendable {
   package var asSecondSite: Following { Following(source: source, sinceMilliseconds: 0) }
 
   /// Returns the rule to store for a client's request. A second site whose source is unchanged keeps its report.
-  package func granted(to tokenName: String?, after earlier: Following?, atMilliseconds now: Int64) -> Following {
+  package func storedRule(to tokenName: String?, after earlier: Following?, atMilliseconds now: Int64) -> Following {
     let since = earlier?.source == source ? earlier?.sinceMilliseconds : nil
     return Following(
       source: source, tokenName: tokenName, sinceMilliseconds: sinceMilliseconds.map { _ in since ?? now })

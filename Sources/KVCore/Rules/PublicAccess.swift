@@ -3,29 +3,29 @@ import KVHTTP
 /// The rule that grants permissions for a prefix to every client, without an access key.
 package struct PublicAccess: Equatable, Sendable {
   /// The permissions that can be granted to every client.
-  package static let possible: Set<Permission> = [.read, .create, .write, .delete, .list]
+  package static let grantablePermissions: Set<Permission> = [.read, .create, .write, .delete, .list]
 
   /// A non-empty subset of `possible`.
   package var permissions: Set<Permission>
   /// Whether the rule comes from a bucket's canned ACL, which S3 sets and resets independently of the bucket's policy.
-  package var isAccessList: Bool
+  package var isFromCannedACL: Bool
   /// The pattern that the rest of a key must match; nil for all keys. A rule that allows listing has no pattern.
   package var pattern: KeyPattern?
   /// Whether the rule applies to reading or listing the old versions that S3 shows, instead of to current values.
-  package var isOfVersions = false
+  package var appliesToOldVersions = false
 
   /// Whether releases before 0.7.0 can read the rule.
-  var isPlain: Bool { pattern == nil && !isOfVersions }
+  var fitsLegacyEncoding: Bool { pattern == nil && !appliesToOldVersions }
 
-  package init(_ permissions: Set<Permission>, isAccessList: Bool = false) {
-    (self.permissions, self.isAccessList) = (permissions, isAccessList)
+  package init(_ permissions: Set<Permission>, isFromCannedACL: Bool = false) {
+    (self.permissions, self.isFromCannedACL) = (permissions, isFromCannedACL)
   }
 }
 
 extension PrefixRule {
   package var publicAccess: PublicAccess? { if case .publicAccess(let access) = effect { access } else { nil } }
   /// Whether the rule is part of a bucket's policy, as S3 clients see it.
-  package var isOfPolicy: Bool { (publicAccess ?? denial)?.isAccessList == false }
+  package var isFromBucketPolicy: Bool { (publicAccess ?? denial)?.isFromCannedACL == false }
 }
 
 extension PublicAccess: RuleDefinition {
@@ -33,11 +33,11 @@ extension PublicAccess: RuleDefinition {
   private static let patternCode: UInt8 = 7
   static let codes = [plainCode, patternCode]
 
-  var code: UInt8 { isPlain ? Self.plainCode : Self.patternCode }
-  var neededFeature: ProtocolLevel.Feature? { isPlain ? nil : .publicPatterns }
+  var code: UInt8 { fitsLegacyEncoding ? Self.plainCode : Self.patternCode }
+  var neededFeature: ProtocolLevel.Feature? { fitsLegacyEncoding ? nil : .publicPatterns }
   var effect: PrefixRule.Effect { .publicAccess(self) }
 
-  func write(to writer: inout ByteWriter) { write(to: &writer, isPlain: isPlain) }
+  func write(to writer: inout ByteWriter) { write(to: &writer, isPlain: fitsLegacyEncoding) }
 
   init(reading reader: inout ByteReader, code: UInt8) throws(ByteReader.Malformed) {
     try self.init(reading: &reader, isPlain: code == Self.plainCode)
@@ -66,21 +66,21 @@ extension PublicAccess: SettableRule {
 extension PublicAccess {
   func write(to writer: inout ByteWriter, isPlain: Bool) {
     writer.write(names) { $0.write($1) }
-    writer.write(isAccessList)
+    writer.write(isFromCannedACL)
     guard !isPlain else { return }
     writer.write(pattern) { $1.write(to: &$0) }
-    writer.write(isOfVersions)
+    writer.write(appliesToOldVersions)
   }
 
   init(reading reader: inout ByteReader, isPlain: Bool) throws(ByteReader.Malformed) {
     let names = try reader.words()
-    let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.possible)
+    let permissions = Set(names.compactMap(Permission.init)).intersection(PublicAccess.grantablePermissions)
     guard !names.isEmpty, permissions.count == names.count else {
       throw ByteReader.Malformed("permissions that cannot be public")
     }
-    self.init(permissions, isAccessList: try reader.bool())
+    self.init(permissions, isFromCannedACL: try reader.bool())
     guard !isPlain else { return }
-    (pattern, isOfVersions) = (try reader.optional(KeyPattern.init(reading:)), try reader.bool())
+    (pattern, appliesToOldVersions) = (try reader.optional(KeyPattern.init(reading:)), try reader.bool())
   }
 
   /// The names of the permissions, in their usual order.
@@ -88,7 +88,7 @@ extension PublicAccess {
 
   /// Describes the permissions and the keys to which they apply.
   var scopeText: String {
-    let keys = pattern.map { $0 == .nothingMore ? ", only this key" : ", if followed by \($0.text)" }
-    return names.joined(separator: ", ") + (isOfVersions ? " old versions" : "") + (keys ?? "")
+    let keys = pattern.map { $0 == .emptySuffix ? ", only this key" : ", if followed by \($0.text)" }
+    return names.joined(separator: ", ") + (appliesToOldVersions ? " old versions" : "") + (keys ?? "")
   }
 }

@@ -9,7 +9,7 @@ package struct QuotaRule {
 }
 
 extension PrefixRule {
-  package var size: PrefixQuota? {
+  package var quota: PrefixQuota? {
     if case .size(let bytes) = effect { PrefixQuota(prefix: prefix, bytes: bytes) } else { nil }
   }
 }

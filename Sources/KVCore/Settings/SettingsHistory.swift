@@ -33,18 +33,18 @@ package struct SettingsHistory: Equatable, Sendable {
 
   package init() {}
 
-  package func origin(of token: Token) -> Origin? { creators[Self.mark(token)] }
+  package func origin(of token: Token) -> Origin? { creators[Self.shortDigest(token)] }
 
   /// Adds the changes between two states.
   mutating func record(from earlier: SharedSettings, to settings: SharedSettings, _ origin: Origin) {
-    let known = Set(earlier.tokens.tokens.map(Self.mark))
-    let kept = settings.tokens.tokens.map(Self.mark).compactMap { mark in
+    let known = Set(earlier.tokens.tokens.map(Self.shortDigest))
+    let kept = settings.tokens.tokens.map(Self.shortDigest).compactMap { mark in
       (known.contains(mark) ? creators[mark] : origin).map { (mark, $0) }
     }
     creators = Dictionary(kept) { first, _ in first }
     entries += settings.changes(since: earlier).suffix(Self.entriesMax).map {
       Entry(
-        change: AdministrativeChange($0.subject, before: Self.cut($0.before), after: Self.cut($0.after)), origin: origin
+        change: AdministrativeChange($0.subject, before: Self.truncated($0.before), after: Self.truncated($0.after)), origin: origin
       )
     }
     entries = entries.suffix(Self.entriesMax)
@@ -63,9 +63,9 @@ package struct SettingsHistory: Equatable, Sendable {
     entries = fitting.reversed()
   }
 
-  private static func mark(_ token: Token) -> [UInt8] { Array(token.digest.prefix(8)) }
+  private static func shortDigest(_ token: Token) -> [UInt8] { Array(token.digest.prefix(8)) }
 
-  private static func cut(_ text: String) -> String {
+  private static func truncated(_ text: String) -> String {
     text.count > textCharactersMax ? text.prefix(textCharactersMax) + "…" : text
   }
 

@@ -32,12 +32,12 @@ package enum SettingsRequest: Equatable, Sendable {
   }
 
   /// The required authorization. Nil for listing the rules, which shows each client only the rules that it may see.
-  var need: RequiredPermission? {
+  var requiredPermission: RequiredPermission? {
     switch self {
     case .listTokens, .addToken, .revokeToken, .resumeExpiry, .listChanges: RequiredPermission(.manage)
     case .listRules: nil
     case .setRules(let prefix, _), .removeRules(let prefix, _), .readReport(let prefix), .report(let prefix, _):
-      RequiredPermission(.manage, keys: prefix)
+      RequiredPermission(.manage, keyOrPrefix: prefix)
     }
   }
 }

@@ -49,7 +49,7 @@ extension SharedSettings {
       (try reader.text(max: Key.bytesMax), try reader.bytes(max: Self.textBytesMax))
     }
     var texts = Dictionary(policies) { first, _ in first }
-    let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedMax.count)
+    let released = try Self.prefixes(texts.removeValue(forKey: Self.releasedName), max: Self.releasedPrefixesMax.count)
     let pending = try Self.prefixes(texts.removeValue(forKey: Self.pendingName), max: Self.rulesMax)
     let isPaused = texts.removeValue(forKey: Self.pausedName) != nil
     let recorded = texts.removeValue(forKey: Self.historyName)

@@ -6,7 +6,7 @@ package struct SharedSettings: Equatable, Sendable {
   /// The maximum number of rules. Each request without an access key is checked against the public-access rules.
   package static let rulesMax = 4096
   /// Limits the number and total size of `releasedPrefixes`. The oldest are dropped first.
-  static let releasedMax = (count: 1024, bytes: 64 << 10)
+  static let releasedPrefixesMax = (count: 1024, bytes: 64 << 10)
 
   /// The access keys, in order of creation.
   package var tokens = TokenList([])
@@ -35,7 +35,7 @@ package struct SharedSettings: Equatable, Sendable {
   package var isEmpty: Bool { tokens.count == 0 && rules.isEmpty && releasedPrefixes.isEmpty }
 
   /// Whether any values or old versions are removed by expiry.
-  package var removesByTime: Bool {
+  package var hasTimeBasedRemoval: Bool {
     !releasedPrefixes.isEmpty || rules.contains { [.expiry, .keep].contains($0.kind) }
   }
 
@@ -46,7 +46,7 @@ package struct SharedSettings: Equatable, Sendable {
     guard removed != added else { return }
     rules = rules.filter { !isReplaced($0) } + added
     recordRemovals(of: removed, replacedBy: added)
-    for rule in removed + added where rule.isOfPolicy {
+    for rule in removed + added where rule.isFromBucketPolicy {
       policyTexts[String(decoding: rule.prefix.prefix { $0 != HTTPByte.slash }, as: UTF8.self)] = nil
     }
   }
@@ -59,7 +59,7 @@ package struct SharedSettings: Equatable, Sendable {
       guard !isReplaced || rule.versioning?.isEnabled == false else { continue }
       releasedPrefixes = releasedPrefixes.filter { !$0.starts(with: rule.prefix) } + [rule.prefix]
     }
-    while releasedPrefixes.count > Self.releasedMax.count || releasedPrefixes.joined().count > Self.releasedMax.bytes {
+    while releasedPrefixes.count > Self.releasedPrefixesMax.count || releasedPrefixes.joined().count > Self.releasedPrefixesMax.bytes {
       releasedPrefixes.removeFirst()
     }
   }
@@ -67,22 +67,22 @@ package struct SharedSettings: Equatable, Sendable {
   /// Marks a prefix as pending if a host that still has the earlier rules could destroy a version there, store one with
   /// a different lock, or let clients write alongside a follower. A changed keep time does not count, because only a
   /// host with the latest rules expires versions. Returns whether the prefix was marked.
-  package mutating func notePending(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
-    let (old, new) = (earlier.writeRules(of: prefix), writeRules(of: prefix))
+  package mutating func markPendingIfNeeded(_ prefix: [UInt8], since earlier: SharedSettings) -> Bool {
+    let (old, new) = (earlier.rulesAffectingWrites(of: prefix), rulesAffectingWrites(of: prefix))
     let keeps = { (rules: [PrefixRule]) in rules.contains { $0.keepSeconds != nil } }
     let others = { (rules: [PrefixRule]) in rules.filter { $0.keepSeconds == nil }.map(\.effect) }
     guard keeps(new) && !keeps(old) || others(new) != others(old) else { return false }
-    pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !writeRules(of: $0).isEmpty } + [prefix]
+    pendingPrefixes = pendingPrefixes.filter { $0 != prefix && !rulesAffectingWrites(of: $0).isEmpty } + [prefix]
     return true
   }
 
   /// Records that every host has the rules of `spread`. The prefix stays pending if its rules have changed since then.
   package mutating func endPending(_ prefix: [UInt8], of spread: SharedSettings) {
-    if writeRules(of: prefix) == spread.writeRules(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
+    if rulesAffectingWrites(of: prefix) == spread.rulesAffectingWrites(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
   }
 
   /// Returns the rules of a prefix that affect writes.
-  private func writeRules(of prefix: [UInt8]) -> [PrefixRule] {
+  private func rulesAffectingWrites(of prefix: [UInt8]) -> [PrefixRule] {
     (versionRules + FollowedPrefixes(rules).rules).filter { $0.prefix == prefix }
   }
 
@@ -92,7 +92,7 @@ package struct SharedSettings: Equatable, Sendable {
   /// Replaces a bucket's policy, leaving its ACL unchanged. `rules` must be equivalent to `text`.
   package mutating func setPolicy(of bucket: String, text: [UInt8]?, rules: [PrefixRule]) {
     let prefix = Array("\(bucket)/".utf8)
-    replaceRules(where: { $0.prefix.starts(with: prefix) && $0.isOfPolicy }, by: rules)
+    replaceRules(where: { $0.prefix.starts(with: prefix) && $0.isFromBucketPolicy }, by: rules)
     policyTexts[bucket] = rules.isEmpty ? nil : text
   }
 
@@ -118,11 +118,11 @@ package struct SharedSettings: Equatable, Sendable {
   /// value also applies to its versions.
   package func publicGrants(ofVersions: Bool = false) -> Grants {
     let denials = rules.compactMap { rule in
-      rule.denial.flatMap { ofVersions || !$0.isOfVersions ? Grant($0, prefix: rule.prefix) : nil }
+      rule.denial.flatMap { ofVersions || !$0.appliesToOldVersions ? Grant($0, prefix: rule.prefix) : nil }
     }
     return Grants(
       rules.compactMap { rule in
-        guard let access = rule.publicAccess, access.isOfVersions == ofVersions else { return nil }
+        guard let access = rule.publicAccess, access.appliesToOldVersions == ofVersions else { return nil }
         return Grant(access, prefix: rule.prefix, except: denials.filter { rule.overlaps($0.prefix) })
       })
   }

@@ -14,7 +14,7 @@ package struct DiskStatus: Equatable, Sendable {
 
     /// Returns the state adjusted for the disk's problems. `slow` replaces only `ok`, because a slow disk counts as
     /// settled and would otherwise hide that values still have to move.
-    package func considering(_ problems: [Problem.Code]) -> State {
+    package func adjustedForProblems(_ problems: [Problem.Code]) -> State {
       guard serves else { return self }
       if problems.contains(.diskFailed) { return .failed }
       if problems.contains(.diskFull) { return .full }
@@ -42,7 +42,7 @@ package struct DiskStatus: Equatable, Sendable {
     (self.number, self.state, self.path, self.device, self.serialNumber) = (number, state, path, device, serialNumber)
   }
 
-  private static var figures: [(String, WritableKeyPath<DiskStatus, Int>)] {
+  private static var numericFields: [(String, WritableKeyPath<DiskStatus, Int>)] {
     [
       ("values", \.values), ("bytes", \.bytes), ("free", \.freeBytes), ("total", \.totalBytes),
       ("sync_us", \.syncMicroseconds), ("errors", \.errorCount),
@@ -60,7 +60,7 @@ package struct DiskStatus: Equatable, Sendable {
     self.init(
       number: number, state: State(rawValue: text("state")) ?? .failed, path: text("path"), device: text("device"),
       serialNumber: text("serial"))
-    for (name, field) in Self.figures { self[keyPath: field] = object.integer(name) ?? 0 }
+    for (name, field) in Self.numericFields { self[keyPath: field] = object.integer(name) ?? 0 }
   }
 
   package var json: JSONObject {
@@ -70,7 +70,7 @@ package struct DiskStatus: Equatable, Sendable {
     for (name, text) in [("path", path), ("device", device), ("serial", serialNumber)] where !text.isEmpty {
       object.add(name, text)
     }
-    for (name, field) in Self.figures { object.add(name, self[keyPath: field]) }
+    for (name, field) in Self.numericFields { object.add(name, self[keyPath: field]) }
     return object
   }
 
@@ -92,8 +92,8 @@ extension NodeStatus {
   package mutating func add(_ disk: NodeStatus) {
     let sums: [WritableKeyPath<NodeStatus, Int>] = [
       \.values, \.bytes, \.freeBytes, \.totalBytes, \.uncountedParts, \.savedBytes, \.oldVersions, \.oldVersionBytes,
-      \.quarantined, \.stranded,
-      \.joining, \.refused, \.behind,
+      \.quarantined, \.strandedValueCount,
+      \.joiningValueCount, \.refusedJoiningValueCount, \.staleKeyCount,
     ]
     for field in sums { self[keyPath: field] += disk[keyPath: field] }
     for field in [\NodeStatus.remainingCapacityBytes, \.fullInDays] {

@@ -38,17 +38,17 @@ package struct NodeStatus: Equatable, Sendable {
   /// The number of damaged values in quarantine.
   package var quarantined = 0
   /// The number of values stored here that the peer list assigns to other nodes.
-  package var stranded = 0
+  package var strandedValueCount = 0
   /// Of the values that the host had before it joined the cluster: how many the cluster does not have yet, and how many
   /// it has refused.
-  package var joining = 0
-  package var refused = 0
+  package var joiningValueCount = 0
+  package var refusedJoiningValueCount = 0
   /// The version of the layout that the node uses; 0 where there is none.
   package var layout = 0
   /// A description of the progress of a layout change, while one is under way.
   package var progress: String?
   /// The number of keys with an owner that is known to be behind the others.
-  package var behind = 0
+  package var staleKeyCount = 0
   /// A description of the progress of repair, while repair has work to do.
   package var repair: String?
   /// In how many days the disk will be full if its use grows as in the last month.
@@ -64,18 +64,18 @@ package struct NodeStatus: Equatable, Sendable {
   package var isManaged = false
   /// A description of the prefixes for which the cluster is a second site, and the time (in milliseconds since 1970) up
   /// to which all of them are complete.
-  package var follows: String?
-  package var completeMilliseconds: Int64?
+  package var followedPrefixesText: String?
+  package var completeUpToMilliseconds: Int64?
   /// A description of the problems that an administrator should know about although the node is working.
   package var attention: String?
   /// Whether everything in `attention` is only a note that requires no action.
-  package var isOnlyNoted = false
+  package var isAttentionInformational = false
   /// The node's requirements for clients on other machines; nil for an earlier release that does not report it.
   package var access: AccessRule?
   /// The access that the rules grant to clients without an access key, if clients otherwise need one.
   package var publicAccess: String?
   /// A description of the prefixes that have used 90 % of their quotas.
-  package var nearlyFull: String?
+  package var nearlyFullQuotasText: String?
   /// The settings that should be identical on all hosts; nil for a node of an earlier release.
   package var settings: AgreedSettings?
   /// The status of each disk; empty without `Disks=`. If there are disks, the figures above are their totals.
@@ -83,7 +83,7 @@ package struct NodeStatus: Equatable, Sendable {
   /// The hosts that do not respond to this host, each with the reason.
   package var unreachable: [String: String] = [:]
   /// The problems as the node reported them; empty for a node of an earlier release.
-  private var reported: [Problem] = []
+  private var reportedProblems: [Problem] = []
 
   package init(
     node: String, version: String, fingerprint: String, peers: Int, values: Int, bytes: Int, freeBytes: Int,
@@ -128,26 +128,26 @@ package struct NodeStatus: Equatable, Sendable {
     cacheHits = object.integer("cache_hits") ?? 0
     cacheSavedBytes = object.integer("cache_saved") ?? 0
     quarantined = object.integer("quarantined") ?? 0
-    stranded = object.integer("stranded") ?? 0
-    joining = object.integer("joining") ?? 0
-    refused = object.integer("refused") ?? 0
+    strandedValueCount = object.integer("stranded") ?? 0
+    joiningValueCount = object.integer("joining") ?? 0
+    refusedJoiningValueCount = object.integer("refused") ?? 0
     layout = object.integer("layout") ?? 0
     progress = object.string("progress").map { PrintableText.sanitize($0.utf8) }
-    behind = object.integer("behind") ?? 0
+    staleKeyCount = object.integer("behind") ?? 0
     repair = object.string("repair").map { PrintableText.sanitize($0.utf8) }
     attention = object.string("attention").map { PrintableText.sanitize($0.utf8) }
-    isOnlyNoted = object.integer("noted") == 1
+    isAttentionInformational = object.integer("noted") == 1
     fullInDays = object.integer("full_in_days")
     remainingCapacityBytes = object.integer("room")
     backupAgeSeconds = object.integer("backup_age")
     backupTarget = object.string("backup_target").map { PrintableText.sanitize($0.utf8) }
     isManaged = object.integer("managed") == 1
-    follows = object.string("follows").map { PrintableText.sanitize($0.utf8) }
-    completeMilliseconds =
+    followedPrefixesText = object.string("follows").map { PrintableText.sanitize($0.utf8) }
+    completeUpToMilliseconds =
       object.string("complete_up_to").flatMap { HTTPDate(timestamp: Array($0.utf8)) }?.millisecondsSince1970
     access = object.string("access").flatMap(AccessRule.init)
     publicAccess = object.string("public").map { PrintableText.sanitize($0.utf8) }
-    nearlyFull = object.string("nearly_full").map { PrintableText.sanitize($0.utf8) }
+    nearlyFullQuotasText = object.string("nearly_full").map { PrintableText.sanitize($0.utf8) }
     settings = object.string("settings").map(AgreedSettings.init(parsing:))
     disks = (0...MemberName.diskNumbers.upperBound).compactMap {
       object.string("disk.\($0)").flatMap(DiskStatus.init(parsing:))
@@ -155,31 +155,31 @@ package struct NodeStatus: Equatable, Sendable {
     for name in object.members.keys where name.hasPrefix(Self.unreachablePrefix) {
       unreachable[String(name.dropFirst(Self.unreachablePrefix.count))] = try? Self.string(name, of: object)
     }
-    reported = [Problem](in: object, host: node)
+    reportedProblems = [Problem](in: object, host: node)
   }
 
   /// The host's problems. If the host reports no problem codes, they are derived from the other members without
   /// interpreting their text.
   package var problems: [Problem] {
-    guard reported.isEmpty else { return reported }
+    guard reportedProblems.isEmpty else { return reportedProblems }
     let sickness = isHealthy ? nil : Problem(acceptsValues ? .starting : .unhealthy, health)
-    let notice = attention.map { Problem(.other, $0, severity: isOnlyNoted ? .note : .warning) }
-    return completing([sickness, notice].compactMap(\.self))
+    let notice = attention.map { Problem(.other, $0, severity: isAttentionInformational ? .note : .warning) }
+    return addingDerivedProblems([sickness, notice].compactMap(\.self))
   }
 
   /// Sets the problems, and the members through which earlier releases learn of them. Call this after setting all other
   /// properties.
   package mutating func report(_ problems: [Problem]) {
-    reported = completing(problems)
-    (attention, isOnlyNoted) = (reported.attention?.text, reported.attention?.isOnlyNoted ?? false)
+    reportedProblems = addingDerivedProblems(problems)
+    (attention, isAttentionInformational) = (reportedProblems.attention?.text, reportedProblems.attention?.isOnlyNoted ?? false)
     // Drops the problems if the status is too long, because readers would then consider the host down.
-    if !reported.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) { reported = [] }
+    if !reportedProblems.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) { reportedProblems = [] }
   }
 
   /// Returns `problems` plus those that follow from the status's figures, each with this host's name.
-  private func completing(_ problems: [Problem]) -> [Problem] {
+  private func addingDerivedProblems(_ problems: [Problem]) -> [Problem] {
     var all = problems
-    if behind > 0 { all.append(Problem(.copiesMissing, repair ?? "", figures: ["count": behind])) }
+    if staleKeyCount > 0 { all.append(Problem(.copiesMissing, repair ?? "", figures: ["count": staleKeyCount])) }
     // Checks only the data directory, because each additional disk reports its own free space.
     let (freeBytes, totalBytes) =
       disks.first.map { $0.number == 0 ? ($0.freeBytes, $0.totalBytes) : (0, 0) } ?? (freeBytes, totalBytes)
@@ -219,33 +219,33 @@ package struct NodeStatus: Equatable, Sendable {
     if cacheHits > 0 { object.add("cache_hits", cacheHits) }
     if cacheSavedBytes > 0 { object.add("cache_saved", cacheSavedBytes) }
     if quarantined > 0 { object.add("quarantined", quarantined) }
-    if stranded > 0 { object.add("stranded", stranded) }
-    if joining > 0 { object.add("joining", joining) }
-    if refused > 0 { object.add("refused", refused) }
+    if strandedValueCount > 0 { object.add("stranded", strandedValueCount) }
+    if joiningValueCount > 0 { object.add("joining", joiningValueCount) }
+    if refusedJoiningValueCount > 0 { object.add("refused", refusedJoiningValueCount) }
     if layout > 0 { object.add("layout", layout) }
     if let progress { object.add("progress", progress) }
-    if behind > 0 { object.add("behind", behind) }
+    if staleKeyCount > 0 { object.add("behind", staleKeyCount) }
     if let repair { object.add("repair", repair) }
     if let attention { object.add("attention", attention) }
-    if isOnlyNoted { object.add("noted", 1) }
+    if isAttentionInformational { object.add("noted", 1) }
     if let fullInDays { object.add("full_in_days", fullInDays) }
     if let remainingCapacityBytes { object.add("room", remainingCapacityBytes) }
     if let backupAgeSeconds { object.add("backup_age", backupAgeSeconds) }
     if let backupTarget { object.add("backup_target", backupTarget) }
     if isManaged { object.add("managed", 1) }
-    if let follows { object.add("follows", follows) }
-    if let time = completeMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
+    if let followedPrefixesText { object.add("follows", followedPrefixesText) }
+    if let time = completeUpToMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
     if let access { object.add("access", access.rawValue) }
     if let publicAccess { object.add("public", publicAccess) }
-    if let nearlyFull { object.add("nearly_full", nearlyFull) }
+    if let nearlyFullQuotasText { object.add("nearly_full", nearlyFullQuotasText) }
     if let settings { object.add("settings", settings.description) }
     if !level.isGuessed { object.add("level", level.number) }
     for (host, reason) in unreachable.sorted(by: <) { object.add(Self.unreachablePrefix + host, reason) }
-    reported.add(to: &object)
+    reportedProblems.add(to: &object)
   }
 
   /// Whether the values are still being counted, as after a start.
-  package var isCounting: Bool { uncountedParts > 0 }
+  package var isCountingValues: Bool { uncountedParts > 0 }
 
   /// Whether the node's self-check has found nothing wrong.
   package var isHealthy: Bool { health == "ok" }

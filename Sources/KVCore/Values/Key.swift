@@ -35,7 +35,7 @@ extension Key {
   package static let reservedPrefix = [0] + Array("kvnode/".utf8)
   /// The prefix of keys that choose their own slot. It is followed by the slot's number in four hexadecimal digits, and
   /// a slash.
-  package static let placedPrefix = reservedPrefix + Array("at/".utf8)
+  package static let explicitSlotPrefix = reservedPrefix + Array("at/".utf8)
   /// The prefix of a multipart upload's record. It is followed by the object's key, a zero byte and the upload's ID.
   package static let multipartPrefix = reservedPrefix + Array("upload/".utf8)
 
@@ -46,9 +46,9 @@ extension Key {
   package static func isReserved(_ prefix: [UInt8]) -> Bool { prefix.first == 0 && prefix.starts(with: reservedPrefix) }
 
   /// The slot that a key with `placedPrefix` names in order to be stored beside another key; nil for all other keys.
-  package var namedSlot: Slot? {
-    guard isReserved, bytes.starts(with: Self.placedPrefix) else { return nil }
-    let rest = bytes.dropFirst(Self.placedPrefix.count)
+  package var explicitSlot: Slot? {
+    guard isReserved, bytes.starts(with: Self.explicitSlotPrefix) else { return nil }
+    let rest = bytes.dropFirst(Self.explicitSlotPrefix.count)
     guard rest.dropFirst(4).first == HTTPByte.slash, let number = Hexadecimal.bytes(rest.prefix(4)) else { return nil }
     return Slot(digestByte0: number[0], digestByte1: number[1])
   }

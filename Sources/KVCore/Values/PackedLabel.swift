@@ -1,6 +1,6 @@
 /// The first frame of a compressed file, which zstd decoders skip. It describes the file's contents, so that a copy
 /// without extended attributes is still recognised. docs/internals/formats.md specifies the file.
-package struct PackedLabel: Equatable, Sendable {
+package struct CompressedFileHeader: Equatable, Sendable {
   /// The length of the label.
   package static let byteCount = 48
   /// How many bytes of the value each frame but the last holds.
@@ -8,7 +8,7 @@ package struct PackedLabel: Equatable, Sendable {
   /// The seekable format allows 2^27 frames, of which the label is one.
   package static let valueBytesMax = (1 << 27 - 1) * frameContentBytes
 
-  private static let start = SeekTable.words([0x184D_2A5B, byteCount - 8]) + "kvnode\0\u{1}".utf8
+  private static let magicPrefix = SeekTable.words([0x184D_2A5B, byteCount - 8]) + "kvnode\0\u{1}".utf8
 
   /// The length of the uncompressed value.
   package let valueBytes: Int
@@ -25,8 +25,8 @@ package struct PackedLabel: Equatable, Sendable {
 
   /// Returns nil if the bytes are not a valid label.
   package init?(decoding bytes: [UInt8]) {
-    guard bytes.count == Self.byteCount, bytes.starts(with: Self.start) else { return nil }
-    var reader = ByteReader(Array(bytes.dropFirst(Self.start.count)))
+    guard bytes.count == Self.byteCount, bytes.starts(with: Self.magicPrefix) else { return nil }
+    var reader = ByteReader(Array(bytes.dropFirst(Self.magicPrefix.count)))
     guard let valueBytes = try? Int(reader.count()), let fileBytes = try? Int(reader.count()),
       let checksum = try? reader.checksum(), valueBytes <= Self.valueBytesMax, fileBytes < valueBytes,
       fileBytes > Self.byteCount + SeekTable(valueBytes: valueBytes).byteCount
@@ -36,7 +36,7 @@ package struct PackedLabel: Equatable, Sendable {
 
   /// The label as it is stored.
   package var encoded: [UInt8] {
-    Self.start + BigEndian.bytes(Int64(valueBytes)) + BigEndian.bytes(Int64(fileBytes)) + checksum.bytes
+    Self.magicPrefix + BigEndian.bytes(Int64(valueBytes)) + BigEndian.bytes(Int64(fileBytes)) + checksum.bytes
   }
 
   /// The table at the end of the file.
@@ -51,27 +51,27 @@ package struct SeekTable: Sendable {
   /// The length of a frame's entry.
   package static let entryBytes = 8
   /// The maximum length of a frame. Incompressible content grows by a few bytes per block.
-  package static let frameBytesMax = PackedLabel.frameContentBytes + 4096
+  package static let frameBytesMax = CompressedFileHeader.frameContentBytes + 4096
 
   private let valueBytes: Int
 
   package init(valueBytes: Int) { self.valueBytes = valueBytes }
 
   /// How many frames hold the value.
-  package var frameCount: Int { (valueBytes + PackedLabel.frameContentBytes - 1) / PackedLabel.frameContentBytes }
+  package var frameCount: Int { (valueBytes + CompressedFileHeader.frameContentBytes - 1) / CompressedFileHeader.frameContentBytes }
 
   /// The length of the table.
   package var byteCount: Int { 16 + frameCount * Self.entryBytes + 9 }
 
   /// The bytes before the entries of the data frames: the table's header and the label's entry.
-  package var header: [UInt8] { Self.words([0x184D_2A5E, byteCount - 8, PackedLabel.byteCount, 0]) }
+  package var header: [UInt8] { Self.words([0x184D_2A5E, byteCount - 8, CompressedFileHeader.byteCount, 0]) }
 
   /// The bytes after the entries.
   package var footer: [UInt8] { Self.words([frameCount + 1]) + [0] + Self.words([0x8F92_EAB1]) }
 
   /// The offsets of the value that a frame holds.
   package func content(ofFrame number: Int) -> Range<Int> {
-    number * PackedLabel.frameContentBytes..<min((number + 1) * PackedLabel.frameContentBytes, valueBytes)
+    number * CompressedFileHeader.frameContentBytes..<min((number + 1) * CompressedFileHeader.frameContentBytes, valueBytes)
   }
 
   /// Returns the table entry for a frame whose compressed length is `frameBytes`.

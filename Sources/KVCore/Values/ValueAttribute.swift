@@ -17,7 +17,7 @@ package struct ValueAttribute: Equatable, Sendable {
   /// The maximum size, which includes a version record.
   package static let byteCountMax = byteCountWithToken + VersionRecord.bytesMax
   /// The size of the first format, which had no ballot.
-  package static let firstByteCount = 34
+  package static let firstVersionByteCount = 34
 
   /// How many bytes the value has.
   package var valueBytes: Int
@@ -106,7 +106,7 @@ package struct ValueAttribute: Equatable, Sendable {
 
   /// Returns the size of the attribute that begins with `bytes`, excluding any version record.
   private static func byteCount(_ version: UInt8, _ bytes: [UInt8]) -> Int {
-    guard version != firstVersion else { return firstByteCount }
+    guard version != firstVersion else { return firstVersionByteCount }
     return bytes.count > 54 && bytes[54] & requestFlag != 0 ? byteCountWithToken : byteCount
   }
 

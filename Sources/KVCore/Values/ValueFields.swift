@@ -24,7 +24,7 @@ package struct ValueFields: Equatable, Sendable {
   /// client.
   package static let digestName = "Repr-Digest"
   /// The name prefix of client-defined fields.
-  package static let ownPrefix = "Kvnode-Meta-"
+  package static let userMetadataPrefix = "Kvnode-Meta-"
 
   /// The value's content type, or nil for the default.
   package private(set) var contentType: String?
@@ -41,7 +41,7 @@ package struct ValueFields: Equatable, Sendable {
   /// Selects the fields of a request that are stored. Throws if they would not fit together with digests of the given
   /// algorithms.
   package init(_ fields: HTTPFields, digests: [StatedDigest.Algorithm] = []) throws(HTTPSyntaxError) {
-    copyFields(fields, Self.isKept)
+    copyFields(fields, Self.isStoredField)
     try with(digests).checkSize()
   }
 
@@ -58,7 +58,7 @@ package struct ValueFields: Equatable, Sendable {
   /// Selects the fields of a value that is already stored, including its digests, from a response head or the
   /// attribute.
   package init(ofStored fields: HTTPFields) throws(HTTPSyntaxError) {
-    copyFields(fields) { Self.isKept($0) || Self.isEqual(Self.digestName, $0) }
+    copyFields(fields) { Self.isStoredField($0) || Self.isEqual(Self.digestName, $0) }
     if !isEmpty { try checkSize() }
   }
 
@@ -73,7 +73,7 @@ package struct ValueFields: Equatable, Sendable {
       throw .bad("the Content-Type has more than \(Self.contentTypeBytesMax) bytes")
     }
     guard encoded.count <= Self.attributeBytesMax else {
-      let names = (["Content-Type"] + Self.names + ["\(Self.ownPrefix)*"]).joined(separator: ", ")
+      let names = (["Content-Type"] + Self.names + ["\(Self.userMetadataPrefix)*"]).joined(separator: ", ")
       throw .bad("the fields that are kept (\(names)) have more than \(Self.attributeBytesMax) bytes together")
     }
   }
@@ -111,7 +111,7 @@ package struct ValueFields: Equatable, Sendable {
 
   /// The MD5 of the value, if it is stored.
   package var md5: [UInt8]? {
-    guard let digests = isPartList ? others[PartListLabel.digestField] : digests,
+    guard let digests = isPartList ? others[PartListMetadata.digestField] : digests,
       let stated = try? StatedDigest.parse(digests, in: Self.digestName)
     else { return nil }
     return stated.first { $0.algorithm == .md5 }?.bytes
@@ -122,7 +122,7 @@ package struct ValueFields: Equatable, Sendable {
   /// Appends the fields to a head. Content-Type is always included.
   package func append(to fields: inout HTTPFields) {
     fields.append("Content-Type", contentType ?? Self.standardContentType)
-    appendOthers(to: &fields)
+    appendAllExceptContentType(to: &fields)
   }
 
   /// Appends the fields to a response head, with the default Cache-Control if the value has none.
@@ -138,7 +138,7 @@ package struct ValueFields: Equatable, Sendable {
   ]
 
   /// Appends all fields except Content-Type.
-  package func appendOthers(to fields: inout HTTPFields) {
+  package func appendAllExceptContentType(to fields: inout HTTPFields) {
     fields.append(contentsOf: others)
   }
 
@@ -170,8 +170,8 @@ package struct ValueFields: Equatable, Sendable {
       && String(decoding: [UInt8](copying: value, value.indices), as: UTF8.self) == standardCacheControl
   }
 
-  private static func isKept(_ name: Span<UInt8>) -> Bool {
-    let prefix = ownPrefix.utf8.span
+  private static func isStoredField(_ name: Span<UInt8>) -> Bool {
+    let prefix = userMetadataPrefix.utf8.span
     if name.count >= prefix.count, HTTPByte.isEqualIgnoringCase(name.extracting(first: prefix.count), prefix) {
       return true
     }
@@ -185,7 +185,7 @@ package struct ValueFields: Equatable, Sendable {
 
 extension StatedDigest {
   /// Parses the digests in a field that a node wrote. Returns none if the field is absent or malformed.
-  package static func kept(in field: String?) -> [StatedDigest] {
+  package static func storedDigests(in field: String?) -> [StatedDigest] {
     (try? parse([ValueFields.digestName: field ?? ""])) ?? []
   }
 }

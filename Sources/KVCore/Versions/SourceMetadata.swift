@@ -17,12 +17,12 @@ package struct SourceMetadata: Hashable, Sendable {
   }
 }
 
-extension VersionTerms {
+extension VersioningOptions {
   /// The value of `Original.field`; nil unless a follower writes.
   package var originalText: String? {
-    guard let original else { return nil }
+    guard let sourceMetadata else { return nil }
     let words = [
-      "time=\(original.storedAtMilliseconds)", original.isNull ? "null" : nil, writer.map { "writer=\($0)" },
+      "time=\(sourceMetadata.storedAtMilliseconds)", sourceMetadata.isNull ? "null" : nil, writer.map { "writer=\($0)" },
       lock.retention.map { "\($0.mode)=\($0.untilMilliseconds)" }, lock.hasLegalHold ? "hold" : nil,
     ]
     return words.compactMap(\.self).joined(separator: "&")
@@ -51,6 +51,6 @@ extension VersionTerms {
       }
     }
     guard let time else { throw malformed }
-    (original, marksAbsent) = (SourceMetadata(storedAtMilliseconds: time, isNull: isNull), true)
+    (sourceMetadata, addsMarkerIfAbsent) = (SourceMetadata(storedAtMilliseconds: time, isNull: isNull), true)
   }
 }

@@ -1,7 +1,7 @@
 import KVHTTP
 
 /// The versioning options and conditions of a PUT or DELETE.
-package struct VersionTerms: Hashable, Sendable {
+package struct VersioningOptions: Hashable, Sendable {
   /// The header field for `expected`, which any client may send, and the field for all terms, which only nodes may
   /// send.
   package static let expectedField = "Kvnode-If-Current"
@@ -11,26 +11,26 @@ package struct VersionTerms: Hashable, Sendable {
   /// The lock of the new version. If it has no retention, the bucket's default retention applies.
   package var lock = VersionLock()
   /// The write is made only while this version, which may be a marker, is the current one.
-  package var expected: VersionID?
+  package var expectedVersion: VersionID?
   /// Whether the write changes only the fields of the current version, such as its tags, instead of creating a new
   /// version.
-  package var amends = false
+  package var updatesMetadataOnly = false
   /// Whether a DELETE adds a marker even if the key has no value, as in S3.
-  package var marksAbsent = false
+  package var addsMarkerIfAbsent = false
   /// Set for a follower's write. The version then gets the original time, and exactly `lock` without any default
   /// retention.
-  package var original: SourceMetadata?
+  package var sourceMetadata: SourceMetadata?
 
   package init() {}
 
   /// Whether the write must see the key's history even if no rule keeps versions.
-  package var needsHistory: Bool { expected != nil || !lock.isEmpty }
+  package var needsHistory: Bool { expectedVersion != nil || !lock.isEmpty }
 
   /// Returns whether the write may follow the given current version. A follower that states no expected version has
   /// seen none, so its retry does not add a second version.
-  package func allow(after current: VersionRecord?) -> Bool {
-    if let expected { return expected == current?.number }
-    return original == nil || current.map { $0.isNull && !$0.isMarker } ?? true
+  package func allowsWrite(after current: VersionRecord?) -> Bool {
+    if let expectedVersion { return expectedVersion == current?.number }
+    return sourceMetadata == nil || current.map { $0.isNull && !$0.isMarker } ?? true
   }
 }
 
@@ -56,7 +56,7 @@ package struct VersionRemoval: Hashable, Sendable {
 
 /// A change to a key's version history, which one owner proposes and the owners vote on.
 package enum VersionChange: Hashable, Sendable {
-  case write(VersionTerms)
+  case write(VersioningOptions)
   case remove(VersionRemoval)
   /// The number is nil for a current value without a record.
   case lock(VersionID?, VersionLock.Change, bypassesGovernance: Bool)
@@ -74,32 +74,32 @@ package enum VersionRefusal: UInt8, Error, Hashable, Sendable {
   case fieldsTooLarge
 }
 
-extension VersionTerms {
+extension VersioningOptions {
   fileprivate func write(to writer: inout ByteWriter) {
     writer.write(self.writer) { $0.write($1.hash) }
     lock.write(to: &writer)
-    writer.write(number: expected)
-    writer.write(amends)
-    writer.write(flag: marksAbsent, hasMore: original != nil)
-    guard let original else { return }
-    writer.write(original.storedAtMilliseconds)
-    writer.write(original.isNull)
+    writer.write(number: expectedVersion)
+    writer.write(updatesMetadataOnly)
+    writer.write(flag: addsMarkerIfAbsent, hasMore: sourceMetadata != nil)
+    guard let sourceMetadata else { return }
+    writer.write(sourceMetadata.storedAtMilliseconds)
+    writer.write(sourceMetadata.isNull)
   }
 
   fileprivate init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     writer = try reader.optional { reader throws(ByteReader.Malformed) in VersionWriter(hash: try reader.integer64()) }
-    (lock, expected) = (try VersionLock(reading: &reader), try reader.versionNumber())
-    amends = try reader.bool()
-    let (flag, hasOriginal) = try reader.flagAndMore()
-    marksAbsent = flag
+    (lock, expectedVersion) = (try VersionLock(reading: &reader), try reader.versionNumber())
+    updatesMetadataOnly = try reader.bool()
+    let (flag, hasOriginal) = try reader.flagAndExtensionBit()
+    addsMarkerIfAbsent = flag
     if hasOriginal {
-      original = SourceMetadata(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool())
+      sourceMetadata = SourceMetadata(storedAtMilliseconds: try reader.milliseconds(), isNull: try reader.bool())
     }
   }
 
   /// Appends the terms to the head of a request to another node.
   package func append(to fields: inout HTTPFields) {
-    guard self != VersionTerms() else { return }
+    guard self != VersioningOptions() else { return }
     var writer = ByteWriter()
     write(to: &writer)
     fields.append(Self.nodesField, Hexadecimal.digits(writer.bytes))
@@ -118,8 +118,8 @@ extension VersionTerms {
     self.init()
     if let text = fields[SourceMetadata.field] { try readOriginal(text) }
     guard let text = fields[Self.expectedField] else { return }
-    expected = VersionID(text.utf8)
-    guard expected != nil else {
+    expectedVersion = VersionID(text.utf8)
+    guard expectedVersion != nil else {
       throw .bad("\(Self.expectedField): expected the id of a version, as ?versions lists it")
     }
   }
@@ -158,7 +158,7 @@ extension VersionChange {
   package init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
     let kind = try reader.byte()
     if kind == 1 {
-      self = .write(try VersionTerms(reading: &reader))
+      self = .write(try VersioningOptions(reading: &reader))
       return
     }
     let (number, bypasses) = (try reader.versionNumber(), try reader.bool())

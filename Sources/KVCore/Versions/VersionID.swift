@@ -82,7 +82,7 @@ extension Key {
 
   /// For an old-version key, the client's key and the version's number. The number is nil in the name of a current
   /// delete marker.
-  package var versionOf: (key: Key, number: VersionID?)? {
+  package var clientKeyAndVersion: (key: Key, number: VersionID?)? {
     guard isOldVersion, let key = try? Key(Self.unescaped(oldVersionsName: bytes)), !key.isReserved else { return nil }
     let stem = key.oldVersionsStem
     guard bytes.starts(with: stem) else { return nil }
@@ -91,5 +91,5 @@ extension Key {
 
   /// Returns the other key under which the version may be stored: the old-version key for a client's key, and vice
   /// versa.
-  package func twin(for record: VersionRecord) -> Key? { isOldVersion ? versionOf?.key : oldVersion(record.number) }
+  package func alternateStorageKey(for record: VersionRecord) -> Key? { isOldVersion ? clientKeyAndVersion?.key : oldVersion(record.number) }
 }

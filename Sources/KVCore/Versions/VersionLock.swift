@@ -39,7 +39,7 @@ package struct VersionLock: Hashable, Sendable {
   /// Returns whether the lock prevents removal. `now` must be a time that has certainly been reached. If it is nil,
   /// every retention is considered active.
   package func forbidsRemoval(at now: HTTPDate?, bypassesGovernance: Bool) -> Bool {
-    hasLegalHold || binding(at: now, bypassesGovernance) != nil
+    hasLegalHold || effectiveRetention(at: now, bypassesGovernance) != nil
   }
 
   /// Returns the lock after a change, or nil if the change would shorten an active retention or alter its mode.
@@ -47,7 +47,7 @@ package struct VersionLock: Hashable, Sendable {
     switch change {
     case .legalHold(let isOn): return VersionLock(retention, hasLegalHold: isOn)
     case .retention(let wanted):
-      if let present = binding(at: now, bypassesGovernance) {
+      if let present = effectiveRetention(at: now, bypassesGovernance) {
         guard let wanted, wanted.mode == present.mode, wanted.untilMilliseconds >= present.untilMilliseconds else {
           return nil
         }
@@ -56,7 +56,7 @@ package struct VersionLock: Hashable, Sendable {
     }
   }
 
-  private func binding(at now: HTTPDate?, _ bypassesGovernance: Bool) -> Retention? {
+  private func effectiveRetention(at now: HTTPDate?, _ bypassesGovernance: Bool) -> Retention? {
     guard let retention, retention.mode == .compliance || !bypassesGovernance else { return nil }
     return now?.millisecondsSince1970 ?? .min < retention.untilMilliseconds ? retention : nil
   }

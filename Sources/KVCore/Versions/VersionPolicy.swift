@@ -18,29 +18,29 @@ package struct VersionPolicy: Equatable, Sendable {
 
   /// Returns whether the current version is kept when it is replaced. A version that has an S3 version ID or a lock is
   /// kept regardless of the rules.
-  package func keeps(_ current: VersionRecord?) -> Bool {
+  package func keepsWhenReplaced(_ current: VersionRecord?) -> Bool {
     keepSeconds != nil || versioning?.isEnabled == true || current.map { !$0.isNull || !$0.lock.isEmpty } == true
   }
 
   /// Returns the record for a write that follows `previous`, or nil if the key is no longer versioned.
   package func record(
     _ number: VersionID, after previous: VersionRecord?, isMarker: Bool, atMilliseconds now: Int64,
-    _ terms: VersionTerms
+    _ terms: VersioningOptions
   ) -> VersionRecord? {
-    guard !isOff || keeps(previous) else { return nil }
+    guard !isOff || keepsWhenReplaced(previous) else { return nil }
     let following = (previous?.storedAtMilliseconds ?? -1) + 1
     let storedAt = min(
-      following - VersionRecord.leadMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
-    var record = VersionRecord(number: number, storedAtMilliseconds: terms.original?.storedAtMilliseconds ?? storedAt)
+      following - VersionRecord.clockSkewMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
+    var record = VersionRecord(number: number, storedAtMilliseconds: terms.sourceMetadata?.storedAtMilliseconds ?? storedAt)
     // While versioning is enabled, no write supersedes a version, so a follower's second `null` version gets an ID.
-    let mayBeNull = versioning?.isEnabled != true || terms.original?.isNull == true && previous?.nullNumber == nil
-    let isNull = mayBeNull && (versioning == nil || terms.original?.isNull != false)
+    let mayBeNull = versioning?.isEnabled != true || terms.sourceMetadata?.isNull == true && previous?.nullNumber == nil
+    let isNull = mayBeNull && (versioning == nil || terms.sourceMetadata?.isNull != false)
     (record.isMarker, record.isNull, record.writer) = (isMarker, isNull, terms.writer)
     // In a bucket without versioning, delete markers are not visible to S3.
     record.nullNumber = !record.isNull ? previous?.nullNumber : isMarker && versioning == nil ? nil : number
     guard !isMarker else { return record }
     record.lock = terms.lock
-    if record.lock.retention == nil, terms.original == nil, let standard = versioning?.defaultRetention {
+    if record.lock.retention == nil, terms.sourceMetadata == nil, let standard = versioning?.defaultRetention {
       let start = min(now, HTTPDate.millisecondsMax)
       record.lock.retention = .init(standard.mode, untilMilliseconds: start + Int64(standard.days) * 86_400_000)
     }

@@ -7,7 +7,7 @@ package struct VersionRecord: Hashable, Sendable {
   /// The maximum size of a versioned value's fields. ext4's attribute block must also have space for two records.
   package static let fieldsBytesMax = 3700
   /// A time that is further in the future than this is assumed to come from a wrong clock.
-  package static let leadMillisecondsMax: Int64 = 10_000
+  package static let clockSkewMillisecondsMax: Int64 = 10_000
   /// The header fields that carry the version's ID for clients, and the whole record for nodes.
   package static let numberField = "Kvnode-Version"
   package static let recordField = "Kvnode-Version-Record"
@@ -66,9 +66,9 @@ package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
   /// The writers of a second site's versions; no access key can have these names. `followerOfMisdated` marks a version
   /// whose time is not when it became current, for example after a restore of the first site.
   package static let follower = VersionWriter(tokenName: "kvctl follow")
-  package static let followerOfMisdated = VersionWriter(tokenName: "kvctl follow, misdated")
+  package static let followerWithUnreliableTime = VersionWriter(tokenName: "kvctl follow, misdated")
 
-  package var isFollower: Bool { self == .follower || self == .followerOfMisdated }
+  package var isFollower: Bool { self == .follower || self == .followerWithUnreliableTime }
 
   /// Parses the format of `description`.
   package init?(digits: ArraySlice<UInt8>) {

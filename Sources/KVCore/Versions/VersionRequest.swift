@@ -31,7 +31,7 @@ package enum VersionRequest: Equatable, Sendable {
   package var isRestore: Bool { if case .restore = self { true } else { false } }
 
   /// The key, or the prefix of a listing.
-  package var keys: [UInt8] {
+  package var keyOrPrefix: [UInt8] {
     switch self {
     case .list(let request): request.prefix
     case .read(let request, _), .restore(let request, _): request.key.bytes
@@ -40,7 +40,7 @@ package enum VersionRequest: Equatable, Sendable {
   }
 
   /// All permissions that the request requires.
-  package var needs: [RequiredPermission] {
+  package var requiredPermissions: [RequiredPermission] {
     let permissions: [Permission] =
       switch self {
       case .list: [.list]
@@ -48,7 +48,7 @@ package enum VersionRequest: Equatable, Sendable {
       case .remove: [.purge]
       case .restore: [.write, .read]
       }
-    return permissions.map { RequiredPermission($0, keys: keys) }
+    return permissions.map { RequiredPermission($0, keyOrPrefix: keyOrPrefix) }
   }
 }
 
@@ -84,7 +84,7 @@ package struct VersionListRequest: Equatable, Sendable {
 
   package var prefix: [UInt8]
   /// Whether to list only the key that equals `prefix`, and not longer keys.
-  package var isOfOneKey: Bool
+  package var listsExactKeyOnly: Bool
   package var from = VersionCursor.start(of: [])
   package var limit = entriesMax
   /// Groups keys like `ListRequest.delimiter`, but must not contain the bytes 0 to 2.
@@ -92,7 +92,7 @@ package struct VersionListRequest: Equatable, Sendable {
   /// Whether to omit the versions that are hidden from S3.
   package var isForS3 = false
 
-  package init(prefix: [UInt8], isOfOneKey: Bool = false) { (self.prefix, self.isOfOneKey) = (prefix, isOfOneKey) }
+  package init(prefix: [UInt8], listsExactKeyOnly: Bool = false) { (self.prefix, self.listsExactKeyOnly) = (prefix, listsExactKeyOnly) }
 }
 
 /// The metadata of one version in a listing.
@@ -110,7 +110,7 @@ package struct ListedVersion: Equatable, Sendable {
   /// The version's ID in all interfaces except S3.
   package var name: VersionName { record.map { .number($0.number) } ?? .null }
   /// The position at which the listing continues after this version.
-  package var place: VersionCursor { VersionCursor(value.key, after: record?.number ?? .unnumbered) }
+  package var continuationCursor: VersionCursor { VersionCursor(value.key, after: record?.number ?? .unnumbered) }
 
   fileprivate var json: JSONObject {
     var object = JSONObject()
@@ -171,7 +171,7 @@ extension VersionCursor: Comparable {
     // The index may truncate a long name within its ID.
     let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionID.digitCount
     let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionID.digitCount - digitCount, 0))
-    guard let (key, number) = (try? Key(whole))?.versionOf, let ballot = number?.ballot, ballot.counter < .max else {
+    guard let (key, number) = (try? Key(whole))?.clientKeyAndVersion, let ballot = number?.ballot, ballot.counter < .max else {
       self = .start(of: Key.unescaped(oldVersionsName: name))
       return
     }

@@ -4,7 +4,7 @@ import KVCore
 package struct ConfigurationFiles: Sendable {
   /// The default path of the main file.
   package static let standardPath = "/etc/kvnode.conf"
-  package static let offerName = "offer.sealed"
+  package static let sealedOfferFileName = "offer.sealed"
   /// The name of the drop-in in which kvctl keeps the list of hosts, and the start of the comment that holds its
   /// revision number.
   package static let (listName, revisionOpening) = ("cluster.conf", "# Revision ")
@@ -41,7 +41,7 @@ package struct ConfigurationFiles: Sendable {
       configuration.ignoredLines.append(IgnoredLine(problem))
       warnings.append(problem)
     }
-    if path.hasSuffix(".conf") { configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.offerName)" }
+    if path.hasSuffix(".conf") { configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.sealedOfferFileName)" }
     if isNode { try Self.readReferencedFiles(&configuration, &warnings) }
     return (configuration, warnings)
   }
@@ -93,7 +93,7 @@ package struct ConfigurationFiles: Sendable {
         let path = try credentialPath(name, "Secret")
         let contents = try secretContents(of: path)
         configuration.cluster.secret = try ClusterSecret(parsing: contents, named: path)
-        try checkUnsigned(configuration, path, &warnings)
+        try checkUnsignedPeersAreSafe(configuration, path, &warnings)
       }
       if let name = configuration.tls.privateKeyFile {
         let path = try credentialPath(name, "PrivateKey")
@@ -109,7 +109,7 @@ package struct ConfigurationFiles: Sendable {
   /// Rejects a secret file that accepts unsigned peers if that would defeat access control, and otherwise warns about
   /// it. Peers need no access key, so if any host could act as an unsigned peer, any client could bypass the access
   /// keys.
-  private static func checkUnsigned(
+  private static func checkUnsignedPeersAreSafe(
     _ configuration: Configuration, _ path: String, _ warnings: inout [ConfigurationProblem]
   ) throws(ConfigurationError) {
     guard configuration.cluster.secret?.acceptsUnsigned == true else { return }

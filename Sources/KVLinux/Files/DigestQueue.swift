@@ -53,7 +53,7 @@ final class DigestQueue: Sendable {
   static let pieceBytes = 64 << 10
   /// How far a writer may be ahead of the hashing. The limit ensures that the pages are still cached when they are
   /// hashed, and that the wait after the last byte is short.
-  static let leadBytesMax = 8 << 20
+  static let unhashedBytesMax = 8 << 20
 
   private let threads: IOExecutor
   private let workersMax: Int
@@ -74,7 +74,7 @@ final class DigestQueue: Sendable {
         state.ready.append(job)
       }
       addWorker(&state)
-      return job.blocksWriter(leadBytes: Self.leadBytesMax)
+      return job.blocksWriter(leadBytes: Self.unhashedBytesMax)
     }
   }
 
@@ -83,7 +83,7 @@ final class DigestQueue: Sendable {
   nonisolated(nonsending) func wait(for job: Job) async {
     await withCheckedContinuation { writer in
       let isHeld = state.withLock { _ in
-        if job.blocksWriter(leadBytes: Self.leadBytesMax / 2) { job.writer = writer }
+        if job.blocksWriter(leadBytes: Self.unhashedBytesMax / 2) { job.writer = writer }
         return job.writer != nil
       }
       if !isHeld { writer.resume() }
@@ -142,7 +142,7 @@ final class DigestQueue: Sendable {
         let job = piece.job
         (job.pending, job.failure) = (piece.offsets.upperBound..<job.pending.upperBound, piece.failure)
         if job.hasWork { state.ready.append(job) } else { deactivate(job, &state) }
-        if !job.blocksWriter(leadBytes: Self.leadBytesMax / 2), let writer = job.writer.take() {
+        if !job.blocksWriter(leadBytes: Self.unhashedBytesMax / 2), let writer = job.writer.take() {
           writers.append(writer)
         }
       }

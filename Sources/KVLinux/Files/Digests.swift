@@ -32,12 +32,12 @@ package struct Checksum: ~Copyable {
 package enum MD5 {
   /// Returns the 16-byte digest.
   package static func digest(_ bytes: [UInt8]) -> [UInt8] {
-    let words = words(of: bytes, followedBy: nil)
+    let words = digestWords(of: bytes, followedBy: nil)
     return (0..<16).map { UInt8(truncatingIfNeeded: ($0 < 8 ? words.0 : words.1) >> (8 * UInt64($0 % 8))) }
   }
 
   /// Returns the digest of `bytes`, followed by the optional byte `last`, as two little-endian 64-bit words.
-  fileprivate static func words(of bytes: [UInt8], followedBy last: UInt8?) -> (UInt64, UInt64) {
+  fileprivate static func digestWords(of bytes: [UInt8], followedBy last: UInt8?) -> (UInt64, UInt64) {
     var context = MD5_CTX()
     MD5Init(&context)
     MD5Update(&context, bytes, bytes.count)
@@ -66,9 +66,9 @@ extension Key {
   /// The key's slot: the first two bytes of MD5(key + LF). An internal key may name its slot explicitly, and an old
   /// version has the slot of the key that it belongs to.
   package var slot: Slot {
-    if let namedSlot { return namedSlot }
+    if let explicitSlot { return explicitSlot }
     let placed = isOldVersion ? Key.unescaped(oldVersionsName: bytes) : bytes
-    let start = MD5.words(of: placed, followedBy: UInt8(ascii: "\n")).0
+    let start = MD5.digestWords(of: placed, followedBy: UInt8(ascii: "\n")).0
     return Slot(digestByte0: UInt8(truncatingIfNeeded: start), digestByte1: UInt8(truncatingIfNeeded: start >> 8))
   }
 }

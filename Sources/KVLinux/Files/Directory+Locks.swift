@@ -2,8 +2,8 @@ import Glibc
 
 /// Advisory locks on a directory, which also exclude other processes.
 extension Directory {
-  private static let lockNapMicroseconds: UInt32 = 1000
-  private static let lockNapsMax = 1000
+  private static let lockRetryDelayMicroseconds: UInt32 = 1000
+  private static let lockRetriesMax = 1000
 
   /// Takes an exclusive lock, held until the directory is closed or the process exits (flock(2)). Returns false if
   /// another process holds the lock.
@@ -16,14 +16,14 @@ extension Directory {
   package func withSharedLock<Result>(
     waiting: Bool, _ call: () throws(SystemError) -> Result
   ) throws(SystemError) -> Result? {
-    try withLock(LOCK_SH, napsMax: waiting ? Self.lockNapsMax : 0, call)
+    try withLock(LOCK_SH, napsMax: waiting ? Self.lockRetriesMax : 0, call)
   }
 
   /// Runs `call` under an exclusive lock, which excludes all other locks on this directory in any process (flock(2)).
   ///
   /// Waits up to one second for the lock. If the lock is not acquired, returns nil without running `call`.
   package func withExclusiveLock<Result>(_ call: () throws(SystemError) -> Result) throws(SystemError) -> Result? {
-    try withLock(LOCK_EX, napsMax: Self.lockNapsMax, call)
+    try withLock(LOCK_EX, napsMax: Self.lockRetriesMax, call)
   }
 
   private func withLock<Result>(
@@ -32,7 +32,7 @@ extension Directory {
     var naps = 0
     while try !tryLock(operation) {
       guard naps < napsMax else { return nil }
-      usleep(Self.lockNapMicroseconds)
+      usleep(Self.lockRetryDelayMicroseconds)
       naps += 1
     }
     // Unlocking is not expected to fail, and closing the directory would release the lock anyway.

@@ -39,7 +39,7 @@ extension File {
 
   /// Returns the extended attributes that a file's owner can set, by name: the `user.` attributes and the access
   /// control list.
-  package func ownAttributes() throws(SystemError) -> [String: [UInt8]] {
+  package func ownerSettableAttributes() throws(SystemError) -> [String: [UInt8]] {
     var names = [CChar](repeating: 0, count: Self.attributeBytesMax)
     let count = try systemCall("flistxattr") {
       clinux_list_attributes(descriptor.number, &names, Self.attributeBytesMax)

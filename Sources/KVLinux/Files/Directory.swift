@@ -52,7 +52,7 @@ package struct Directory: ~Copyable, Sendable {
 
   /// Opens a subdirectory. Returns nil if it does not exist.
   package func directory(_ name: String) throws(SystemError) -> Directory? {
-    let number = try unlessAbsent { () throws(SystemError) in
+    let number = try nilIfNotFound { () throws(SystemError) in
       try systemCall("openat") {
         clinux_open_at(descriptor.number, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0)
       }
@@ -92,7 +92,7 @@ package struct Directory: ~Copyable, Sendable {
 
   /// Opens a file for reading, or returns nil if it does not exist. Never blocks on a FIFO.
   package func openFile(_ name: String) throws(SystemError) -> File? {
-    let number = try unlessAbsent { () throws(SystemError) in
+    let number = try nilIfNotFound { () throws(SystemError) in
       try systemCall("openat") {
         clinux_open_for_reading(descriptor.number, name, O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
       }
@@ -184,7 +184,7 @@ package struct Directory: ~Copyable, Sendable {
   package func exchange(
     _ name: String, with otherName: String, in other: borrowing Directory
   ) throws(SystemError) -> Bool {
-    try unlessAbsent { () throws(SystemError) in
+    try nilIfNotFound { () throws(SystemError) in
       try systemCall("renameat2") {
         clinux_exchange(descriptor.number, name, other.descriptor.number, otherName)
       }
@@ -194,7 +194,7 @@ package struct Directory: ~Copyable, Sendable {
   /// Returns the status of an entry, or nil if it does not exist. Does not follow symbolic links (fstatat(2)).
   package func status(of name: String) throws(SystemError) -> File.Status? {
     var status = stat()
-    let result = try unlessAbsent { () throws(SystemError) in
+    let result = try nilIfNotFound { () throws(SystemError) in
       try systemCall("fstatat") { fstatat(descriptor.number, name, &status, AT_SYMLINK_NOFOLLOW) }
     }
     return result.map { _ in File.Status(status) }
@@ -202,7 +202,7 @@ package struct Directory: ~Copyable, Sendable {
 
   /// Removes a file. Returns false if it does not exist.
   package func removeFile(_ name: String) throws(SystemError) -> Bool {
-    try unlessAbsent { () throws(SystemError) in
+    try nilIfNotFound { () throws(SystemError) in
       try systemCall("unlinkat") { unlinkat(descriptor.number, name, 0) }
     } != nil
   }
@@ -210,7 +210,7 @@ package struct Directory: ~Copyable, Sendable {
   /// Removes an empty directory. Returns false if it does not exist or is not empty.
   package func removeDirectory(_ name: String) throws(SystemError) -> Bool {
     do throws(SystemError) {
-      return try unlessAbsent { () throws(SystemError) in
+      return try nilIfNotFound { () throws(SystemError) in
         try systemCall("unlinkat") { unlinkat(descriptor.number, name, AT_REMOVEDIR) }
       } != nil
     } catch  where error.code == ENOTEMPTY || error.code == EEXIST {
@@ -277,7 +277,7 @@ package struct Directory: ~Copyable, Sendable {
     return space
   }
 
-  private func unlessAbsent(_ call: () throws(SystemError) -> CInt) throws(SystemError) -> CInt? {
+  private func nilIfNotFound(_ call: () throws(SystemError) -> CInt) throws(SystemError) -> CInt? {
     do throws(SystemError) {
       return try call()
     } catch  where error.code == ENOENT {

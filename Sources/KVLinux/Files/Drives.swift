@@ -3,7 +3,7 @@
 struct Drives {
   /// The maximum number of stacked block devices to follow, such as LVM on LUKS on RAID.
   private static let depthMax = 8
-  private static let namedMax = 4
+  private static let serialNumbersMax = 4
 
   /// The directory that contains `sys` and `run`.
   var root = ""
@@ -12,7 +12,7 @@ struct Drives {
   func serialNumbers(of mount: MountTable.Mount) -> String? {
     // Btrfs reports an anonymous device number, so the drive is found by the name of the mount's source.
     let device = mount.device.hasPrefix("0:") ? self.device(named: mount.source) : mount.device
-    let numbers = Set(device.map { serialNumbers(of: $0, depth: 0) } ?? []).sorted().prefix(Self.namedMax)
+    let numbers = Set(device.map { serialNumbers(of: $0, depth: 0) } ?? []).sorted().prefix(Self.serialNumbersMax)
     return numbers.isEmpty ? nil : numbers.joined(separator: " ")
   }
 

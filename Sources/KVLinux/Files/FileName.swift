@@ -20,7 +20,7 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
   /// The name as text, for messages.
   package var description: String { String(decoding: bytes, as: UTF8.self) }
 
-  var terminated: [CChar] { bytes.map { CChar(bitPattern: $0) } + [0] }
+  var nullTerminated: [CChar] { bytes.map { CChar(bitPattern: $0) } + [0] }
 }
 
 /// Operations on directory trees with arbitrary file names. Symbolic links are never followed (O_NOFOLLOW).
@@ -64,7 +64,7 @@ extension Directory {
     case CInt(DT_UNKNOWN):
       // Some file systems do not report the type in directory entries.
       var status = stat()
-      _ = try systemCall("fstatat") { fstatat(descriptor.number, name.terminated, &status, AT_SYMLINK_NOFOLLOW) }
+      _ = try systemCall("fstatat") { fstatat(descriptor.number, name.nullTerminated, &status, AT_SYMLINK_NOFOLLOW) }
       switch status.st_mode & S_IFMT {
       case S_IFREG: return .file
       case S_IFDIR: return .directory
@@ -81,7 +81,7 @@ extension Directory {
     for name in names {
       if making {
         do throws(SystemError) {
-          _ = try systemCall("mkdirat") { mkdirat(current.descriptor.number, name.terminated, 0o777) }
+          _ = try systemCall("mkdirat") { mkdirat(current.descriptor.number, name.nullTerminated, 0o777) }
         } catch  where error.code == EEXIST {
         }
       }
@@ -92,7 +92,7 @@ extension Directory {
 
   private func open(_ name: FileName) throws(SystemError) -> Directory {
     let number = try systemCall("openat") {
-      clinux_open_at(descriptor.number, name.terminated, O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0)
+      clinux_open_at(descriptor.number, name.nullTerminated, O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0)
     }
     return Directory(owning: FileDescriptor(owning: number))
   }
@@ -105,7 +105,7 @@ extension Directory {
   /// Opens a file for reading. Never blocks on a FIFO.
   package func file(_ name: FileName) throws(SystemError) -> File {
     let number = try systemCall("openat") {
-      clinux_open_at(descriptor.number, name.terminated, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0)
+      clinux_open_at(descriptor.number, name.nullTerminated, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0)
     }
     return File(owning: FileDescriptor(owning: number))
   }
@@ -114,7 +114,7 @@ extension Directory {
   package func writableFile(_ name: FileName) throws(SystemError) -> File {
     let number = try systemCall("openat") {
       clinux_open_at(
-        descriptor.number, name.terminated, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0o666)
+        descriptor.number, name.nullTerminated, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0o666)
     }
     return File(owning: FileDescriptor(owning: number))
   }
@@ -123,7 +123,7 @@ extension Directory {
   package func status(of name: FileName) throws(SystemError) -> File.Status? {
     var status = stat()
     do throws(SystemError) {
-      _ = try systemCall("fstatat") { fstatat(descriptor.number, name.terminated, &status, AT_SYMLINK_NOFOLLOW) }
+      _ = try systemCall("fstatat") { fstatat(descriptor.number, name.nullTerminated, &status, AT_SYMLINK_NOFOLLOW) }
     } catch  where error.isAbsent {
       return nil
     }
@@ -133,12 +133,12 @@ extension Directory {
   /// Atomically renames a file within this directory, replacing any file named `newName`.
   package func rename(_ name: FileName, to newName: FileName) throws(SystemError) {
     _ = try systemCall("renameat") {
-      renameat(descriptor.number, name.terminated, descriptor.number, newName.terminated)
+      renameat(descriptor.number, name.nullTerminated, descriptor.number, newName.nullTerminated)
     }
   }
 
   /// Removes a file.
   package func remove(_ name: FileName) throws(SystemError) {
-    _ = try systemCall("unlinkat") { unlinkat(descriptor.number, name.terminated, 0) }
+    _ = try systemCall("unlinkat") { unlinkat(descriptor.number, name.nullTerminated, 0) }
   }
 }

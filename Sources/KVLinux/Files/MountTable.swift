@@ -35,8 +35,8 @@ package struct MountTable: Sendable {
       let words = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
       guard words.count >= 10 else { return nil }
       let mount = Mount(
-        path: Self.text(words[4]), device: Self.text(words[2]), source: Self.text(words[words.count - 2]))
-      return Line(id: words[0], parentID: words[1], mount: mount, type: Self.text(words[words.count - 3]))
+        path: Self.unescapedField(words[4]), device: Self.unescapedField(words[2]), source: Self.unescapedField(words[words.count - 2]))
+      return Line(id: words[0], parentID: words[1], mount: mount, type: Self.unescapedField(words[words.count - 3]))
     }
     self.init(Self.visible(lines))
     types = Dictionary(lines.map { ($0.mount.device, $0.type) }) { $1 }
@@ -82,7 +82,7 @@ package struct MountTable: Sendable {
 
   /// Decodes a field of mountinfo, in which whitespace and backslashes are escaped as a backslash and three octal
   /// digits.
-  private static func text(_ word: ArraySlice<UInt8>) -> String {
+  private static func unescapedField(_ word: ArraySlice<UInt8>) -> String {
     let pieces = word.split(separator: UInt8(ascii: "\\"), omittingEmptySubsequences: false)
     let rest = pieces.dropFirst().flatMap { piece in
       UInt8(String(decoding: piece.prefix(3), as: UTF8.self), radix: 8).map { [$0] + piece.dropFirst(3) }

@@ -80,10 +80,10 @@ package final class OrderedMap: Sendable {
 
   /// Runs `body` in a write transaction, which is committed if `body` returns and aborted if it throws.
   package func withWriteTransaction<Result>(
-    _ body: (borrowing Change) throws(SystemError) -> Result
+    _ body: (borrowing WriteTransaction) throws(SystemError) -> Result
   ) throws(SystemError) -> Result {
     growIfHalfFull()
-    let change = Change(try begin(flags: 0))
+    let change = WriteTransaction(try begin(flags: 0))
     defer { endTransaction() }
     let result: Result
     do throws(SystemError) { result = try body(change) } catch {
@@ -208,7 +208,7 @@ package final class OrderedMap: Sendable {
   }
 
   /// An open write transaction.
-  package struct Change: ~Copyable {
+  package struct WriteTransaction: ~Copyable {
     fileprivate let transaction: OpaquePointer
 
     fileprivate init(_ transaction: OpaquePointer) { self.transaction = transaction }

@@ -22,7 +22,7 @@ package struct ReadAhead: Sendable {
 
   private var requestedEnd = 0
   /// When the last window was requested, if none of it was cached at that time.
-  private var coldSince: Instant?
+  private var uncachedWindowRequestedAt: Instant?
 
   package init() {}
 
@@ -31,12 +31,12 @@ package struct ReadAhead: Sendable {
   package mutating func advance(in file: borrowing File, to rest: Range<Int>) {
     guard let wanted = window(before: rest), let status = try? file.status() else { return }
     let window = wanted.clamped(to: 0..<status.byteCount)
-    guard window.count > Self.adviceBytes, let disk = SeekingDisk.of(file) else { return }
+    guard window.count > Self.adviceBytes, let disk = RotationalDisk.of(file) else { return }
     let now = Instant.now
-    if let start = coldSince.take(), now.since(start) < Self.fastWindowTime { disk.markFast(at: now) }
+    if let start = uncachedWindowRequestedAt.take(), now.since(start) < Self.fastWindowTime { disk.markFast(at: now) }
     guard !disk.wasFast(before: now), file.hasAllCached(window) != true else { return }
     if clinux_cached_pages(file.descriptor.number, off_t(window.lowerBound), off_t(window.count)) == 0 {
-      coldSince = now
+      uncachedWindowRequestedAt = now
     }
     disk.prefetchLock.withLock { _ in
       for offset in stride(from: window.lowerBound, to: window.upperBound, by: Self.adviceBytes) {
@@ -56,12 +56,12 @@ package struct ReadAhead: Sendable {
 }
 
 /// The state shared by all readers of one rotating disk whose kernel read-ahead setting is small.
-private final class SeekingDisk: Sendable {
+private final class RotationalDisk: Sendable {
   /// A `read_ahead_kb` that needs no extra prefetching. It is half a window, because the kernel doubles the setting for
   /// sequential reads.
-  private static let enoughKibibytes = ReadAhead.windowBytes / 2 / 1024
+  private static let sufficientReadAheadKibibytes = ReadAhead.windowBytes / 2 / 1024
   /// The devices examined so far. The value is nil for a device that needs no prefetching.
-  private static let known = Mutex<[dev_t: SeekingDisk?]>([:])
+  private static let disksByDevice = Mutex<[dev_t: RotationalDisk?]>([:])
 
   /// Held while a window is being requested, so that the requests of several readers do not interleave on the disk.
   let prefetchLock = Mutex(())
@@ -74,14 +74,14 @@ private final class SeekingDisk: Sendable {
 
   func wasFast(before now: Instant) -> Bool { fastUntil.withLock { now < $0 } }
 
-  static func of(_ file: borrowing File) -> SeekingDisk? {
+  static func of(_ file: borrowing File) -> RotationalDisk? {
     var status = stat()
     guard fstat(file.descriptor.number, &status) == 0 else { return nil }
     let device = status.st_dev
-    return known.withLock { known in
+    return disksByDevice.withLock { known in
       if let disk = known[device] { return disk }
-      let seeks = setting("rotational", of: device) == 1 && setting("read_ahead_kb", of: device) ?? 0 < enoughKibibytes
-      let disk = seeks ? SeekingDisk() : nil
+      let seeks = setting("rotational", of: device) == 1 && setting("read_ahead_kb", of: device) ?? 0 < sufficientReadAheadKibibytes
+      let disk = seeks ? RotationalDisk() : nil
       known.updateValue(disk, forKey: device)
       return disk
     }

@@ -3,7 +3,7 @@ import KVCore
 
 /// Authenticated encryption of small messages (AES-256-GCM; libcrypto). A sealed message consists of a nonce, the
 /// ciphertext and a tag.
-package struct Seal: Sendable {
+package struct MessageCipher: Sendable {
   private static let (nonceBytes, tagBytes) = (12, 16)
 
   private let key: [UInt8]

@@ -26,10 +26,10 @@ package struct CertificateAuthority: ~Copyable {
   /// long.
   package init(name: String, days: Int) throws(TLSError) {
     ERR_clear_error()
-    let key = try Self.made("a key", ccrypto_make_key())
+    let key = try Self.requireCreated("a key", ccrypto_make_key())
     let certificate: OpaquePointer
     do throws(TLSError) {
-      certificate = try Self.unsigned(String(name.unicodeScalars.prefix(Self.nameCharactersMax)), key, days: days)
+      certificate = try Self.makeUnsignedCertificate(String(name.unicodeScalars.prefix(Self.nameCharactersMax)), key, days: days)
       try Self.sign(
         certificate, by: certificate, key,
         [
@@ -50,7 +50,7 @@ package struct CertificateAuthority: ~Copyable {
   }
 
   private static func read(_ pair: Pair) throws(TLSError) -> (OpaquePointer, OpaquePointer) {
-    let certificate = try made(
+    let certificate = try requireCreated(
       "the authority's certificate",
       PEM.read(pair.certificate) {
         PEM_read_bio_X509($0, nil, nil, nil)
@@ -76,9 +76,9 @@ package struct CertificateAuthority: ~Copyable {
   /// addresses, valid for both server and client authentication. Without any, it is a client certificate.
   package func issue(name: String, hosts: [PeerAddress.Host], days: Int) throws(TLSError) -> Pair {
     ERR_clear_error()
-    let hostKey = try Self.made("a key", ccrypto_make_key())
+    let hostKey = try Self.requireCreated("a key", ccrypto_make_key())
     defer { EVP_PKEY_free(hostKey) }
-    let issued = try Self.unsigned(name, hostKey, days: days)
+    let issued = try Self.makeUnsignedCertificate(name, hostKey, days: days)
     defer { X509_free(issued) }
     let names = hosts.map { host in
       switch host {
@@ -97,8 +97,8 @@ package struct CertificateAuthority: ~Copyable {
     return try Self.pair(issued, hostKey)
   }
 
-  private static func unsigned(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError) -> OpaquePointer {
-    let certificate = try made("a certificate", X509_new())
+  private static func makeUnsignedCertificate(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError) -> OpaquePointer {
+    let certificate = try requireCreated("a certificate", X509_new())
     let isMade =
       X509_set_version(certificate, 2) == 1
       && ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), UInt64.random(in: 1 ... .max)) == 1
@@ -134,7 +134,7 @@ package struct CertificateAuthority: ~Copyable {
       key: try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
   }
 
-  private static func made(_ subject: String, _ pointer: OpaquePointer?) throws(TLSError) -> OpaquePointer {
+  private static func requireCreated(_ subject: String, _ pointer: OpaquePointer?) throws(TLSError) -> OpaquePointer {
     guard let pointer else { throw .last(subject) }
     return pointer
   }

@@ -19,8 +19,8 @@ package final class CertificateChain: @unchecked Sendable {
   /// The leaf certificate's subject alternative names, in lower case.
   package let hosts: [PeerAddress.Host]
   private let subject: String
-  private let first: OpaquePointer
-  private let others: OpaquePointer
+  private let leafCertificate: OpaquePointer
+  private let otherCertificates: OpaquePointer
   private let key: OpaquePointer?
 
   /// Parses PEM text. `subject` identifies the text in error messages.
@@ -31,9 +31,9 @@ package final class CertificateChain: @unchecked Sendable {
       throw TLSError(subject: subject, reason: TLSError.flaw(ofPEM: contents) ?? "expected a certificate in PEM")
     }
     for other in all.dropFirst() { _ = ccrypto_add_certificate(others, other) }
-    (self.subject, self.first, self.others) = (subject, first, others)
+    (self.subject, self.leafCertificate, self.otherCertificates) = (subject, first, others)
     key = PEM.key(in: contents)
-    (startSeconds, endSeconds) = (Self.seconds(X509_get0_notBefore(first)) ?? 0, Self.end(of: first) ?? 0)
+    (startSeconds, endSeconds) = (Self.seconds(X509_get0_notBefore(first)) ?? 0, Self.expirySeconds(of: first) ?? 0)
     hosts = Self.hosts(of: first)
   }
 
@@ -42,8 +42,8 @@ package final class CertificateChain: @unchecked Sendable {
   }
 
   deinit {
-    X509_free(first)
-    ccrypto_free_certificates(others)
+    X509_free(leafCertificate)
+    ccrypto_free_certificates(otherCertificates)
     EVP_PKEY_free(key)
   }
 
@@ -69,25 +69,25 @@ package final class CertificateChain: @unchecked Sendable {
   package func checkKey() throws(TLSError) {
     defer { ERR_clear_error() }
     guard let key else { throw TLSError(subject: subject, reason: "expected a key in PEM, without a pass phrase") }
-    guard X509_check_private_key(first, key) == 1 else {
+    guard X509_check_private_key(leafCertificate, key) == 1 else {
       throw TLSError(subject: subject, reason: "the key does not belong to the first certificate")
     }
     guard let trial = SSL_CTX_new(TLS_server_method()) else { throw .last("SSL_CTX_new") }
     defer { SSL_CTX_free(trial) }
-    guard SSL_CTX_use_cert_and_key(trial, first, key, others, 1) == 1 else { throw .last(subject) }
+    guard SSL_CTX_use_cert_and_key(trial, leafCertificate, key, otherCertificates, 1) == 1 else { throw .last(subject) }
   }
 
   /// The certificates and then the key in PEM, without any other text.
   package var text: [UInt8] {
     get throws(TLSError) {
       var text: [UInt8] = []
-      for certificate in [first] + Self.list(others) { text += try PEM.written { PEM_write_bio_X509($0, certificate) } }
+      for certificate in [leafCertificate] + Self.list(otherCertificates) { text += try PEM.written { PEM_write_bio_X509($0, certificate) } }
       guard let key else { return text }
       return text + (try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
     }
   }
 
-  package func isFor(_ host: PeerAddress.Host) -> Bool { host.isNamed(in: first) }
+  package func isValidForHost(_ host: PeerAddress.Host) -> Bool { host.isNamed(in: leafCertificate) }
 
   /// Verifies the chain against `authorities` for the given role, ignoring validity periods. Returns the earliest
   /// expiry among the issuing certificates, in seconds since 1970.
@@ -100,8 +100,8 @@ package final class CertificateChain: @unchecked Sendable {
       X509_STORE_free(store)
     }
     guard store != nil, verification != nil,
-      ([authorities.first] + Self.list(authorities.others)).allSatisfy({ X509_STORE_add_cert(store, $0) == 1 }),
-      X509_STORE_CTX_init(verification, store, first, others) == 1,
+      ([authorities.leafCertificate] + Self.list(authorities.otherCertificates)).allSatisfy({ X509_STORE_add_cert(store, $0) == 1 }),
+      X509_STORE_CTX_init(verification, store, leafCertificate, otherCertificates) == 1,
       X509_STORE_CTX_set_default(verification, role.rawValue) == 1
     else { throw .last(subject) }
     X509_STORE_CTX_set_flags(verification, UInt(X509_V_FLAG_NO_CHECK_TIME))
@@ -109,17 +109,17 @@ package final class CertificateChain: @unchecked Sendable {
       let reason = X509_verify_cert_error_string(Int(X509_STORE_CTX_get_error(verification)))
       throw TLSError(subject: subject, reason: reason.map { String(cString: $0) } ?? "no reason")
     }
-    return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.end).min() ?? endSeconds
+    return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.expirySeconds).min() ?? endSeconds
   }
 
   /// Makes a TLS handshake present this chain instead of its context's certificate. Returns false on failure.
   func present(in session: OpaquePointer) -> Bool {
     // Without this, a certificate with a different key type would remain installed and could be selected.
     SSL_certs_clear(session)
-    return SSL_use_cert_and_key(session, first, key, others, 1) == 1
+    return SSL_use_cert_and_key(session, leafCertificate, key, otherCertificates, 1) == 1
   }
 
-  static func end(of certificate: OpaquePointer) -> Int? { seconds(X509_get0_notAfter(certificate)) }
+  static func expirySeconds(of certificate: OpaquePointer) -> Int? { seconds(X509_get0_notAfter(certificate)) }
 
   private static func seconds(_ moment: UnsafePointer<ASN1_TIME>?) -> Int? {
     var time = tm()

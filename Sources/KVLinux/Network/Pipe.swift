@@ -9,9 +9,9 @@ import Glibc
 package struct Pipe: ~Copyable, Sendable {
   /// The capacity to request. Larger pipes were no faster in measurements, and an unprivileged user may not exceed this
   /// size (/proc/sys/fs/pipe-max-size).
-  package static let wantedBytes = 1 << 20
+  package static let preferredCapacityBytes = 1 << 20
   /// With a capacity below this, splicing costs more than copying.
-  package static let usefulBytes = 512 << 10
+  package static let capacityBytesMin = 512 << 10
 
   /// The number of bytes currently in the pipe.
   package private(set) var byteCount = 0
@@ -28,8 +28,8 @@ package struct Pipe: ~Copyable, Sendable {
     }
     let readEnd = FileDescriptor(owning: ends.0)
     let writeEnd = FileDescriptor(owning: ends.1)
-    let capacity = Int(clinux_set_pipe_size(readEnd.number, CInt(wantedBytes)))
-    guard capacity >= usefulBytes else { return nil }
+    let capacity = Int(clinux_set_pipe_size(readEnd.number, CInt(preferredCapacityBytes)))
+    guard capacity >= capacityBytesMin else { return nil }
     return Pipe(capacityBytes: capacity, readEnd: readEnd, writeEnd: writeEnd)
   }
 

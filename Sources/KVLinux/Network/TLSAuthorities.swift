@@ -44,7 +44,7 @@ final class TLSAuthorities {
   deinit { X509_STORE_free(store) }
 
   /// Adds these authorities to those whose client certificates `context` accepts.
-  func admit(to context: OpaquePointer) throws(TLSError) {
+  func addAsClientAuthorities(to context: OpaquePointer) throws(TLSError) {
     guard SSL_CTX_load_verify_file(context, file) == 1 else { throw .last(reading: file) }
     // A client that has several certificates selects one by these authority names (RFC 8446 section 4.2.4).
     let names = SSL_CTX_get_client_CA_list(context).flatMap(SSL_dup_CA_list) ?? ccrypto_no_names()
@@ -54,7 +54,7 @@ final class TLSAuthorities {
 
   /// Returns whether one of these authorities issued the client certificate, directly or through the intermediates in
   /// `chain`.
-  func vouch(for certificate: OpaquePointer, _ chain: OpaquePointer?) -> Bool {
+  func verifiesChain(for certificate: OpaquePointer, _ chain: OpaquePointer?) -> Bool {
     defer { ERR_clear_error() }
     guard let verification = X509_STORE_CTX_new() else { return false }
     defer { X509_STORE_CTX_free(verification) }

@@ -13,12 +13,12 @@ package final class TLSContext: @unchecked Sendable {
   /// each record.
   private static let readBytes = 4 * (TLSRecordBatch.recordBytes + 22) + 8
   /// The supported protocols in ALPN wire format (RFC 7301), each prefixed with its length.
-  private static let http: StaticString = "\u{08}http/1.1\u{08}http/1.0"
+  private static let httpProtocolList: StaticString = "\u{08}http/1.1\u{08}http/1.0"
   /// A private ALPN name for HTTP. Clients that have a certificate offer it and are then asked for the certificate.
   /// Other clients are not asked, because a browser would prompt its user.
   private static let certificateProtocol: StaticString = "\u{06}kvnode"
   /// The protocols that such a client offers, in order of preference.
-  private static let certificateProtocolFirst: StaticString = "\u{06}kvnode\u{08}http/1.1"
+  private static let certificateClientProtocolList: StaticString = "\u{06}kvnode\u{08}http/1.1"
 
   /// The cipher suites for TLS 1.2: only those with forward secrecy and authenticated encryption (RFC 9325 section
   /// 4.2). All TLS 1.3 suites have both.
@@ -45,7 +45,7 @@ package final class TLSContext: @unchecked Sendable {
   /// When this host's certificate expires, in seconds since 1970. Nil in a context for outgoing connections.
   package let expiresAtSeconds: Int?
   /// Additional certificates, presented to clients that request one of their names (SNI).
-  package let sites: [CertificateChain]
+  package let siteCertificates: [CertificateChain]
 
   /// The paths of two PEM files: a certificate with its chain, and its private key.
   package struct Certificate: Sendable {
@@ -62,21 +62,21 @@ package final class TLSContext: @unchecked Sendable {
     clientAuthoritiesFile: String?, sitesFile: String? = nil, usesKernel: Bool = false, now: @escaping Clock = wallClock
   ) throws(TLSError) {
     (self.usesKernel, self.now) = (usesKernel, now)
-    sites = try sitesFile.map(CertificateChain.all(inFile:)) ?? []
+    siteCertificates = try sitesFile.map(CertificateChain.all(inFile:)) ?? []
     let files = [(TLSTrust.peer, peerAuthoritiesFile), (.client, clientAuthoritiesFile)]
     var authorities: [TLSAuthorities] = []
     for case (let trust, let file?) in files { authorities.append(try TLSAuthorities(file, trust)) }
     context = try Self.make(TLS_server_method(), minimumVersion, usesKernel: usesKernel) { context throws(TLSError) in
       try Self.use(certificate, in: context)
-      for each in authorities { try each.admit(to: context) }
+      for each in authorities { try each.addAsClientAuthorities(to: context) }
       if clientAuthoritiesFile != nil { SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil) }
     }
     self.authorities = authorities
-    expiresAtSeconds = SSL_CTX_get0_certificate(context).flatMap(CertificateChain.end)
+    expiresAtSeconds = SSL_CTX_get0_certificate(context).flatMap(CertificateChain.expirySeconds)
     // The reference can be unretained: only sessions invoke the callbacks, and each session retains its context.
     let this = Unmanaged.passUnretained(self).toOpaque()
     SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, this)
-    if !sites.isEmpty { SSL_CTX_set_client_hello_cb(context, Self.chooseCertificate, this) }
+    if !siteCertificates.isEmpty { SSL_CTX_set_client_hello_cb(context, Self.chooseCertificate, this) }
     ccrypto_set_ticket_keys(context, this, Self.prepareTicket)
     if !authorities.isEmpty { SSL_CTX_set_session_ticket_cb(context, Self.writeTicket, Self.acceptTicket, this) }
     // When certificates are verified, OpenSSL resumes only sessions with a matching ID context
@@ -107,9 +107,9 @@ package final class TLSContext: @unchecked Sendable {
       SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
       if let certificate { try Self.use(certificate, in: context) }
     }
-    (authorities, expiresAtSeconds, sites) = ([], nil, [])
+    (authorities, expiresAtSeconds, siteCertificates) = ([], nil, [])
     if certificate != nil || asksForHosts {
-      let protocols = Self.certificateProtocolFirst
+      let protocols = Self.certificateClientProtocolList
       SSL_CTX_set_alpn_protos(context, protocols.utf8Start, CUnsignedInt(protocols.utf8CodeUnitCount))
     }
   }
@@ -117,7 +117,7 @@ package final class TLSContext: @unchecked Sendable {
   deinit { SSL_CTX_free(context) }
 
   /// Returns whether this context's certificate is valid for the name or address.
-  package func isFor(_ host: PeerAddress.Host) -> Bool {
+  package func isValidForHost(_ host: PeerAddress.Host) -> Bool {
     SSL_CTX_get0_certificate(context).map(host.isNamed(in:)) ?? false
   }
 
@@ -133,7 +133,7 @@ package final class TLSContext: @unchecked Sendable {
     if let known = TLSTrust(in: current) { return known }
     guard SSL_session_reused(session) == 0 else { return [] }
     let chain = SSL_get_peer_cert_chain(session)
-    return authorities.filter { $0.vouch(for: certificate, chain) }.reduce(into: []) { $0.formUnion($1.trust) }
+    return authorities.filter { $0.verifiesChain(for: certificate, chain) }.reduce(into: []) { $0.formUnion($1.trust) }
   }
 
   // The callback types are spelled out. With OpenSSL's own type names, modules that import this class would also import
@@ -170,7 +170,7 @@ package final class TLSContext: @unchecked Sendable {
   /// be extended forever.
   func mayResume(_ session: OpaquePointer) -> Bool {
     guard let certificate = SSL_SESSION_get0_peer(session) else { return true }
-    return CertificateChain.end(of: certificate).map { $0 > now() } ?? false
+    return CertificateChain.expirySeconds(of: certificate).map { $0 > now() } ?? false
   }
 
   private static func make(
@@ -212,9 +212,9 @@ package final class TLSContext: @unchecked Sendable {
       session, _, argument in
       guard let session, let argument, let name = TLSHello(session: session).serverName else { return 1 }
       let (this, host) = (Unmanaged<TLSContext>.fromOpaque(argument).takeUnretainedValue(), PeerAddress.Host.name(name))
-      if TLSHello(session: session).prefers(certificateProtocol), this.isFor(host) { return 1 }
+      if TLSHello(session: session).prefers(certificateProtocol), this.isValidForHost(host) { return 1 }
       // If several certificates match, the one that expires last is taken to be the renewal.
-      let site = this.sites.filter { $0.isFor(host) }.max { $0.endSeconds < $1.endSeconds }
+      let site = this.siteCertificates.filter { $0.isValidForHost(host) }.max { $0.endSeconds < $1.endSeconds }
       return site?.present(in: session) == false ? 0 : 1
     }
 
@@ -234,7 +234,7 @@ package final class TLSContext: @unchecked Sendable {
         chosen?.pointee = UnsafePointer(place)
         return true
       }
-      guard choose(certificateProtocol) else { return choose(http) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL }
+      guard choose(certificateProtocol) else { return choose(httpProtocolList) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL }
       let this = argument.map { Unmanaged<TLSContext>.fromOpaque($0).takeUnretainedValue() }
       if this?.authorities.isEmpty == false { SSL_set_verify(session, SSL_VERIFY_PEER, nil) }
       return SSL_TLSEXT_ERR_OK

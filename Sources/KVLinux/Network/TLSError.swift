@@ -8,11 +8,11 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
   package let subject: String
   package let reason: String
   /// Whether the connection ended without a close_notify alert. The bytes received before that are intact.
-  package var isUnannouncedEnd = false
+  package var isMissingCloseNotify = false
   /// Whether the other side's certificate was not issued by a trusted authority.
-  package var isOfUnknownAuthority = false
+  package var hasUntrustedIssuer = false
   /// Whether the other side's certificate, or its issuer's, has expired or is not yet valid.
-  package var isOutOfDate = false
+  package var isOutsideValidityPeriod = false
   /// Whether the other side sent bytes that are not TLS records, as a server for plain HTTP does.
   package private(set) var isPeerUnencrypted = false
   /// The underlying system error, if a system call failed and not TLS itself.
@@ -20,8 +20,8 @@ package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
 
   package var description: String { "\(subject): \(reason)" }
 
-  package init(subject: String, reason: String, isUnannouncedEnd: Bool = false) {
-    (self.subject, self.reason, self.isUnannouncedEnd) = (subject, reason, isUnannouncedEnd)
+  package init(subject: String, reason: String, isMissingCloseNotify: Bool = false) {
+    (self.subject, self.reason, self.isMissingCloseNotify) = (subject, reason, isMissingCloseNotify)
   }
 
   /// Wraps the error of a system call.

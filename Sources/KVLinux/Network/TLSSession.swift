@@ -14,7 +14,7 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// The maximum number of bytes that one call reads from the socket.
-  private static let arrivedBytesMax: CInt = 256 << 10
+  private static let socketReadBytesMax: CInt = 256 << 10
 
   private let session: OpaquePointer
   /// The context, retained because the session invokes its callbacks.
@@ -80,27 +80,27 @@ package final class TLSSession: @unchecked Sendable {
   /// Advances the handshake as far as possible without blocking.
   package func handshake() throws(TLSError) -> Handshake {
     ERR_clear_error()
-    begin()
+    prepareForIO()
     let result = SSL_do_handshake(session)
     if result == 1 {
       isSentByKernel = context.usesKernel && ccrypto_has_kernel_sending(session) == 1
       return .done
     }
     switch SSL_get_error(session, result) {
-    case SSL_ERROR_WANT_READ where ccrypto_has_ended(session) == 1: throw Self.ended("the TLS handshake")
+    case SSL_ERROR_WANT_READ where ccrypto_has_ended(session) == 1: throw Self.unexpectedEndError("the TLS handshake")
     case SSL_ERROR_WANT_READ: return .awaitsReadable
     case SSL_ERROR_WANT_WRITE: return .awaitsWritable
     default:
       let verdict = SSL_get_verify_result(session)
-      let error = failed("the TLS handshake")
+      let error = recordFailure("the TLS handshake")
       guard verdict != X509_V_OK, let reason = X509_verify_cert_error_string(verdict) else { throw error }
       var refusal = TLSError(subject: "the certificate", reason: String(cString: reason))
-      refusal.isOfUnknownAuthority = [
+      refusal.hasUntrustedIssuer = [
         X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
         X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
         X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE,
       ].contains { Int($0) == verdict }
-      refusal.isOutOfDate = [X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID].contains { Int($0) == verdict }
+      refusal.isOutsideValidityPeriod = [X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID].contains { Int($0) == verdict }
       throw refusal
     }
   }
@@ -117,7 +117,7 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// Returns whether the other side presented a certificate that an authority for nodes issued for one of `hosts`.
-  package func isFrom(_ hosts: [PeerAddress.Host]) -> Bool {
+  package func hasPeerCertificateFor(_ hosts: [PeerAddress.Host]) -> Bool {
     guard let certificate = certificate(trustedAs: .peer) else { return false }
     return hosts.contains { $0.isNamed(in: certificate) }
   }
@@ -142,7 +142,7 @@ package final class TLSSession: @unchecked Sendable {
   /// connection that ends without one is an error.
   package func receive(into bytes: inout MutableRawSpan, bytesMax: Int) throws(TLSError) -> TransferResult {
     if let failure { throw failure }
-    begin()
+    prepareForIO()
     return try bytes.withUnsafeMutableBytes { buffer throws(TLSError) in
       let wanted = min(buffer.count, bytesMax)
       var received = 0
@@ -173,8 +173,8 @@ package final class TLSSession: @unchecked Sendable {
   /// accepted.
   package func send(_ bytes: RawSpan) throws(TLSError) -> TransferResult {
     // A write first finishes reading a partly received key update, which may also buffer the data behind it.
-    begin()
-    defer { if ccrypto_has_read(session, Self.arrivedBytesMax) == 1 { mayHaveBufferedInput = true } }
+    prepareForIO()
+    defer { if ccrypto_has_read(session, Self.socketReadBytesMax) == 1 { mayHaveBufferedInput = true } }
     guard batch.isEmpty else { return try flushBatch() }
     guard bytes.byteCount > TLSRecordBatch.recordBytes, !isSentByKernel else { return try encrypt(bytes) }
     let piece = bytes.extracting(first: batch.plainBytesMax)
@@ -219,10 +219,10 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// Returns whether data, the end of the stream or an error can be read, without consuming it.
-  package func hasArrived() -> Bool {
+  package func hasPendingInput() -> Bool {
     if failure != nil { return true }
     ERR_clear_error()
-    begin()
+    prepareForIO()
     var byte: UInt8 = 0
     var count = 0
     let result = SSL_peek_ex(session, &byte, 1, &count)
@@ -244,9 +244,9 @@ package final class TLSSession: @unchecked Sendable {
   }
 
   /// Prepares a read or write, either of which may read up to `arrivedBytesMax` bytes from the socket.
-  private func begin() {
+  private func prepareForIO() {
     needsOppositeDirection = false
-    ccrypto_allow_reading(session, Self.arrivedBytesMax)
+    ccrypto_allow_reading(session, Self.socketReadBytesMax)
   }
 
   /// Interprets the result of an OpenSSL read or write that transferred nothing.
@@ -255,7 +255,7 @@ package final class TLSSession: @unchecked Sendable {
     switch error {
     case SSL_ERROR_WANT_READ where ccrypto_has_ended(session) == 1:
       mayHaveBufferedInput = true
-      throw Self.ended("TLS")
+      throw Self.unexpectedEndError("TLS")
     case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE:
       needsOppositeDirection = isRead == (error == SSL_ERROR_WANT_WRITE)
       if isRead { mayHaveBufferedInput = false }
@@ -265,16 +265,16 @@ package final class TLSSession: @unchecked Sendable {
       return .end
     default:
       mayHaveBufferedInput = true
-      throw failed("TLS")
+      throw recordFailure("TLS")
     }
   }
 
   /// Returns the error for an end without close_notify. It does not set `hasFailed`, because sending may continue.
-  private static func ended(_ subject: String) -> TLSError {
-    TLSError(subject: subject, reason: "the connection ended without a word", isUnannouncedEnd: true)
+  private static func unexpectedEndError(_ subject: String) -> TLSError {
+    TLSError(subject: subject, reason: "the connection ended without a word", isMissingCloseNotify: true)
   }
 
-  private func failed(_ subject: String) -> TLSError {
+  private func recordFailure(_ subject: String) -> TLSError {
     let code = errno
     hasFailed = true
     if ERR_peek_error() == 0, code != 0 { return TLSError(SystemError(call: subject, code: code)) }

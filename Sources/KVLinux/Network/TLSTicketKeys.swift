@@ -5,7 +5,7 @@ import Synchronization
 /// The rotating keys that encrypt TLS session tickets. A stolen key exposes the sessions of its tickets, so each key
 /// issues tickets for one day and is accepted for one more (RFC 9325).
 final class TLSTicketKeys: Sendable {
-  static let secondsMax = 86_400
+  static let rotationSeconds = 86_400
 
   /// One ticket key: its identifying name, an encryption key and an HMAC key.
   private struct Key {
@@ -30,13 +30,13 @@ final class TLSTicketKeys: Sendable {
     _ code: OpaquePointer, encrypts: Bool, at now: Int
   ) -> CInt {
     let keys =
-      encrypts ? current(now) : keys.withLock { $0.filter { $0.isYounger(than: 2 * Self.secondsMax, at: now) } }
+      encrypts ? current(now) : keys.withLock { $0.filter { $0.isYounger(than: 2 * Self.rotationSeconds, at: now) } }
     guard encrypts else {
       guard let key = keys.first(where: { key in key.name.indices.allSatisfy { key.name[$0] == name[$0] } }) else {
         return 0
       }
       guard ccrypto_use_ticket_key(cipher, code, key.cipher, key.code, vector, 0) == 1 else { return -1 }
-      return key.isYounger(than: Self.secondsMax, at: now) ? 1 : 2
+      return key.isYounger(than: Self.rotationSeconds, at: now) ? 1 : 2
     }
     guard let key = keys.first else { return -1 }
     for (index, byte) in key.name.enumerated() { name[index] = byte }
@@ -47,7 +47,7 @@ final class TLSTicketKeys: Sendable {
   /// Rotates the keys if that is due, and returns them.
   private func current(_ now: Int) -> [Key] {
     keys.withLock { keys in
-      if keys.first?.isYounger(than: Self.secondsMax, at: now) != true {
+      if keys.first?.isYounger(than: Self.rotationSeconds, at: now) != true {
         keys = [Key(madeAtSeconds: now)] + keys.prefix(1)
       }
       return keys

@@ -51,7 +51,7 @@ package struct ChildProcess: Sendable {
     let channel = try ChildChannel()
     let child = try Process.spawn(
       arguments, input: source.descriptor, output: channel.childEnd, errors: errors.descriptor)
-    do throws(SystemError) { status = try Self.follow(child, channel.parentEnd, errors, silenceMax, onLine) } catch {
+    do throws(SystemError) { status = try Self.readLinesUntilExit(child, channel.parentEnd, errors, silenceMax, onLine) } catch {
       if error.call != "waitpid", waitpid(child, nil, WNOHANG) == 0 {
         kill(child, SIGKILL)
         _ = try systemCall("waitpid") { waitpid(child, nil, 0) }
@@ -65,7 +65,7 @@ package struct ChildProcess: Sendable {
   }
 
   /// Reads lines until the program has exited, and returns its status.
-  private static func follow(
+  private static func readLinesUntilExit(
     _ child: pid_t, _ output: borrowing FileDescriptor, _ errors: borrowing File, _ silenceMax: Duration,
     _ onLine: (String) -> Void
   ) throws(SystemError) -> Int {

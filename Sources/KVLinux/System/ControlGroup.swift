@@ -7,7 +7,7 @@ package struct ControlGroupLimits: Equatable, Sendable {
   package private(set) var memoryBytes: Int?
 
   /// The limits of this process. A file that cannot be read sets no limit.
-  static let own = ControlGroupLimits { path in
+  static let currentProcess = ControlGroupLimits { path in
     (try? File(path: path).contents(bytesMax: 64 << 10)).map { String(decoding: $0, as: UTF8.self) }
   }
 

@@ -4,7 +4,7 @@ import Glibc
 extension Process {
   /// The optional system calls that a seccomp(2) filter blocks although the kernel supports them. The node works
   /// without them, but more slowly.
-  package static var refusedCalls: [String] {
+  package static var blockedSystemCalls: [String] {
     // The descriptor is invalid, so a call that passes the filter fails with EBADF.
     let probes: [(name: String, since: [Int], call: () -> Int)] = [
       ("openat2", [5, 12], { Int(clinux_open_cached(-1, "probe")) }),

@@ -17,12 +17,12 @@ package enum Process {
   package static var processorCount: Int {
     let count = Int(clinux_processor_count())
     let allowed = count > 0 ? count : max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
-    return min(allowed, ControlGroupLimits.own.processorCount ?? .max)
+    return min(allowed, ControlGroupLimits.currentProcess.processorCount ?? .max)
   }
 
   /// The memory that this process and its share of the page cache may use, in bytes.
   package static let memoryBytes = min(
-    Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))), ControlGroupLimits.own.memoryBytes ?? .max)
+    Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))), ControlGroupLimits.currentProcess.memoryBytes ?? .max)
 
   /// Returns an environment variable, or nil if it is unset, empty or not valid UTF-8 (getenv(3)).
   package static func environment(_ name: String) -> String? {
@@ -41,7 +41,7 @@ package enum Process {
 
   /// Whether every command-line argument is valid UTF-8. `CommandLine.arguments` substitutes replacement characters for
   /// invalid bytes, so such an argument would name a different key.
-  package static var argumentsAreText: Bool {
+  package static var argumentsAreValidUTF8: Bool {
     (0..<Int(CommandLine.argc)).allSatisfy { index in
       guard let argument = CommandLine.unsafeArgv[index] else { return true }
       return String(validatingCString: argument) != nil

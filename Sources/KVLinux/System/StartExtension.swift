@@ -3,10 +3,10 @@ import Synchronization
 
 /// Extends systemd's start timeout for as long as the main thread makes progress (`EXTEND_TIMEOUT_USEC`, sd_notify(3)).
 /// A start that hangs still times out.
-package final class StartExtension: Sendable {
+package final class StartTimeoutExtender: Sendable {
   /// The additional time that each notification requests.
   private static let extensionMicroseconds = 30_000_000
-  private static let paceSeconds: UInt32 = 1
+  private static let intervalSeconds: UInt32 = 1
 
   private let hasEnded = Atomic(false)
 
@@ -20,7 +20,7 @@ package final class StartExtension: Sendable {
         let now = (try? File(path: progress).contents(bytesMax: 256)) ?? seen
         if now != seen { ServiceManager.notify("EXTEND_TIMEOUT_USEC=\(Self.extensionMicroseconds)") }
         seen = now
-        sleep(Self.paceSeconds)
+        sleep(Self.intervalSeconds)
       }
     }
   }

@@ -21,7 +21,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   }
 
   /// Returns this error with a path, given as its components, appended to the call's name.
-  package func naming(_ path: [String]) -> SystemError {
+  package func addingPath(_ path: [String]) -> SystemError {
     SystemError(call: "\(call) \(path.joined(separator: "/"))", code: code)
   }
 
@@ -71,7 +71,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     [EACCES, EPERM, EROFS, ENOTDIR, EISDIR, ELOOP, ENAMETOOLONG].contains(code)
   }
   /// Whether the code is one with which link(2) and renameat2(2) report that the file system does not support them.
-  package var isRejected: Bool { code == EINVAL || code == EPERM }
+  package var isInvalidOrNotPermitted: Bool { code == EINVAL || code == EPERM }
 
   /// Whether the file system or the kernel does not support the operation.
   package var isUnsupported: Bool { code == EOPNOTSUPP || code == ENOSYS }

@@ -14,7 +14,7 @@ package enum Terminal {
   package static var isStandardOutput: Bool { isatty(STDOUT_FILENO) == 1 }
 
   /// Whether the process has a controlling terminal, even if its standard input is redirected.
-  package static var isPresent: Bool {
+  package static var hasControllingTerminal: Bool {
     let number = open("/dev/tty", O_RDONLY | O_CLOEXEC)
     return number >= 0 && close(number) == 0
   }

@@ -7,18 +7,18 @@ package final class FileCloser: Sendable {
   /// The maximum number of queued files. It is small because their space is not freed until they are closed.
   private static let filesMax = 4
 
-  private let waiting = Mutex<[Handoff<File>]>([])
+  private let queuedFiles = Mutex<[Handoff<File>]>([])
   /// Held while a file is being closed.
-  private let closing = Mutex(())
-  private let arrived = Semaphore()
-  private let end: @Sendable (consuming File) -> Void
+  private let closeLock = Mutex(())
+  private let fileQueuedSignal = Semaphore()
+  private let closeFile: @Sendable (consuming File) -> Void
 
   /// Starts the thread. It passes each file to `end`, which consumes and thereby closes it.
   package init(_ end: @escaping @Sendable (consuming File) -> Void = { _ in }) throws(SystemError) {
-    self.end = end
+    self.closeFile = end
     try Thread.start(named: "close") { [self] in
       while true {
-        arrived.wait()
+        fileQueuedSignal.wait()
         _ = closeNext()
       }
     }
@@ -26,12 +26,12 @@ package final class FileCloser: Sendable {
 
   /// Queues the file for closing, or closes it on the calling thread if the queue is full.
   package func close(_ file: Handoff<File>) {
-    let isTaken = waiting.withLock { waiting in
+    let isTaken = queuedFiles.withLock { waiting in
       guard waiting.count < Self.filesMax else { return false }
       waiting.append(file)
       return true
     }
-    if isTaken { arrived.signal() } else { end(file.take()) }
+    if isTaken { fileQueuedSignal.signal() } else { closeFile(file.take()) }
   }
 
   /// Returns once all files that are currently queued have been closed.
@@ -40,9 +40,9 @@ package final class FileCloser: Sendable {
   }
 
   private func closeNext() -> Bool {
-    closing.withLock { _ in
-      guard let next = waiting.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) else { return false }
-      end(next.take())
+    closeLock.withLock { _ in
+      guard let next = queuedFiles.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) else { return false }
+      closeFile(next.take())
       return true
     }
   }

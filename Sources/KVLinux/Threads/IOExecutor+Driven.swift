@@ -10,7 +10,7 @@ extension IOExecutor {
 
   /// Queues the tasks that have timed out, yielded or paused. With `polling`, also queues the tasks whose descriptors
   /// are ready.
-  package func gather(at now: Instant, polling: Bool) {
+  package func enqueueReadyTasks(at now: Instant, polling: Bool) {
     var ready = polling ? readyTasks() : []
     let overdue = state.withLock { state in
       ready += state.yielding + state.bulk

@@ -19,7 +19,7 @@ extension IOExecutor {
   /// The maximum number of jobs that a thread runs before it polls the descriptors.
   private static let jobsPerPollMax = 16
   /// The maximum number of consecutive jobs that may run ahead of a waiting bulk task.
-  private static let jobsPerBulkMax = 64
+  private static let jobsBeforeBulkTaskMax = 64
 
   func runThread() {
     let context = ThreadContext(self)
@@ -28,7 +28,7 @@ extension IOExecutor {
     var jobsSinceLook = 0
     var jobsSinceBulk = 0
     while true {
-      switch nextStep(jobsSinceLook: jobsSinceLook, isBulkDue: jobsSinceBulk >= Self.jobsPerBulkMax) {
+      switch nextStep(jobsSinceLook: jobsSinceLook, isBulkDue: jobsSinceBulk >= Self.jobsBeforeBulkTaskMax) {
       case .run(let job):
         run(job, context)
         jobsSinceLook += 1
@@ -51,7 +51,7 @@ extension IOExecutor {
   /// Chooses the next step. If that is `.sleep`, this thread is counted as sleeping.
   private func nextStep(jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     let (step, needsThread) = state.withLock { state -> (Step, Bool) in
-      let step = Self.choose(&state, jobsSinceLook: jobsSinceLook, isBulkDue: isBulkDue)
+      let step = Self.chooseStep(&state, jobsSinceLook: jobsSinceLook, isBulkDue: isBulkDue)
       // A thread that only polls will run the single queued task itself. Waking another thread would move a transfer to
       // a different thread after each time slice.
       if case .poll = step, state.jobs.count + state.bulk.count <= 1 { return (step, false) }
@@ -62,7 +62,7 @@ extension IOExecutor {
     return step
   }
 
-  private static func choose(_ state: inout State, jobsSinceLook: Int, isBulkDue: Bool) -> Step {
+  private static func chooseStep(_ state: inout State, jobsSinceLook: Int, isBulkDue: Bool) -> Step {
     if isBulkDue, let continuation = state.bulk.popFirst() { return .resume(continuation) }
     if jobsSinceLook < jobsPerPollMax, let job = state.jobs.popFirst() { return .run(job) }
     // Poll before running a bulk task, so that a task that has become ready in the meantime goes first. Another thread
@@ -100,7 +100,7 @@ extension IOExecutor {
     var tokens = CLinuxTokens()
     let holdsBuffer = isSleep && group != nil && ThreadLocals.hasBuffer
     let count = clinux_epoll_wait(
-      epoll.number, &tokens, CInt(eventsMax), holdsBuffer ? ThreadGroup.bufferMilliseconds : isSleep ? -1 : 0)
+      epoll.number, &tokens, CInt(eventsMax), holdsBuffer ? ThreadGroup.bufferIdleMilliseconds : isSleep ? -1 : 0)
     if holdsBuffer, count == 0 { ThreadLocals.freeBuffer() }
     var prompt: [UnsafeContinuation<Wakeup, Never>] = []
     var isTimerDue = false

@@ -64,7 +64,7 @@ package final class IOExecutor: TaskExecutor {
   /// Whether the executor has at most one thread, so that a blocking call delays all of its tasks.
   package let isSingleThreaded: Bool
   /// Whether the executor has no threads. A simulation then runs its tasks through `gather` and `runQueued`.
-  private let isDriven: Bool
+  private let isManuallyDriven: Bool
   package let group: ThreadGroup?
 
   let state = Mutex(State())
@@ -77,7 +77,7 @@ package final class IOExecutor: TaskExecutor {
   package init(name: String, threadCount: Int, in group: ThreadGroup? = nil) throws(SystemError) {
     self.group = group
     isSingleThreaded = threadCount <= 1
-    isDriven = threadCount == 0
+    isManuallyDriven = threadCount == 0
     epoll = FileDescriptor(owning: try systemCall("epoll_create1") { clinux_epoll_create() })
     wake = FileDescriptor(owning: try systemCall("eventfd") { clinux_event_descriptor() })
     timer = FileDescriptor(owning: try systemCall("timerfd_create") { clinux_timer_descriptor() })
@@ -209,7 +209,7 @@ package final class IOExecutor: TaskExecutor {
       guard let deadline else { return true }
       state.deadlines.insert(deadline, token: token)
       state.deadlines.compact(liveCount: state.waiters.count) { state.waiters[$0] != nil }
-      if !isDriven, state.timerSetFor.map({ deadline < $0 }) ?? true { setTimer(for: deadline, &state) }
+      if !isManuallyDriven, state.timerSetFor.map({ deadline < $0 }) ?? true { setTimer(for: deadline, &state) }
       return true
     }
   }

@@ -59,12 +59,12 @@ extension Lanes {
   private static let largeBytesMin = 256 << 10
 
   /// Returns whether a transfer of this size should run on a lane. An unknown size (nil) counts as large.
-  package static func isForLarge(_ byteCount: Int?) -> Bool { byteCount ?? .max >= largeBytesMin }
+  package static func isLargeTransfer(_ byteCount: Int?) -> Bool { byteCount ?? .max >= largeBytesMin }
 
   /// Runs a transfer of `byteCount` bytes: on a lane if it is large, and otherwise on the caller's executor.
-  package func move<Outcome, Failure>(
+  package func runTransfer<Outcome, Failure>(
     _ byteCount: Int?, _ work: () async throws(Failure) -> Outcome
   ) async throws(Failure) -> Outcome {
-    Self.isForLarge(byteCount) ? try await run(work) : try await work()
+    Self.isLargeTransfer(byteCount) ? try await run(work) : try await work()
   }
 }

@@ -19,15 +19,15 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   }
 
   private static var entriesMax: Int { 1024 }
-  private static var keptEntriesMax: Int { 16 * entriesMax }
-  private static var flushNapMicroseconds: UInt32 { 1000 }
+  private static var priorityEntriesMax: Int { 16 * entriesMax }
+  private static var flushPollMicroseconds: UInt32 { 1000 }
   /// How long the thread lets entries accumulate. Waking it for each entry would be the main cost of logging.
-  private static var gatherNapMicroseconds: UInt32 { 5000 }
+  private static var batchDelayMicroseconds: UInt32 { 5000 }
 
   private let write: @Sendable (Entry) -> Void
   private let makeDropReport: @Sendable (_ droppedCount: Int) -> Entry
   private let state = Mutex(State())
-  private let arrived = Semaphore()
+  private let entryQueuedSignal = Semaphore()
 
   /// Starts the thread, which passes each entry to `write`. `makeDropReport` creates the entry that reports dropped entries.
   package init(
@@ -45,7 +45,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   /// entries does not cause it to be dropped.
   package func push(_ entry: Entry, isKept: Bool = false) {
     let wakesThread = state.withLock { state in
-      guard state.entries.count < (isKept ? Self.keptEntriesMax : Self.entriesMax) else {
+      guard state.entries.count < (isKept ? Self.priorityEntriesMax : Self.entriesMax) else {
         state.droppedCount += 1
         state.unreportedDropCount += 1
         return false
@@ -54,19 +54,19 @@ package final class LogQueue<Entry: Sendable>: Sendable {
       defer { state.isAwake = true }
       return !state.isAwake
     }
-    if wakesThread { arrived.signal() }
+    if wakesThread { entryQueuedSignal.signal() }
   }
 
   /// Blocks until all entries are written or `timeout` has passed. Call it before the process exits.
   package func flush(within timeout: Duration) {
     let deadline = Instant.after(timeout)
-    while state.withLock({ $0.isAwake }), Instant.now < deadline { usleep(Self.flushNapMicroseconds) }
+    while state.withLock({ $0.isAwake }), Instant.now < deadline { usleep(Self.flushPollMicroseconds) }
   }
 
   private func runThread() {
     while true {
-      arrived.wait()
-      usleep(Self.gatherNapMicroseconds)
+      entryQueuedSignal.wait()
+      usleep(Self.batchDelayMicroseconds)
       while let entry = next() { write(entry) }
     }
   }

@@ -7,7 +7,7 @@ import CLinux
 /// - They free their `ThreadBuffer` while idle, because there are hundreds of them.
 package final class ThreadGroup: Sendable {
   /// The idle time after which a thread frees its buffer.
-  static let bufferMilliseconds: CInt = 10_000
+  static let bufferIdleMilliseconds: CInt = 10_000
 
   /// Sharing the pointer is safe: it points only to an atomic flag, and is never freed because the threads live as long
   /// as the process.

@@ -33,11 +33,11 @@ package final class BackgroundTasks: Sendable {
     }
   }
 
-  private let lines: [JobQueue]
+  private let jobQueues: [JobQueue]
   private let counts = Mutex<[Member?: Int]>([:])
 
   /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
-  package init(on threads: [IOExecutor]) { lines = threads.map { JobQueue($0) } }
+  package init(on threads: [IOExecutor]) { jobQueues = threads.map { JobQueue($0) } }
 
   /// Starts a job that counts towards the limit of `member`. Returns false if that limit is reached or the node is
   /// stopping.
@@ -59,7 +59,7 @@ package final class BackgroundTasks: Sendable {
 
   /// Starts a job for a caller that limits the number of its jobs itself. Returns false if the node is stopping.
   package func spawn(_ errand: @escaping Job) -> Bool {
-    let line = lines.first { $0.threads.isCurrent } ?? lines[0]
+    let line = jobQueues.first { $0.threads.isCurrent } ?? jobQueues[0]
     return if case .enqueued = line.entry.yield(errand) { true } else { false }
   }
 
@@ -91,7 +91,7 @@ package final class BackgroundTasks: Sendable {
   /// Runs the submitted jobs until the task is cancelled.
   package func run() async {
     await withDiscardingTaskGroup { group in
-      for line in lines { group.addTask(executorPreference: line.threads) { await line.run() } }
+      for line in jobQueues { group.addTask(executorPreference: line.threads) { await line.run() } }
     }
   }
 }

@@ -20,8 +20,8 @@ package final class Cluster: Sendable {
   package let access: Access
   /// The rules in `settings` that make writes keep versions.
   package let versionRules: [PrefixRule]
-  package let followed: FollowedPrefixes
-  package let sizes: [PrefixQuota]
+  package let followedPrefixes: FollowedPrefixes
+  package let prefixQuotas: [PrefixQuota]
 
   /// Creates a snapshot from a validated configuration and the layout that the nodes have decided.
   package init(
@@ -30,11 +30,11 @@ package final class Cluster: Sendable {
   ) {
     (self.configuration, self.settings, access) = (configuration, settings, configuration.access.adding(settings))
     (crossOrigin, versionRules) = (CrossOrigin(configuration, settings), settings.versionRules)
-    (desiredMembers, followed) = (DesiredMembers(configuration), FollowedPrefixes(settings.rules))
-    sizes = settings.quotas
+    (desiredMembers, followedPrefixes) = (DesiredMembers(configuration), FollowedPrefixes(settings.rules))
+    prefixQuotas = settings.quotas
     topology = Topology(
       nodeName: configuration.nodeName, peers: configuration.peers, digest: MD5.digest, layout: layout, ownDisk: disk,
-      known: known, isAlone: isAlone)
+      known: known, isStandalone: isAlone)
   }
 
   /// Whether requests depend on this host's copy of the settings being up to date.
@@ -75,7 +75,7 @@ package final class CurrentCluster: Sendable {
       let old = stored
       stored = Cluster(
         configuration, layout: old.topology.layout, disk: old.topology.ownDisk,
-        known: old.topology.peers + old.topology.unlistedPeers, isAlone: old.topology.isAlone, settings: old.settings)
+        known: old.topology.peers + old.topology.unlistedPeers, isAlone: old.topology.isStandalone, settings: old.settings)
       return old.configuration
     }
   }
@@ -87,15 +87,15 @@ package final class CurrentCluster: Sendable {
       stored = Cluster(
         stored.configuration, layout: topology.layout, disk: topology.ownDisk,
         known: topology.peers + topology.unlistedPeers,
-        isAlone: topology.isAlone, settings: settings)
+        isAlone: topology.isStandalone, settings: settings)
     }
   }
 
   /// Makes the node serve every key, regardless of its peer list, until there is a layout.
-  func standAlone() {
+  func enterStandaloneMode() {
     stored.withLock { stored in
       let old = stored
-      guard old.topology.layout == nil, !old.topology.isAlone else { return }
+      guard old.topology.layout == nil, !old.topology.isStandalone else { return }
       stored = Cluster(old.configuration, known: old.topology.unlistedPeers, isAlone: true, settings: old.settings)
     }
   }

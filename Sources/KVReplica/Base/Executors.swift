@@ -44,14 +44,14 @@ package struct Executors: Sendable {
   /// Runs the self-check.
   package private(set) var probe: IOExecutor
   /// Runs calls that external systems can block indefinitely: name resolution and reading the configuration files.
-  package let outside: IOExecutor
+  package let externalCalls: IOExecutor
 
   /// The maximum number of lanes in a pool. This many processors saturate a fast network, and each lane costs
   /// descriptors and memory.
   package static let lanesMax = 16
   /// The maximum number of large values that can be received without waiting for each other's disk calls. A disk
   /// handles only a few at a time.
-  package static let arrivalsMax = 32
+  package static let receiveLanesMax = 32
 
   /// Starts all threads.
   package init() throws(SystemError) {
@@ -63,13 +63,13 @@ package struct Executors: Sendable {
     network = try IOExecutor(name: "network", threadCount: max(2, processors))
     // Enough that a few slow disk calls leave threads for others; a thread costs little while it waits.
     disk = try IOExecutor(name: "disk", threadCount: max(8, 4 * processors))
-    arrivals = try Lanes(name: "arrival", count: min(max(4, 2 * processors), Self.arrivalsMax))
+    arrivals = try Lanes(name: "arrival", count: min(max(4, 2 * processors), Self.receiveLanesMax))
     digests = try DigestThreads(processorCount: laneCount)
     // The file system can commit many syncs together if they are issued concurrently.
     sync = try IOExecutor(name: "sync", threadCount: max(16, 4 * processors))
     closer = try FileCloser()
     probe = try IOExecutor(name: "probe", threadCount: 1)
-    outside = try IOExecutor(name: "outside", threadCount: 4)
+    externalCalls = try IOExecutor(name: "outside", threadCount: 4)
   }
 
   /// Maps all pools onto three executors, for a simulated node whose executors the simulation drives.
@@ -77,7 +77,7 @@ package struct Executors: Sendable {
     let lanes = Lanes([network])
     (connections, transfers, relays, self.network) = (lanes, lanes, lanes, network)
     (self.disk, arrivals, self.sync, self.closer) = (disk, Lanes([disk]), sync, closer)
-    (probe, outside, digests) = (disk, disk, DigestThreads(on: disk))
+    (probe, externalCalls, digests) = (disk, disk, DigestThreads(on: disk))
   }
 
   /// Returns the executors for an additional disk, with separate threads for all work that this disk can block. Its
@@ -95,7 +95,7 @@ package struct Executors: Sendable {
   }
 
   /// The pools that the store uses.
-  package var ofStore: StoreThreads { StoreThreads(disk: disk, arrivals: arrivals, sync: sync) }
+  package var storeThreads: StoreThreads { StoreThreads(disk: disk, receiveLanes: arrivals, sync: sync) }
 
   /// The lanes that serve connections and transfers, which a disk does not block.
   package var lanes: [IOExecutor] { connections.executors + transfers.executors + relays.executors }

@@ -3,7 +3,7 @@ import Synchronization
 
 /// Tracks the import of the values that this host stored on its own into the cluster that it has joined. These values
 /// wait in `joining/`.
-package final class JoiningRecord: Sendable {
+package final class PendingImports: Sendable {
   /// A function that imports the key's value into the cluster now, if one is waiting. Returns false if the value is
   /// still waiting afterwards.
   package typealias Importer = @Sendable (Key) async -> Bool
@@ -25,7 +25,7 @@ package final class JoiningRecord: Sendable {
 
   package init() {}
   /// Whether any value is waiting. This is an atomic because every request reads it.
-  private let hasWaiting = Atomic<Bool>(false)
+  private let hasPendingImports = Atomic<Bool>(false)
 
   /// The number of values that are waiting to be imported.
   package var waitingCount: Int { state.withLock { $0.waitingCount } }
@@ -40,23 +40,23 @@ package final class JoiningRecord: Sendable {
   package var refusedCount: Int { refusedCounts.values.reduce(0, +) }
 
   /// The reason why the latest attempt to import a value failed, or nil if no obstacle is known.
-  package var trouble: String? {
+  package var lastImportFailure: String? {
     get { state.withLock { $0.trouble } }
     set { state.withLock { $0.trouble = newValue } }
   }
 
   /// The number of times that values have been moved to `joining/`, that is, of calls to `begin`.
-  package var beginCount: Int { state.withLock { $0.beginCount } }
+  package var additionCount: Int { state.withLock { $0.beginCount } }
 
   private func change(_ change: (inout State) -> Void) {
     state.withLock { state in
       change(&state)
-      hasWaiting.store(state.waitingCount > 0, ordering: .relaxed)
+      hasPendingImports.store(state.waitingCount > 0, ordering: .relaxed)
     }
   }
 
   /// Records that values have been moved to `joining/`, and that `count` are now waiting.
-  package func begin(count: Int) {
+  package func recordAddedValues(count: Int) {
     change { state in
       state.beginCount += 1
       state.waitingCount = count
@@ -65,13 +65,13 @@ package final class JoiningRecord: Sendable {
 
   /// Updates the number of waiting values after they have been counted. The number stays at least 1 until `end` is
   /// called.
-  package func counted(_ count: Int) { change { $0.waitingCount = max(count, 1) } }
+  package func updateWaitingCount(_ count: Int) { change { $0.waitingCount = max(count, 1) } }
 
   /// Records that one value is no longer waiting. The number stays at least 1 until `end` is called.
-  package func countDone() { change { $0.waitingCount = max($0.waitingCount - 1, 1) } }
+  package func decrementWaitingCount() { change { $0.waitingCount = max($0.waitingCount - 1, 1) } }
 
   /// Records that no value is waiting, unless more were added after the caller read `beginCount`.
-  package func end(since beginnings: Int) {
+  package func markAllImported(since beginnings: Int) {
     change { state in
       if state.beginCount == beginnings { (state.waitingCount, state.trouble) = (0, nil) }
     }
@@ -82,13 +82,13 @@ package final class JoiningRecord: Sendable {
 
   /// Returns whether the requested key may have a value waiting here. If so, that value must be imported before the
   /// client is answered that the key does not exist, or stores another value.
-  package func mayHave(_ request: ValueRequest) -> Bool {
-    hasWaiting.load(ordering: .relaxed) && request.relayed == nil && !Self.isImporting
+  package func mayHavePendingImport(_ request: ValueRequest) -> Bool {
+    hasPendingImports.load(ordering: .relaxed) && request.relayMark == nil && !Self.isImporting
   }
 
   /// Imports the key's value into the cluster now, if one is waiting. Returns false if the value is still waiting
   /// afterwards.
-  package func importFirst(_ key: Key) async -> Bool {
+  package func importNow(_ key: Key) async -> Bool {
     guard let taker = state.withLock({ $0.importer }) else { return true }
     state.withLock { $0.awaited[key, default: 0] += 1 }
     let isTaken = await taker(key)
@@ -100,7 +100,7 @@ package final class JoiningRecord: Sendable {
   }
 
   /// Returns whether a client is waiting for the key's value, which is then imported as fast as possible.
-  package func isAwaited(_ key: Key) -> Bool { state.withLock { $0.awaited[key] != nil } }
+  package func hasWaitingClient(_ key: Key) -> Bool { state.withLock { $0.awaited[key] != nil } }
 
   /// The problems that report waiting values and values that the cluster has refused.
   package var problems: [Problem] {

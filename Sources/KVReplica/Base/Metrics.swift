@@ -63,11 +63,11 @@ package final class Metrics: Sendable {
   /// Whether this node is serving requests of clients, either its own or those of another node.
   var servesClients: Bool {
     let (count, seenAt) = state.withLock { ($0.foregroundCount, $0.foregroundSeenAt) }
-    return count > 0 || seenAt.map { Instant.now.since($0) < Self.foregroundSpan } ?? false
+    return count > 0 || seenAt.map { Instant.now.since($0) < Self.clientActivityWindow } ?? false
   }
 
   /// The time for which a peer's request counts as client activity. The request itself is too short to be observed.
-  private static let foregroundSpan = Duration.milliseconds(10)
+  private static let clientActivityWindow = Duration.milliseconds(10)
 
   /// Counts bytes that were received for a move.
   func countMoved(byteCount: Int) { state.withLock { $0.movedBytes += byteCount } }
@@ -103,18 +103,18 @@ package final class Metrics: Sendable {
   func countFailure(of peer: String, _ failure: PeerFailure) {
     state.withLock { state in
       state.peerFailures[MemberName.host(of: peer), default: [:]][failure, default: 0] += 1
-      state.answeringPeers[peer] = failure.isAnswer
+      state.answeringPeers[peer] = failure.peerResponded
     }
   }
 
   /// Records whether a peer answered a health check.
-  package func recordAnswer(of peer: String, _ answers: Bool) { state.withLock { $0.answeringPeers[peer] = answers } }
+  package func recordReachability(of peer: String, _ answers: Bool) { state.withLock { $0.answeringPeers[peer] = answers } }
 
   /// Counts a client's TLS handshake.
   package func countHandshake(isResumed: Bool) { state.withLock { $0.handshakes[isResumed, default: 0] += 1 } }
 
   /// Counts a refused connection.
-  package func refuseConnection(_ reason: ConnectionRefusal) {
+  package func countRefusedConnection(_ reason: ConnectionRefusal) {
     state.withLock { $0.refusedConnections[reason, default: 0] += 1 }
   }
 
@@ -145,22 +145,22 @@ package final class Metrics: Sendable {
   package func write(to text: inout PrometheusText, peers: Set<String>) {
     let state = state.withLock { $0 }
     writeRequests(state, to: &text)
-    text.single(
+    text.writeSingleSample(
       "kvnode_received_bytes_total", .counter, "Bytes of values received in completed requests.",
       Double(state.receivedBytes))
-    text.single(
+    text.writeSingleSample(
       "kvnode_sent_bytes_total", .counter, "Bytes of values sent in completed requests.", Double(state.sentBytes))
-    text.single(
+    text.writeSingleSample(
       "kvnode_moved_values_total", .counter, "Values that have come here because they move.", Double(state.movedValues))
-    text.single(
+    text.writeSingleSample(
       "kvnode_moved_bytes_total", .counter, "Bytes that have come here because values move.", Double(state.movedBytes))
-    text.single(
+    text.writeSingleSample(
       "kvnode_expired_uploads_total", .counter, "Uploads in parts that were given up because nobody had ended them.",
       Double(state.expiredUploads))
-    text.single(
+    text.writeSingleSample(
       "kvnode_expired_values_total", .counter, "Values that this host has deleted by a rule.",
       Double(state.expiredValues))
-    text.single("kvnode_requests_in_flight", .gauge, "Requests being served.", Double(state.inFlightCount))
+    text.writeSingleSample("kvnode_requests_in_flight", .gauge, "Requests being served.", Double(state.inFlightCount))
     writeHandshakes(state, to: &text)
     writeRefusals(state, to: &text)
     writeRelays(state, to: &text)

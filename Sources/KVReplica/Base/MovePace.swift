@@ -24,7 +24,7 @@ package final class MovePace: Sendable {
   var totalBytes: Int { total.load(ordering: .relaxed) }
 
   /// Records received bytes, and waits until more may be received.
-  package func moved(_ byteCount: Int) async {
+  package func recordAndThrottle(_ byteCount: Int) async {
     count(byteCount)
     total.wrappingAdd(byteCount, ordering: .relaxed)
     let configuration = current.value.configuration
@@ -33,7 +33,7 @@ package final class MovePace: Sendable {
     }
     guard let rate = configuration.moveRate.bytesPerSecondMax else { return }
     let clientBytes = metrics.load.bytes(ofDisk: MemberName.disk(of: configuration.nodeName))
-    let due = pace.withLock { $0.due(after: byteCount, besideClients: clientBytes, bytesPerSecond: rate, at: .now) }
+    let due = pace.withLock { $0.scheduleNextTransfer(after: byteCount, besideClients: clientBytes, bytesPerSecond: rate, at: .now) }
     _ = await IOExecutor.current.wait(until: due)
   }
 
@@ -89,31 +89,31 @@ struct Pace {
 
   /// The limit on the client traffic that is owed, in seconds at the full rate. A request is counted when it ends, so
   /// its bytes are charged afterwards.
-  private static let debtSeconds = 10
+  private static let clientDebtSecondsMax = 10
   private static let clientFactorMax = 3
 
-  private var free: Instant?
+  private var nextTransferAt: Instant?
   /// The number of client bytes that have already been charged.
-  private var settledBytes = 0
+  private var chargedClientBytes = 0
 
   /// Records `byteCount` bytes, and returns when the next transfer may start, also charging for client traffic.
   /// `clientBytes` is the clients' total since the start.
-  mutating func due(after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant)
+  mutating func scheduleNextTransfer(after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant)
     -> Instant
   {
-    let isResuming = free.map { now.since($0) > .seconds(Self.debtSeconds) } ?? true
-    let debt = isResuming ? 0 : min(clientBytes &- settledBytes, min(bytesPerSecond, 1 << 40) * Self.debtSeconds)
+    let isResuming = nextTransferAt.map { now.since($0) > .seconds(Self.clientDebtSecondsMax) } ?? true
+    let debt = isResuming ? 0 : min(clientBytes &- chargedClientBytes, min(bytesPerSecond, 1 << 40) * Self.clientDebtSecondsMax)
     let paid = min(debt, byteCount * Self.clientFactorMax)
-    settledBytes = clientBytes &- (debt - paid)
-    return due(after: byteCount + paid, bytesPerSecond: bytesPerSecond, at: now)
+    chargedClientBytes = clientBytes &- (debt - paid)
+    return scheduleNextTransfer(after: byteCount + paid, bytesPerSecond: bytesPerSecond, at: now)
   }
 
   /// Records that `byteCount` bytes were transferred, and returns when the next transfer may start.
-  package mutating func due(after byteCount: Int, bytesPerSecond: Int, at now: Instant) -> Instant {
+  package mutating func scheduleNextTransfer(after byteCount: Int, bytesPerSecond: Int, at now: Instant) -> Instant {
     let earliest = now.advanced(by: .zero - Self.burst)
-    let begin = free.map { max($0, earliest) } ?? now
+    let begin = nextTransferAt.map { max($0, earliest) } ?? now
     let due = begin.advanced(by: .seconds(1) * (Double(byteCount) / Double(bytesPerSecond)))
-    free = due
+    nextTransferAt = due
     return due
   }
 }

@@ -14,5 +14,5 @@ package enum PeerFailure: String, Sendable, CaseIterable {
   case refused
 
   /// Whether the peer responded, despite the failure.
-  var isAnswer: Bool { self == .refused }
+  var peerResponded: Bool { self == .refused }
 }

@@ -25,7 +25,7 @@ package struct PrometheusText {
   }
 
   /// Writes a metric that has a single sample.
-  package mutating func single(_ name: String, _ kind: Kind, _ help: String, _ value: Double) {
+  package mutating func writeSingleSample(_ name: String, _ kind: Kind, _ help: String, _ value: Double) {
     begin(name, kind, help)
     sample(name, [], value)
   }

@@ -8,9 +8,9 @@ import Synchronization
 package final class RepairQueue: Sendable {
   /// The age at which a tombstone is purged. A key that is rewritten sooner needs no purge. The delay only saves work,
   /// and is not needed for safety.
-  static let deletionAge = Geometry.period(seconds: 30)
+  static let tombstonePurgeAge = Geometry.period(seconds: 30)
   /// The delay before a repair. An owner that seems to be behind usually has the write still in flight.
-  private static let grace = Duration.milliseconds(250)
+  private static let repairDelay = Duration.milliseconds(250)
 
   private struct State {
     var backlog = RepairBacklog()
@@ -27,10 +27,10 @@ package final class RepairQueue: Sendable {
   package init(hasCopies: @escaping @Sendable () -> Bool) { self.hasCopies = hasCopies }
 
   /// Adds a key for which `member`, or this host if it is nil, may be behind the other owners.
-  package func note(_ key: Key, at member: Member? = nil) { add(key, .behind, after: Self.grace, member) }
+  package func scheduleRepair(_ key: Key, at member: Member? = nil) { add(key, .behind, after: Self.repairDelay, member) }
 
   /// Adds a key that was deleted.
-  func noteDeleted(_ key: Key) { add(key, .deleted, after: Self.deletionAge, nil) }
+  func noteDeleted(_ key: Key) { add(key, .deleted, after: Self.tombstonePurgeAge, nil) }
 
   private func add(_ key: Key, _ kind: RepairBacklog.Kind, after delay: Duration, _ member: Member?) {
     guard hasCopies() else { return }

@@ -2,8 +2,8 @@ import KVCore
 
 /// Limits the logging of an error that recurs for as long as its cause lasts. Each distinct text is logged when it
 /// first occurs, and then once an hour.
-package struct RepeatedError: Sendable {
-  private static let silence = Duration.seconds(3600)
+package struct ErrorLogThrottle: Sendable {
+  private static let logInterval = Duration.seconds(3600)
   /// The maximum number of texts that are remembered. Each host of a large cluster may cause a different text.
   private static let textsMax = 256
 
@@ -22,7 +22,7 @@ package struct RepeatedError: Sendable {
       loggedAt = [:]
       return false
     }
-    if let last = loggedAt[text], now.since(last) < Self.silence { return false }
+    if let last = loggedAt[text], now.since(last) < Self.logInterval { return false }
     if loggedAt.count >= Self.textsMax { loggedAt = [:] }
     loggedAt[text] = now
     return true

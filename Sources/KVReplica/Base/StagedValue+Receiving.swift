@@ -11,7 +11,7 @@ extension StagedValue {
     var failure: StoreError?
     let count: Int?
     do throws(BodyError) {
-      count = try body.pass(from: &stream, at: byteCount) { bytes in
+      count = try body.consumeAvailable(from: &stream, at: byteCount) { bytes in
         do throws(StoreError) { try append(bytes) } catch { failure = error }
       }
     } catch {

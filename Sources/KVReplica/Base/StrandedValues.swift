@@ -3,7 +3,7 @@ import Synchronization
 
 /// Holds the latest count of stranded values, which are stored here but belong to other nodes.
 package final class StrandedValues: Sendable {
-  private let found = Mutex<Stranded?>(nil)
+  private let found = Mutex<StrandedValueCounts?>(nil)
   private let invalidationCount = Atomic(0)
 
   package init() {}
@@ -15,7 +15,7 @@ package final class StrandedValues: Sendable {
   package var generation: Int { invalidationCount.load(ordering: .relaxed) }
 
   /// The latest count. Nil before the first count, and for a standalone node.
-  package var last: Stranded? {
+  package var last: StrandedValueCounts? {
     get { found.withLock { $0 } }
     set { found.withLock { $0 = newValue } }
   }

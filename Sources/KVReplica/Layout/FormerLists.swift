@@ -5,7 +5,7 @@ import KVStore
 /// The member lists of the layouts that this disk has followed. Values that the disk owned under one of these lists
 /// were handed over in a move. So if the present owners lack such a value, it has since been deleted or was never
 /// chosen.
-struct FormerLists: Sendable {
+struct FormerMemberLists: Sendable {
   /// The most recent lists. A value that has not been swept by the time its list is dropped stays on the disk, and
   /// counts as stranded.
   private(set) var lists: [MemberList] = []
@@ -24,8 +24,8 @@ struct FormerLists: Sendable {
     version = layout.version
     // The version jumps when hosts are given up. Moves then finish without those hosts, and a former owner may have the
     // last copy.
-    if !layout.lost.isEmpty || layout.version >= (before ?? layout.version) + Layout.forcedVersions { lists = [] }
-    if before == nil, layout.version < Layout.forcedVersions { lists = layout.predecessors }
+    if !layout.lost.isEmpty || layout.version >= (before ?? layout.version) + Layout.forcedVersionJumpMin { lists = [] }
+    if before == nil, layout.version < Layout.forcedVersionJumpMin { lists = layout.predecessors }
     // Once the lists are cleared, a change counts only if this disk has seen it from its beginning.
     guard layout.lost.isEmpty, !lists.isEmpty || layout.next == nil else { return }
     for list in layout.lists where !lists.contains(list) { lists.append(list) }

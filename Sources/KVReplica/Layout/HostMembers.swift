@@ -50,8 +50,8 @@ package final class HostMembers: Sendable {
   }
 
   /// The newest layout that any member of this host knows.
-  package var newest: Layout? {
-    let known = all.compactMap(\.layouts.known)
+  package var newestLayout: Layout? {
+    let known = all.compactMap(\.layouts.knownLayout)
     return known.filter { $0.cluster == known[0].cluster }.max { $0.version < $1.version }
   }
 
@@ -76,13 +76,13 @@ package final class HostMembers: Sendable {
   /// Exchanges state among this host's own members, as heartbeats do among hosts. Returns the heartbeat with their
   /// state.
   @discardableResult
-  package func exchange() -> HostHeartbeat {
+  package func exchangeLocalState() -> HostHeartbeat {
     let hostHeartbeat = heartbeat
     noteDisks(of: hostHeartbeat)
     guard !hostHeartbeat.disks.isEmpty else { return hostHeartbeat }
     noteRestored(
       hostHeartbeat, hostHeartbeat.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
-    if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newest { passOn(newest) }
+    if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newestLayout { propagate(newestLayout) }
     return hostHeartbeat
   }
 
@@ -118,13 +118,13 @@ package final class HostMembers: Sendable {
   func learn(_ layout: Layout, at caller: LayoutStore) async {
     guard all.count > 1 else { return await caller.learn(layout) }
     // The members share one table of owners.
-    let layout = layout.tabulated(like: newest)
-    passOn(layout, but: caller)
+    let layout = layout.withOwnerTables(like: newestLayout)
+    propagate(layout, but: caller)
     await caller.learn(layout)
   }
 
-  private func passOn(_ layout: Layout, but caller: LayoutStore? = nil) {
-    for entry in all where entry.layouts !== caller && entry.layouts.known?.version ?? 0 < layout.version {
+  private func propagate(_ layout: Layout, but caller: LayoutStore? = nil) {
+    for entry in all where entry.layouts !== caller && entry.layouts.knownLayout?.version ?? 0 < layout.version {
       // A disk that is still writing an earlier layout gets this one with the next exchange.
       let id = ObjectIdentifier(entry.layouts)
       guard state.withLock({ $0.learning.insert(id).inserted }) else { continue }
@@ -141,14 +141,14 @@ package final class HostMembers: Sendable {
   /// silent if its host is silent or has not reported the disk.
   func recordRound(with heartbeat: HostHeartbeat, _ cluster: Cluster, silent: [String], outdated: [String]) {
     let reported = state.withLock { $0.reported }
-    let disks = (layouts.known?.members ?? []).filter {
+    let disks = (layouts.knownLayout?.members ?? []).filter {
       $0.diskNumber > 0 && (silent.contains($0.host) || reported[$0.host]?.contains($0.name) != true)
     }
     let (names, told) = (silent + disks.map(\.name), Set(heartbeat.all.map(\.process)))
-    for entry in all where told.contains(entry.layouts.reports.process) {
+    for entry in all where told.contains(entry.layouts.reports.processID) {
       entry.layouts.recordRound(cluster, silent: names, outdated: outdated)
       guard entry.layouts !== layouts, entry.layouts.lacksAddress else { continue }
-      _ = entry.backgroundTasks.submit(about: nil) { await entry.layouts.reloaded() }
+      _ = entry.backgroundTasks.submit(about: nil) { await entry.layouts.applyReloadedConfiguration() }
     }
   }
 

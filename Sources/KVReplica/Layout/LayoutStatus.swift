@@ -11,17 +11,17 @@ package struct LayoutStatus: Sendable {
   let layouts: LayoutStore
 
   var current: CurrentCluster { layouts.current }
-  var known: Layout? { layouts.known }
-  var heard: PeerReports { layouts.reports }
+  var knownLayout: Layout? { layouts.knownLayout }
+  var peerReports: PeerReports { layouts.reports }
 
   /// Whether the disk's last attempt to record a layout failed.
-  package var failsToFollow: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
+  package var failedToSaveLayout: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
 
   /// The layout and the hosts' latest reports, as shown to administrators.
   package var report: LayoutReport {
     let now = Instant.now
     let (known, book) = layouts.state.withLock { ($0.file.record.known, $0.file.addresses) }
-    let others = heard.all.sorted { ($0.hello.name, $0.at) < ($1.hello.name, $1.at) }.map { heard in
+    let others = peerReports.all.sorted { ($0.hello.name, $0.at) < ($1.hello.name, $1.at) }.map { heard in
       LayoutReport.Host(heard.hello, ageSeconds: UInt32(clamping: now.since(heard.at).components.seconds))
     }
     return LayoutReport(
@@ -36,19 +36,19 @@ package struct LayoutStatus: Sendable {
     case .twin(let name):
       return LayoutProgress(
         text: "\(name) has a copy of this host's data directory: stop one of them", cause: .changeBlocked)
-    case _ where !layouts.isFound && Instant.now < layouts.introductionEnd:
+    case _ where !layouts.isReachableByPeers && Instant.now < layouts.initialContactDeadline:
       return LayoutProgress(text: "the other hosts have not reached this one yet")
-    case _ where !layouts.isFound:
+    case _ where !layouts.isReachableByPeers:
       return LayoutProgress(
         text:
           "the other hosts do not reach this one at the address that they have for it, so they ignore it: is this a copy "
           + "of its data directory?", cause: .changeBlocked)
     case .restored:
-      return LayoutProgress(text: LayoutReport.restoredPrefix + awaitedAfterRestore, cause: .changeBlocked)
+      return LayoutProgress(text: LayoutReport.restoredPrefix + restoreWaitMessage, cause: .changeBlocked)
     case nil: break
     }
     if let outdatedHosts { return outdatedHosts }
-    if let name = heard.restoredNames.first {
+    if let name = peerReports.restoredNames.first {
       return LayoutProgress(
         text: "\(name) was restored from a backup and has not rejoined yet: "
           + "kvctl status on \(MemberName.host(of: name)) shows what it waits for",
@@ -57,20 +57,20 @@ package struct LayoutStatus: Sendable {
     if let obstacle = layouts.state.withLock({ $0.obstacle.text }) {
       return LayoutProgress(text: obstacle, cause: .changeBlocked)
     }
-    if known == nil, current.value.configuration.onlyRelays(current.value.configuration.nodeName) {
+    if knownLayout == nil, current.value.configuration.isRelayOnlyHost(current.value.configuration.nodeName) {
       return LayoutProgress(founding: "the hosts that store values have not reported one")
     }
-    guard !layouts.founding.isLone || known != nil, var progress = layouts.plan.progress else {
+    guard !layouts.founding.isOnlyListedHost || knownLayout != nil, var progress = layouts.plan.progress else {
       guard needsComparison else { return nil }
       let name = current.value.configuration.nodeName
       return LayoutProgress(text: "\(name) was restored from a backup and compares its copies")
     }
     if !progress.isWaiting, layouts.founding.defersFounding { return nil }
-    guard !progress.isWaiting || isCompared else {
+    guard !progress.isWaiting || hasComparedPeerLists else {
       return LayoutProgress(text: "the other hosts are being asked for their lists")
     }
-    let (trouble, estimate) = (layouts.moves.firstTrouble, layouts.moves.estimate)
-    if let known, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(known, at: .now) {
+    let (trouble, estimate) = (layouts.moves.firstGroupFailure, layouts.moves.estimate)
+    if let knownLayout, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(knownLayout, at: .now) {
       progress.secondsLeft = seconds
       progress.text += ", \(MoveEstimate.text(secondsLeft: seconds))"
     }
@@ -81,14 +81,14 @@ package struct LayoutStatus: Sendable {
   /// The value of `progress` if it concerns this particular disk, and otherwise nil. All disks of a host report the
   /// same about everything else.
   package var ownProgress: LayoutProgress? {
-    let hasTrouble = layouts.state.withLock { $0.obstacle.text != nil } || layouts.moves.firstTrouble != nil
+    let hasTrouble = layouts.state.withLock { $0.obstacle.text != nil } || layouts.moves.firstGroupFailure != nil
     return hasTrouble || layouts.reasonNotVoting != nil || needsComparison ? progress : nil
   }
 
   /// Returns the members that respond to this host, and those among them that accept writes.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
     // A host that hangs delays the heartbeats to all others.
-    let hellos = heard.recent(within: PeerReports.freshness + current.value.limits.connectTimeout * 2) + [layouts.hello]
+    let hellos = peerReports.recent(within: PeerReports.reportLifetime + current.value.limits.connectTimeout * 2) + [layouts.hello]
     let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, layouts.silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
     let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.freeBytes != 0 } == true }
@@ -98,7 +98,7 @@ package struct LayoutStatus: Sendable {
   /// Returns the members that respond, but were restored from a backup and cannot vote yet.
   package func restoredMembers(of layout: Layout) -> Set<Member> {
     Set(
-      layout.members.filter { $0.disk == layouts.ownDisk ? layouts.isRestored : heard.hasForgotten($0.disk) }.map(
+      layout.members.filter { $0.disk == layouts.ownDisk ? layouts.isRestored : peerReports.hasLostVotes($0.disk) }.map(
         \.member))
   }
 
@@ -115,17 +115,17 @@ package struct LayoutStatus: Sendable {
 
   /// Returns whether some values would lack a quorum of working disks without the named disk.
   package func dependsOnDisk(named name: String) -> Bool {
-    guard let known else { return false }
-    if known.current.copies == 1 { return true }
-    let others = absentMembers(of: known).union(layouts.plan.readOnlyDisks(of: known))
-    return known.members.contains { $0.name == name && !known.canSpare($0.member, along: others) }
+    guard let knownLayout else { return false }
+    if knownLayout.current.copies == 1 { return true }
+    let others = absentMembers(of: knownLayout).union(layouts.plan.readOnlyDisks(of: knownLayout))
+    return knownLayout.members.contains { $0.name == name && !knownLayout.keepsQuorumWithout($0.member, along: others) }
   }
 
   /// The problem to report if writes succeed with all their copies on this host or in its zone, and otherwise nil.
-  package var spreadProblem: Problem? {
-    guard let known, known.current.hasMajorityInOnePlace, isCompared else { return nil }
-    let hosts = known.hostsWithoutNewCopies(
-      beside: current.value.topology.hostName, writable: reachedMembers(of: known).writable)
+  package var colocatedCopiesProblem: Problem? {
+    guard let knownLayout, knownLayout.current.hasMajorityInOneFailureDomain, hasComparedPeerLists else { return nil }
+    let hosts = knownLayout.hostsWithoutNewCopies(
+      beside: current.value.topology.hostName, writable: reachedMembers(of: knownLayout).writable)
     if !hosts.isEmpty { return Problem(.copiesInOnePlace, "new values get no copy on \(hosts.listed)") }
     guard let (host, end) = layouts.state.withLock({ $0.missedSpread }), Instant.now < end else { return nil }
     return Problem(.copiesInOnePlace, "new values are acknowledged before \(host) has stored its copy")
@@ -133,30 +133,30 @@ package struct LayoutStatus: Sendable {
 
   /// Records that a host responded but did not store its copy of a write in time. The status reports this for ten
   /// seconds.
-  func noteMissedSpread(to name: String) {
+  func recordMissedCopy(to name: String) {
     (layouts.host ?? layouts).state.withLock { $0.missedSpread = (name, .after(.seconds(10))) }
   }
 
   /// The report about the listed hosts that run release 0.1.0, or nil if there are none.
   private var outdatedHosts: LayoutProgress? {
     guard let names = layouts.state.withLock({ $0.asked?.outdated }), !names.isEmpty else { return nil }
-    let text = PeerWatch.outdated(names)
-    return known == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
+    let text = PeerWatch.outdatedHostsMessage(names)
+    return knownLayout == nil ? LayoutProgress(founding: text) : LayoutProgress(text: text, cause: .changeBlocked)
   }
 
   /// The silent hosts that must respond before a restored disk can vote again.
-  var missingAfterRestore: [String] {
-    guard let known else { return [] }
-    let (lostVotes, hellos) = (heard.lostVotes, layouts.hellos)
-    let missing = known.members.filter { member in
-      !hellos.contains { $0.disk == member.disk } && !lostVotes.isGone(member, of: known, heard: hellos)
+  var silentHostsAfterRestore: [String] {
+    guard let knownLayout else { return [] }
+    let (lostVotes, hellos) = (peerReports.lostVotes, layouts.hellos)
+    let missing = knownLayout.members.filter { member in
+      !hellos.contains { $0.disk == member.disk } && !lostVotes.isGone(member, of: knownLayout, heard: hellos)
     }
     return Set(missing.map(\.name)).sorted()
   }
 
   /// A text that names the hosts that a restored disk is waiting for, and the remedy.
-  private var awaitedAfterRestore: String {
-    let names = missingAfterRestore
+  private var restoreWaitMessage: String {
+    let names = silentHostsAfterRestore
     guard !names.isEmpty else { return "the answers of the other hosts" }
     return names.joined(separator: ", ")
       + (names.count == 1 ? ": start it, or, if its disk is" : ": start them, or, if their disks are")
@@ -166,23 +166,23 @@ package struct LayoutStatus: Sendable {
   /// Whether this disk has copies from a backup that it has not compared with the other owners' yet.
   package var needsComparison: Bool {
     layouts.state.withLock { $0.needsComparison }
-      && known.map { $0.hasCopies && $0.member(of: layouts.ownDisk) != nil } == true
+      && knownLayout.map { $0.isReplicated && $0.member(of: layouts.ownDisk) != nil } == true
   }
 
   /// Whether the other hosts have been contacted since this host started or its list changed. Until then, their lists
   /// may only appear to differ.
-  private var isCompared: Bool {
+  private var hasComparedPeerLists: Bool {
     let desired = current.value.desiredMembers
     return layouts.state.withLock { $0.compared == desired }
   }
 
   /// The reason why this node does not know the owners of keys yet, although it has a peer list. Nil if it knows them.
   package var reasonNotServing: String? {
-    if let twin = heard.twinName {
+    if let twin = peerReports.cloneHostName {
       return "\(twin) has a copy of the data directory of \(current.value.configuration.nodeName)"
     }
     let peers = current.value.configuration.peers
-    guard !layouts.founding.isLone else { return nil }
+    guard !layouts.founding.isOnlyListedHost else { return nil }
     let (isKnown, asked) = layouts.state.withLock { ($0.file.record.known != nil, $0.asked) }
     if isKnown || layouts.founding.servesAlone { return nil }
     guard let asked, asked.peers == peers else { return "the other nodes are being asked who answers for it" }

@@ -12,26 +12,26 @@ extension LayoutStore {
   /// first moved to `aside/`.
   func learn(_ layout: Layout) async {
     // Prepare before taking the layout lock, so that other tasks do not wait for the preparation.
-    if layout.groups.indices.contains(where: layout.isShared) { await store.prepareToVote() }
+    if layout.groups.indices.contains(where: layout.hasMultipleVoters) { await store.prepareToVote() }
     await store.changingLayout {
       var (acceptor, before) = state.withLock { ($0.acceptor, $0.file.record) }
       guard before.known.map({ $0.cluster == layout.cluster && $0.version < layout.version }) ?? mayJoin(layout) else {
         return
       }
-      let layout = layout.tabulated(like: before.known)
+      let layout = layout.withOwnerTables(like: before.known)
       guard acceptor.learn(layout) else { return }
       let isFirst = before.known == nil
       if isFirst, !founding.prepareToJoin(layout, since: before) { return }
-      let isReady = keepLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
+      let isReady = setAsideLastCopies(layout, since: before.known) && setAsideMissed(layout, since: before)
       if isReady, let earlier = before.known, earlier.lists != layout.lists { saveFormerLists(upTo: earlier) }
       guard isReady,
-        let file = voter.write(acceptor) ?? (!isFirst && mayForget(layout) ? voter.contents(acceptor) : nil)
+        let file = voter.write(acceptor) ?? (!isFirst && mayAdoptWithoutSaving(layout) ? voter.contents(acceptor) : nil)
       else {
         if isFirst { founding.stayAlone() }
         return
       }
       note(nil, as: \.obstacle)
-      enforce(layout, file, acceptor)
+      activate(layout, file, acceptor)
       founding.endStandingAlone()
       log(layout, since: before.known)
     }
@@ -40,15 +40,15 @@ extension LayoutStore {
   /// Adopts the layout of the host's data directory. A disk that was read-only may have handed over its copies without
   /// recording that.
   package func catchUpWithHost() async {
-    if known != nil, let layout = host?.known { await learn(layout) }
+    if knownLayout != nil, let layout = host?.knownLayout { await learn(layout) }
   }
 
   /// Returns whether the node may follow a layout that its disk cannot record. A data directory without values uses the
   /// layout only for relaying. An additional disk learns it again from the data directory before it next serves.
-  private func mayForget(_ layout: Layout) -> Bool {
-    if let host { return store.isOpenedReadOnly && host.known?.version ?? 0 >= layout.version && !host.isUnwritable }
-    let lists = layout.lists + (known?.lists ?? [])
-    return current.value.topology.leavesValuesToDisks
+  private func mayAdoptWithoutSaving(_ layout: Layout) -> Bool {
+    if let host { return store.isOpenedReadOnly && host.knownLayout?.version ?? 0 >= layout.version && !host.isUnwritable }
+    let lists = layout.lists + (knownLayout?.lists ?? [])
+    return current.value.topology.storesOnlyOnOtherDisks
       && !lists.contains { $0.members.contains { $0.disk == ownDisk && $0.storesValues } }
   }
 
@@ -60,16 +60,16 @@ extension LayoutStore {
     let names = configuration.peers.map(\.name)
     guard layout.members.contains(where: { names.contains($0.name) }) else { return false }
     return layout.member(of: ownDisk) != nil || !founding.servesAlone
-      || configuration.onlyRelays(configuration.nodeName)
+      || configuration.isRelayOnlyHost(configuration.nodeName)
   }
 
   /// Applies a reloaded configuration, which may contain new addresses.
-  package func reloaded() async {
+  package func applyReloadedConfiguration() async {
     await store.changingLayout {
       founding.updateStandaloneWhileLocked()
       let acceptor = state.withLock { $0.acceptor }
-      guard let known, let file = voter.write(acceptor) else { return }
-      enforce(known, file, acceptor)
+      guard let knownLayout, let file = voter.write(acceptor) else { return }
+      activate(knownLayout, file, acceptor)
     }
     changes.signal()
   }
@@ -78,8 +78,8 @@ extension LayoutStore {
   /// disks have progressed beyond what the file records.
   var hasUnsavedProgress: Bool {
     if state.withLock({ $0.unwritable.text != nil }) { return true }
-    guard known?.hasCopies == true else { return false }
-    return reports.remembered != state.withLock { $0.file.remembered }
+    guard knownLayout?.isReplicated == true else { return false }
+    return reports.rememberedDisks != state.withLock { $0.file.remembered }
   }
 
   /// Saves the progress of the other disks, so that the next process can recognize a disk that was restored from a
@@ -106,10 +106,10 @@ extension LayoutStore {
   /// Moves values of given-up disks to `refused/` for the administrator, since they may be either needed or stale. This
   /// affects all values if this disk was given up and held the only copies, and otherwise the values that arrived by a
   /// move that ended early. Returns false if an error must block the layout.
-  private func keepLastCopies(_ layout: Layout, since earlier: Layout?) -> Bool {
+  private func setAsideLastCopies(_ layout: Layout, since earlier: Layout?) -> Bool {
     guard let earlier, let member = earlier.member(of: ownDisk) else { return true }
     let isGivenUp =
-      layout.version >= earlier.version + Layout.forcedVersions && layout.givenUp(since: earlier).contains(member)
+      layout.version >= earlier.version + Layout.forcedVersionJumpMin && layout.membersGivenUp(since: earlier).contains(member)
     let slots =
       isGivenUp && isAdditionalDisk && earlier.current.copies == 1
       ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)
@@ -132,7 +132,7 @@ extension LayoutStore {
       if let earlier, earlier.groups[group] == layout.groups[group] { continue }
       let missed = Slot.all(inGroup: group).filter { slot in
         guard layout.view(of: slot).hasVoter(member) else { return false }
-        return earlier.map { !layout.keeps(slot, at: member, since: $0) } ?? true
+        return earlier.map { !layout.mayKeepCopies(slot, at: member, since: $0) } ?? true
       }
       if missed.isEmpty { continue }
       do throws(SystemError) {
@@ -156,7 +156,7 @@ extension LayoutStore {
 
   /// Records a recurring error in the given field, and logs it at a limited rate. Such an error recurs with every
   /// message from another host while its cause lasts. Pass nil after a success.
-  package func note(_ text: String?, as error: WritableKeyPath<State, RepeatedError>) {
+  package func note(_ text: String?, as error: WritableKeyPath<State, ErrorLogThrottle>) {
     guard state.withLock({ $0[keyPath: error].note(text, at: .now) }), let text else { return }
     logger.error("\(text)")
   }
@@ -164,17 +164,17 @@ extension LayoutStore {
   /// Puts a recorded layout in force, in three steps. First, single-copy writes stop in the groups that now have other
   /// owners. Next, requests under the previous layout are refused. Finally, once none of those is in flight, peers are
   /// answered under the new layout.
-  func enforce(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
-    store.groupFiles.prepareAside()
+  func activate(_ layout: Layout, _ file: LayoutFile.Contents, _ acceptor: LayoutAcceptor) {
+    store.groupFiles.createAsideDirectory()
     store.votes.setMember(layout.member(of: ownDisk) ?? Member(0))
     // A host that is given up no longer commits any write on its own.
     let isLost = layout.member(of: ownDisk).map(layout.lost.contains) ?? false
     store.set(
       layout.groups.indices.map { group in
-        GroupOwnership(epoch: layout.groups[group].epoch, isShared: isLost || layout.isShared(group))
+        GroupOwnership(epoch: layout.groups[group].epoch, isShared: isLost || layout.hasMultipleVoters(group))
       })
-    store.features.hasCopies = layout.current.copies > 1
-    store.hold(false)
+    store.features.isReplicated = layout.current.copies > 1
+    store.suspendSoleOwnerWrites(false)
     current.install(layout, disk: ownDisk, known: file.addresses)
     state.withLock { state in
       (state.acceptor, state.file) = (acceptor, file)

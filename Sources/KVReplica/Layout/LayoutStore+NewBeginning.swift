@@ -13,17 +13,17 @@ extension LayoutStore {
   /// repeated, and the disk has no vote until then.
   func rejoinAsEmptyDisk() async {
     await store.changingLayout {
-      guard let known else { return }
-      var acceptor = LayoutAcceptor(LayoutAcceptor.Record(), horizon: store.votes.begunAbove)
-      _ = acceptor.learn(known)
+      guard let knownLayout else { return }
+      var acceptor = LayoutAcceptor(LayoutAcceptor.Record(), horizon: store.votes.ignoredRoundCounterMax)
+      _ = acceptor.learn(knownLayout)
       var count = 0
       do throws(SystemError) {
         for group in 0..<Slot.groupCount { count += try store.groupFiles.setAside(group: group) { _ in true } }
         guard let file = voter.write(acceptor) else { return }
         try store.votes.resetIdentity(as: .random())
         reports.begin(as: ownDisk)
-        moves.forgetArrivals()
-        enforce(known, file, acceptor)
+        moves.resetProgress()
+        activate(knownLayout, file, acceptor)
       } catch {
         return logger.error("what is on a disk that was put back cannot be put aside, and is tried again: \(error)")
       }

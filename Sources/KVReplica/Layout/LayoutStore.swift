@@ -18,13 +18,13 @@ package final class LayoutStore: Sendable {
     /// layout is in flight.
     var answering: Layout?
     /// Why this host cannot switch to the newest layout.
-    var obstacle = RepeatedError()
+    var obstacle = ErrorLogThrottle()
     /// Why the file `layout` cannot be written.
-    var unwritable = RepeatedError()
+    var unwritable = ErrorLogThrottle()
     /// Why the file `former` cannot be written.
-    var unsavedLists = RepeatedError()
+    var unsavedLists = ErrorLogThrottle()
     /// Why the contents of a group cannot be reported to peers.
-    package var unreadable = RepeatedError()
+    package var unreadable = ErrorLogThrottle()
     /// The last host whose copy a write waited for in vain, and the time until which that is reported.
     var missedSpread: (host: String, end: Instant)?
     /// The peer list whose nodes have all been contacted, the nodes that did not respond, and those among them that run
@@ -51,19 +51,19 @@ package final class LayoutStore: Sendable {
   /// The layout store of the host's data directory, if this is an additional disk.
   let host: LayoutStore?
   /// The values from before the first layout that have not been imported into the cluster yet.
-  let joining: JoiningRecord
+  let joining: PendingImports
   /// The host's access keys and rules.
   let settings: SettingsExchange
   let logger: Logger
   /// Whether the disk had no values when the node started.
-  package let isFresh: Bool
+  package let wasEmptyAtStartup: Bool
   package let state: Mutex<State>
   let foundingState: Mutex<Founding.State>
   package let moves: MoveTracker
   package let sweeps: SweepQueue
   /// The time after which this disk no longer waits to hear from other hosts before it votes, so that hung peers cannot
   /// block it.
-  let introductionEnd = Instant.after(.seconds(10))
+  let initialContactDeadline = Instant.after(.seconds(10))
   let reports: PeerReports
   /// Signalled when the layout, the configuration or the set of silent hosts changes, and when the disk loses or
   /// regains its vote.
@@ -74,7 +74,7 @@ package final class LayoutStore: Sendable {
   /// Reads the disk's file `layout`, and puts the recorded layout in force. For an additional disk, `host` is the
   /// layout store of the data directory.
   init(
-    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: JoiningRecord,
+    _ store: Store, _ current: CurrentCluster, _ stranded: StrandedValues, _ joining: PendingImports,
     _ settings: SettingsExchange, _ watch: PeerWatch, logger: Logger, beside host: LayoutStore?
   )
     throws
@@ -84,7 +84,7 @@ package final class LayoutStore: Sendable {
     do throws(LayoutFile.Unusable) { file = try LayoutFile.read(in: store.dataDirectory.root, path) } catch {
       throw StoreRefusal(description: error.description)
     }
-    file.record.tabulate(like: host?.known)
+    file.record.buildOwnerTables(like: host?.knownLayout)
     (self.store, self.host) = (store, host)
     (self.current, self.watch) = (current, watch)
     (self.stranded, self.joining, self.settings) = (stranded, joining, settings)
@@ -95,21 +95,21 @@ package final class LayoutStore: Sendable {
       settings.copy.markUnknownIfEmpty()
     }
     // Undo the move to `joining/` for a first layout that did not come into force before the process ended.
-    if file.record.known == nil { try store.joining.returnFromJoining() }
+    if file.record.known == nil { try store.joining.moveValuesBackFromJoining() }
     // The waiting values are counted later.
-    if try !store.shelves.groups(in: StoreName.joining).isEmpty { joining.begin(count: 1) }
-    isFresh = try !store.groupFiles.hasValues()
+    if try !store.holdingDirectories.groups(in: StoreName.joining).isEmpty { joining.recordAddedValues(count: 1) }
+    wasEmptyAtStartup = try !store.groupFiles.hasValues()
     reports = PeerReports(
-      ownDisk: store.disk, remembered: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports
+      ownDisk: store.disk, rememberedDisks: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports
     )
-    state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.begunAbove)))
-    foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedAlone()))
-    moves = MoveTracker(news: reports.news, logger: logger)
-    sweeps = SweepQueue(FormerLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known))
+    state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.ignoredRoundCounterMax)))
+    foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedStandalone()))
+    moves = MoveTracker(progressChanged: reports.reportsChanged, logger: logger)
+    sweeps = SweepQueue(FormerMemberLists(FormerListsFile(in: store.dataDirectory.root), before: file.record.known))
     if let layout = file.record.known {
-      enforce(layout, file, state.withLock { $0.acceptor })
+      activate(layout, file, state.withLock { $0.acceptor })
     } else if foundingState.withLock({ $0.isMarkedAlone }) {
-      current.standAlone()
+      current.enterStandaloneMode()
     }
     founding.updateStandaloneWhileLocked()
     if file.record.known == nil, let layout = file.record.layout { founding.holdChanges(until: layout) }
@@ -120,7 +120,7 @@ package final class LayoutStore: Sendable {
   package var voter: LayoutVoter { LayoutVoter(layouts: self) }
 
   /// The layout in force.
-  package var known: Layout? { state.withLock { $0.file.record.known } }
+  package var knownLayout: Layout? { state.withLock { $0.file.record.known } }
 
   /// This disk's record of the decided layout and of the latest layout that it has accepted.
   package var record: LayoutAcceptor.Record { state.withLock { $0.file.record } }
@@ -148,18 +148,18 @@ package final class LayoutStore: Sendable {
     let known = record.known
     let total = store.usage.total
     let valueCount = total.shardCount == Slot.groupCount ? UInt64(total.count.values) : nil
-    let isAlone = cluster.topology.isAlone
+    let isAlone = cluster.topology.isStandalone
     var hello = Hello(
-      name: cluster.configuration.nodeName, disk: ownDisk, process: reports.process,
+      name: cluster.configuration.nodeName, disk: ownDisk, process: reports.processID,
       progress: store.votes.progress(accepted: record.accepted),
       cluster: known?.cluster, version: known?.version ?? 0, desired: cluster.desiredMembers,
       // A first layout must wait until the values that belong to other hosts under the peer list have been counted.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // Values that a host has stored on its own may belong to any host.
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
-      isSwept: sweeps.isEmpty, addresses: addresses)
-    hello.groupsWithoutSpace = moves.withoutSpace.subtracting(synced).sorted { $0.group < $1.group }
-    (hello.space, hello.leaving, hello.overdue) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
+      hasCheckedLeftoverValues: sweeps.isEmpty, addresses: addresses)
+    hello.groupsWithoutSpace = moves.groupsLackingSpace.subtracting(synced).sorted { $0.group < $1.group }
+    (hello.space, hello.leavingDiskNumbers, hello.overdueDiskNumbers) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
     hello.isUnwritable = isUnwritable
     return hello
   }
@@ -168,17 +168,17 @@ package final class LayoutStore: Sendable {
 
   /// The plan for the next layout, derived from the current state and the latest reports.
   var plan: LayoutPlan {
-    let known = known
+    let known = knownLayout
     var plan = LayoutPlan(
-      known: known, own: hello, heartbeats: reports.recent(),
-      gone: reports.gone(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
-    plan.hostsWithoutNewGoals = known.map(hostsWithoutNewGoals) ?? []
+      known: known, ownHeartbeat: hello, heartbeats: reports.recent(),
+      longAbsentDisks: reports.longSilentDisks(of: known?.members.map(\.disk) ?? []), digest: MD5.digest)
+    plan.hostsLackingNewGoalSupport = known.map(hostsBlockingGoalChange) ?? []
     return plan
   }
 
   /// Returns the hosts that prevent a running change from taking a new goal. A host that stays must have shown that its
   /// release supports this; any other host counts only if it is known not to.
-  private func hostsWithoutNewGoals(_ layout: Layout) -> [String] {
+  private func hostsBlockingGoalChange(_ layout: Layout) -> [String] {
     let staying = Set((layout.next ?? layout.current).hosts.filter { !layout.lost.contains($0.member) }.map(\.name))
     let peers = current.value.topology.otherPeers.filter {
       staying.contains($0.name) ? !watch.has(.newGoals, $0) : watch.lacks(.newGoals, $0)
@@ -187,10 +187,10 @@ package final class LayoutStore: Sendable {
   }
 
   /// The hosts that did not respond when all hosts were last contacted.
-  var silent: Set<String> { watch.silentNames }
+  var silentHosts: Set<String> { watch.silentNames }
 
   /// A host that has been heard from within this time cannot be given up.
-  static let signOfLife = Duration.seconds(LayoutReport.signOfLifeSeconds)
+  static let livenessWindow = Duration.seconds(LayoutReport.recentHeartbeatSeconds)
 
   /// Whether peers have reported an address for a host of the layout whose address this node does not know.
   var lacksAddress: Bool {
@@ -230,7 +230,7 @@ package final class LayoutStore: Sendable {
   func noteRestored(_ remembered: DiskProgress) -> Bool {
     // The response may be late, in which case the disk has progressed further since.
     let history = store.votes.progress(accepted: record.accepted)
-    return remembered.isPossible && !history.follows(remembered) && reports.noteRestored(remembered)
+    return remembered.isPlausible && !history.canBeSuccessorOf(remembered) && reports.noteRestored(remembered)
   }
 
   /// Records on the disk that its votes are withheld, so that the next process withholds them too.
@@ -245,7 +245,7 @@ package final class LayoutStore: Sendable {
   /// all other hosts must agree again to anything that it has helped to decide.
   package var reasonNotVoting: PeerReports.ReasonNotVoting? {
     let reasonNotVoting = reports.reasonNotVoting
-    if case .restored? = reasonNotVoting, known == nil { return nil }
+    if case .restored? = reasonNotVoting, knownLayout == nil { return nil }
     return reasonNotVoting
   }
 
@@ -256,7 +256,7 @@ package final class LayoutStore: Sendable {
   var hellos: [Hello] { reports.recent() + [hello] }
 
   /// Whether the other hosts have been contacted, and not all of them were silent.
-  private var hasHeard: Bool {
+  private var hasHeardFromPeers: Bool {
     guard let asked = state.withLock({ $0.asked }) else { return false }
     if asked.silent.allSatisfy({ MemberName.disk(of: $0) > 0 }) { return true }
     let host = current.value.topology.hostName
@@ -265,10 +265,10 @@ package final class LayoutStore: Sendable {
 
   /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, or if it is a
   /// copy of another data directory.
-  package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > introductionEnd || hasHeard) && isFound }
+  package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > initialContactDeadline || hasHeardFromPeers) && isReachableByPeers }
 
   /// Whether the other hosts reach this process at the address that they have for this host.
-  var isFound: Bool { reports.hasBeenFound || known.map(reports.isFound) ?? true }
+  var isReachableByPeers: Bool { reports.hasBeenReachedByPeer || knownLayout.map(reports.isReachableByPeers) ?? true }
 
   /// Returns the addresses that peers have reported for the named hosts, the latest report first.
   func reportedAddresses(of names: Set<String>) -> [Peer] {

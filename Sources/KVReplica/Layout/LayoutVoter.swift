@@ -11,22 +11,22 @@ package struct LayoutVoter: Sendable {
   let layouts: LayoutStore
 
   var store: Store { layouts.store }
-  var known: Layout? { layouts.known }
-  var heard: PeerReports { layouts.reports }
+  var knownLayout: Layout? { layouts.knownLayout }
+  var peerReports: PeerReports { layouts.reports }
 
   package func prepare(_ ballot: Ballot) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.mayVote, known != nil || layouts.founding.mayHoldChanges, reach(ballot) else { return nil }
+      guard layouts.mayVote, knownLayout != nil || layouts.founding.mayBlockWrites, extendHorizon(ballot) else { return nil }
       let answer = layouts.state.withLock { $0.acceptor.prepare(ballot) }
-      if case .promised = answer, known == nil { layouts.founding.holdChanges() }
+      if case .promised = answer, knownLayout == nil { layouts.founding.holdChanges() }
       return answer
     }
   }
 
   /// Handles a restored disk's PREPARE on this disk, if it was also restored. Returns nil on any other disk.
-  func prepare(for request: RenewalRequest) async -> LayoutResponse? {
+  func prepare(for request: VoteRecoveryRequest) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.isRestored, layouts.isFound, heard.withLostVotes({ $0.record(request) }), reach(request.ballot)
+      guard layouts.isRestored, layouts.isReachableByPeers, peerReports.withLostVotes({ $0.record(request) }), extendHorizon(request.ballot)
       else { return nil }
       return layouts.state.withLock { $0.acceptor.prepare(request.ballot) }
     }
@@ -34,8 +34,8 @@ package struct LayoutVoter: Sendable {
 
   package func accept(_ ballot: Ballot, _ layout: Layout) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.mayVote, reach(ballot), known.map({ $0.cluster == layout.cluster }) ?? true,
-        !givesUpTheLiving(layout)
+      guard layouts.mayVote, extendHorizon(ballot), knownLayout.map({ $0.cluster == layout.cluster }) ?? true,
+        !abandonsLiveMember(layout)
       else { return nil }
       // The vote counts only once it is durable.
       var acceptor = layouts.state.withLock { $0.acceptor }
@@ -51,17 +51,17 @@ package struct LayoutVoter: Sendable {
   /// Restores the disk's vote, keeping the values of its backup. The other disks must have promised `ballot` and
   /// reported what this disk may have accepted. Has no effect if the disk has promised a higher ballot meanwhile or
   /// cannot write; the renewal is then retried.
-  func renew(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
+  func restoreVotingRights(at ballot: Ballot, accepted: Ballot, _ layout: Layout?) async {
     await store.changingLayout {
       var acceptor = layouts.state.withLock { $0.acceptor }
       guard case .restored(let remembered)? = layouts.reasonNotVoting,
-        acceptor.renew(at: ballot, accepted: accepted, layout),
+        acceptor.regainVote(at: ballot, accepted: accepted, layout),
         let file = write(acceptor)
       else { return }
       layouts.state.withLock { ($0.acceptor, $0.file) = (acceptor, file) }
-      guard (try? store.votes.renew(after: remembered)) != nil else { return }
+      guard (try? store.votes.resumeVoting(after: remembered)) != nil else { return }
       layouts.state.withLock { $0.needsComparison = true }
-      heard.noteRenewed()
+      peerReports.recordVotingRestored()
       layouts.changes.signal()
       layouts.logger.warning(
         "the data directory was restored from a backup; the cluster needs its values, so it votes with them")
@@ -69,13 +69,13 @@ package struct LayoutVoter: Sendable {
   }
 
   /// Whether a layout gives up a host or disk that is alive and can vote.
-  private func givesUpTheLiving(_ layout: Layout) -> Bool {
-    let given = layout.lost.subtracting(known?.lost ?? [])
-    let living = heard.recent(within: LayoutStore.signOfLife).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
+  private func abandonsLiveMember(_ layout: Layout) -> Bool {
+    let given = layout.lost.subtracting(knownLayout?.lost ?? [])
+    let living = peerReports.recent(within: LayoutStore.livenessWindow).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
     return layout.members.contains { given.contains($0.member) && living.contains($0.disk) }
   }
 
-  private func reach(_ ballot: Ballot) -> Bool {
+  private func extendHorizon(_ ballot: Ballot) -> Bool {
     do throws(SystemError) {
       try store.votes.extendHorizon(ballot.counter)
       return true
@@ -88,7 +88,7 @@ package struct LayoutVoter: Sendable {
   package func write(_ acceptor: LayoutAcceptor) -> LayoutFile.Contents? {
     let disks = [acceptor.record.known, acceptor.record.layout].flatMap { $0?.members.map(\.disk) ?? [] }
     // An additional disk may be behind the other members of its host.
-    if !layouts.isAdditionalDisk { heard.forgetAll(but: Set(disks)) }
+    if !layouts.isAdditionalDisk { peerReports.forgetAll(but: Set(disks)) }
     let contents = contents(acceptor)
     do throws(SystemError) {
       try LayoutFile.write(contents, in: store.dataDirectory.root)
@@ -105,7 +105,7 @@ package struct LayoutVoter: Sendable {
     // A file with more than `hostsMax` entries could not be read back.
     LayoutFile.Contents(
       record: acceptor.record, addresses: Array(addresses(acceptor.record).prefix(LayoutFile.hostsMax)),
-      remembered: Array(heard.remembered.prefix(LayoutFile.hostsMax)))
+      remembered: Array(peerReports.rememberedDisks.prefix(LayoutFile.hostsMax)))
   }
 
   /// Returns the addresses of the layout's hosts. The peer list takes precedence; other hosts keep their recorded

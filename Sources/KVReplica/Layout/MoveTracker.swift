@@ -19,25 +19,25 @@ package final class MoveTracker: Sendable {
 
   private let state = Mutex(State())
   /// Signalled when there is progress to report to the other hosts.
-  private let news: Event
+  private let progressChanged: Event
   private let logger: Logger
 
-  init(news: Event, logger: Logger) { (self.news, self.logger) = (news, logger) }
+  init(progressChanged: Event, logger: Logger) { (self.progressChanged, self.logger) = (progressChanged, logger) }
 
   /// Discards the state that a new layout makes obsolete.
   func follow(_ layout: Layout) {
     state.withLock { state in
       state.troubles = state.troubles.filter { layout.groups[$0.key].phase == .moving }
-      if state.estimate?.isAbout(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
-      state.estimate?.follow(layout, at: .now)
+      if state.estimate?.tracksChangeIn(layout) != true { state.estimate = MoveEstimate(layout, at: .now) }
+      state.estimate?.recordProgress(layout, at: .now)
       state.synced = state.synced.filter { layout.groups[Int($0.group)].epoch == $0.epoch }
-      state.shortage.follow(layout, after: state.layout)
+      state.shortage.removeObsoleteGroups(layout, after: state.layout)
       state.layout = layout
     }
   }
 
   /// Resets the progress after the disk has been emptied.
-  func forgetArrivals() { state.withLock { ($0.synced, $0.shortage) = ([], SpaceShortage()) } }
+  func resetProgress() { state.withLock { ($0.synced, $0.shortage) = ([], SpaceShortage()) } }
 
   /// Records that this disk has all of a group.
   func noteArrival(of group: SyncedGroup) {
@@ -45,20 +45,20 @@ package final class MoveTracker: Sendable {
       state.synced.insert(group)
       state.shortage.remove(group)
     }
-    news.signal()
+    progressChanged.signal()
   }
 
   var synced: Set<SyncedGroup> { state.withLock { $0.synced } }
-  var withoutSpace: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
-  var lacksSpace: Bool { !withoutSpace.isEmpty }
+  var groupsLackingSpace: Set<SyncedGroup> { state.withLock { $0.shortage.groups } }
+  var lacksSpace: Bool { !groupsLackingSpace.isEmpty }
   /// The estimate of the remaining time, or nil unless a change is in progress.
   var estimate: MoveEstimate? { state.withLock { $0.estimate } }
-  var firstTrouble: (group: Int, reason: String)? {
+  var firstGroupFailure: (group: Int, reason: String)? {
     state.withLock { $0.troubles.min { $0.key < $1.key }.map { ($0, $1) } }
   }
 
   /// Returns the moving groups that have not arrived here yet.
-  func awaitedGroups(_ layout: Layout) -> [SyncedGroup] {
+  func pendingGroups(_ layout: Layout) -> [SyncedGroup] {
     let synced = synced
     return layout.groups.indices.filter { layout.groups[$0].phase == .moving }
       .map { SyncedGroup(group: UInt8($0), epoch: layout.groups[$0].epoch) }.filter { !synced.contains($0) }
@@ -86,14 +86,14 @@ package final class MoveTracker: Sendable {
       return state.shortage.groups.isEmpty
     }
     if isFirst { log(reason, group: group) }
-    news.signal()
+    progressChanged.signal()
   }
 
   /// Allows the groups that did not fit to be retried if they may fit now. Returns true if the other hosts must be
   /// notified.
-  func reviewShortage(roomBytes: Int) -> Bool {
-    guard state.withLock({ $0.shortage.review(roomBytes: roomBytes, at: .now) }) else { return false }
-    news.signal()
+  func recheckSpaceShortage(roomBytes: Int) -> Bool {
+    guard state.withLock({ $0.shortage.endIfRetryIsDue(roomBytes: roomBytes, at: .now) }) else { return false }
+    progressChanged.signal()
     return true
   }
 

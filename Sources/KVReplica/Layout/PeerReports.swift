@@ -7,9 +7,9 @@ import Synchronization
 /// restored from a backup, or has a clone.
 package final class PeerReports: Sendable {
   /// The time for which a report is considered current.
-  static let freshness = Duration.seconds(5)
-  private static let heardMax = 2 * Layout.membersMax
-  private static let twinMemory = Duration.seconds(30)
+  static let reportLifetime = Duration.seconds(5)
+  private static let reportsMax = 2 * Layout.membersMax
+  private static let cloneReportLifetime = Duration.seconds(30)
   /// How long a move waits for an absent host to receive its copies.
   package static let gracePeriod = Duration.seconds(600)
 
@@ -21,8 +21,8 @@ package final class PeerReports: Sendable {
     var isFound: Bool
 
     /// Returns whether this report has new information, or the previous report has expired.
-    fileprivate func isNews(after last: ReceivedReport) -> Bool {
-      hello.hasChanged(after: last.hello) || at.since(last.at) >= PeerReports.freshness
+    fileprivate func hasNewInformation(after last: ReceivedReport) -> Bool {
+      hello.hasChanged(after: last.hello) || at.since(last.at) >= PeerReports.reportLifetime
     }
   }
 
@@ -45,23 +45,23 @@ package final class PeerReports: Sendable {
 
   private let shared: Shared
   /// Signalled when any host, including this one, reports something that a layout change may be waiting for.
-  package var news: Event { shared.news }
+  package var reportsChanged: Event { shared.news }
   private let ownDisk: Mutex<DiskID>
   /// A random id that distinguishes this process from any other on the same disk.
-  let process = UInt64.random(in: 1...(.max))
-  private let foundFlag = Atomic(false)
+  let processID = UInt64.random(in: 1...(.max))
+  private let reachedByPeerFlag = Atomic(false)
   /// The last report from a clone of this disk. It has its own lock because every request reads it.
-  private let twin = Mutex<ReceivedReport?>(nil)
+  private let lastCloneReport = Mutex<ReceivedReport?>(nil)
   private let ownRestore: Mutex<DiskProgress?>
   private let otherLostVotes = Mutex(LostVotes())
 
   /// `isWithheld` is true if an earlier process has already learned that the disk was restored. For an additional disk,
   /// `host` is the instance of the data directory.
-  init(ownDisk: DiskID, remembered: [RememberedDisk], isWithheld: Bool, beside host: PeerReports? = nil) {
+  init(ownDisk: DiskID, rememberedDisks: [RememberedDisk], isWithheld: Bool, beside host: PeerReports? = nil) {
     self.ownDisk = Mutex(ownDisk)
     shared = host?.shared ?? Shared()
     shared.state.withLock { state in
-      state.remembered.merge(remembered.map { ($0.disk, $0) }) {
+      state.remembered.merge(rememberedDisks.map { ($0.disk, $0) }) {
         $1.progress.bootCount > $0.progress.bootCount ? $1 : $0
       }
     }
@@ -76,8 +76,8 @@ package final class PeerReports: Sendable {
   package func receive(_ hello: Hello, isMember: Bool, by way: Origin = .answer) -> DiskProgress? {
     if hello.disk == ownDisk.withLock({ $0 }) {
       // A peer list may make a node contact itself.
-      if hello.process != process {
-        twin.withLock { $0 = ReceivedReport(hello: hello, at: .now, isFound: way == .answer) }
+      if hello.process != processID {
+        lastCloneReport.withLock { $0 = ReceivedReport(hello: hello, at: .now, isFound: way == .answer) }
       }
       return nil
     }
@@ -88,39 +88,39 @@ package final class PeerReports: Sendable {
   func record(_ hello: Hello, isMember: Bool, by way: Origin) -> DiskProgress? {
     let now = Instant.now
     var isNews = false
-    defer { if isNews { news.signal() } }
+    defer { if isNews { reportsChanged.signal() } }
     return shared.state.withLock { state in
-      if state.heard.count >= Self.heardMax {
-        state.heard = state.heard.filter { now.since($0.value.at) < Self.freshness }
+      if state.heard.count >= Self.reportsMax {
+        state.heard = state.heard.filter { now.since($0.value.at) < Self.reportLifetime }
         state.callers = state.callers.filter { state.heard[$0.key] != nil }
       }
       let last = state.heard[hello.disk]
-      guard state.heard.count < Self.heardMax || last != nil else { return nil }
+      guard state.heard.count < Self.reportsMax || last != nil else { return nil }
       let isSame = last?.hello.process == hello.process
       let heard = ReceivedReport(hello: hello, at: now, isFound: way == .answer || isSame && last?.isFound == true)
-      if heard.isFound || last.map({ !$0.isFound || now.since($0.at) >= Self.freshness }) ?? true {
+      if heard.isFound || last.map({ !$0.isFound || now.since($0.at) >= Self.reportLifetime }) ?? true {
         state.heard[hello.disk] = heard
-        isNews = last.map { heard.isNews(after: $0) } ?? true
+        isNews = last.map { heard.hasNewInformation(after: $0) } ?? true
       }
-      return isMember && hello.progress.isPossible ? state.remember(heard) : nil
+      return isMember && hello.progress.isPlausible ? state.remember(heard) : nil
     }
   }
 
   /// Records that a host has sent a message. Returns whether this is the first one of its process.
-  func noteCall(_ hello: Hello) -> Bool {
+  func recordIncomingMessage(_ hello: Hello) -> Bool {
     shared.state.withLock { state in
-      guard state.callers.count < Self.heardMax || state.callers[hello.disk] != nil else { return false }
+      guard state.callers.count < Self.reportsMax || state.callers[hello.disk] != nil else { return false }
       return state.callers.updateValue(hello.process, forKey: hello.disk) != hello.process
     }
   }
 
   /// Whether another host has ever reached this process, as detected by `isFound`. This is an atomic because every vote
   /// reads it.
-  var hasBeenFound: Bool { foundFlag.load(ordering: .relaxed) }
+  var hasBeenReachedByPeer: Bool { reachedByPeerFlag.load(ordering: .relaxed) }
 
   /// Whether the other hosts reach this process at its host's address: one of them has sent it a message, or none has ever
   /// answered. A copy of the data directory that runs elsewhere gets no messages.
-  func isFound(in layout: Layout) -> Bool {
+  func isReachableByPeers(in layout: Layout) -> Bool {
     let own = ownDisk.withLock { $0 }
     // A disk that has left the layout is not expected to be contacted.
     guard let host = layout.members.first(where: { $0.disk == own })?.host else { return true }
@@ -128,14 +128,14 @@ package final class PeerReports: Sendable {
     let (isFound, hasAnswer) = shared.state.withLock { state in
       (others.contains { state.callers[$0] != nil }, others.contains { state.heard[$0]?.isFound == true })
     }
-    if isFound { foundFlag.store(true, ordering: .relaxed) }
+    if isFound { reachedByPeerFlag.store(true, ordering: .relaxed) }
     return isFound || !hasAnswer
   }
 
   /// Records that the disk has been emptied and has a new id.
   package func begin(as disk: DiskID) {
     ownDisk.withLock { $0 = disk }
-    noteRenewed()
+    recordVotingRestored()
   }
 
   /// Forgets the remembered progress of all other disks, which are no longer in any layout.
@@ -147,13 +147,13 @@ package final class PeerReports: Sendable {
   }
 
   /// The remembered progress of the disks, which is saved across restarts.
-  var remembered: [RememberedDisk] { shared.state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
+  var rememberedDisks: [RememberedDisk] { shared.state.withLock { $0.remembered.values.sorted { $0.disk < $1.disk } } }
 
   /// Returns the reports of other members that are younger than `age`.
-  func recent(within age: Duration = freshness) -> [Hello] {
+  func recent(within age: Duration = reportLifetime) -> [Hello] {
     let now = Instant.now
     return shared.state.withLock {
-      $0.heard.values.filter { now.since($0.at) < age && $0.hello.process != process }.map(\.hello)
+      $0.heard.values.filter { now.since($0.at) < age && $0.hello.process != processID }.map(\.hello)
     }
   }
 
@@ -161,18 +161,18 @@ package final class PeerReports: Sendable {
   package func hasReportedLately(_ name: String) -> Bool { hasReportedLately { $0.name == name } }
 
   func hasReportedLately(_ disk: DiskID) -> Bool {
-    shared.state.withLock { $0.heard[disk]?.at }.map { Instant.now.since($0) < Self.freshness } ?? false
+    shared.state.withLock { $0.heard[disk]?.at }.map { Instant.now.since($0) < Self.reportLifetime } ?? false
   }
 
   /// Returns whether a matching report was received in the last few seconds.
   func hasReportedLately(where matches: (Hello) -> Bool) -> Bool {
     let now = Instant.now
-    return shared.state.withLock { $0.heard.values.contains { now.since($0.at) < Self.freshness && matches($0.hello) } }
+    return shared.state.withLock { $0.heard.values.contains { now.since($0.at) < Self.reportLifetime && matches($0.hello) } }
   }
 
   /// Returns those of `disks` that have been silent for so long that moves no longer wait for them. For a disk that has
   /// never reported, the time counts from the start of this process.
-  package func gone(of disks: [DiskID]) -> Set<DiskID> {
+  package func longSilentDisks(of disks: [DiskID]) -> Set<DiskID> {
     let now = Instant.now
     let own = ownDisk.withLock { $0 }
     return shared.state.withLock { state in
@@ -182,7 +182,7 @@ package final class PeerReports: Sendable {
 
   /// The last report of each other member, the most recent first.
   package var all: [ReceivedReport] {
-    shared.state.withLock { $0.heard.values.filter { $0.hello.process != process }.sorted { $0.at > $1.at } }
+    shared.state.withLock { $0.heard.values.filter { $0.hello.process != processID }.sorted { $0.at > $1.at } }
   }
 
   /// The number of disks from which a report is stored.
@@ -194,35 +194,35 @@ package final class PeerReports: Sendable {
   /// The names of the members that have reported recently and were restored from a backup.
   var restoredNames: [String] {
     let now = Instant.now
-    return shared.state.withLock { $0.restored.values.filter { now.since($0.at) < Self.freshness }.map(\.hello.name) }
+    return shared.state.withLock { $0.restored.values.filter { now.since($0.at) < Self.reportLifetime }.map(\.hello.name) }
       .sorted()
   }
 
   /// Returns whether a disk's last report was older than its remembered progress, so that it has forgotten votes.
-  func hasForgotten(_ disk: DiskID) -> Bool { shared.state.withLock { $0.restored[disk] != nil } }
+  func hasLostVotes(_ disk: DiskID) -> Bool { shared.state.withLock { $0.restored[disk] != nil } }
 
   /// The reason why this disk must not vote, or nil if it may.
   package var reasonNotVoting: ReasonNotVoting? {
-    if let twinName { return .twin(twinName) }
+    if let cloneHostName { return .twin(cloneHostName) }
     return ownRestore.withLock { $0.map(ReasonNotVoting.restored) }
   }
 
   /// The host that has a copy of the data directory.
-  package var twinName: String? {
-    guard let twin = twin.withLock({ $0 }), Instant.now.since(twin.at) < Self.twinMemory else { return nil }
+  package var cloneHostName: String? {
+    guard let twin = lastCloneReport.withLock({ $0 }), Instant.now.since(twin.at) < Self.cloneReportLifetime else { return nil }
     return twin.hello.name
   }
 
   /// Records that another host remembers this disk in a later state. Returns true if the restore was not known before.
   func noteRestored(_ remembered: DiskProgress) -> Bool {
     ownRestore.withLock { known in
-      defer { known = known?.joined(with: remembered) ?? remembered }
+      defer { known = known?.merged(with: remembered) ?? remembered }
       return known == nil
     }
   }
 
   /// Records that the disk may vote again.
-  func noteRenewed() {
+  func recordVotingRestored() {
     ownRestore.withLock { $0 = nil }
     withLostVotes { $0 = LostVotes() }
   }

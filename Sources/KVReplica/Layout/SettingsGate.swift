@@ -5,7 +5,7 @@ import KVLinux
 /// Holds requests back while the host does not know the cluster's access keys and rules. Such a host must not change any
 /// value, because the change could destroy data that the rules retain or lock.
 package struct SettingsGate: Sendable {
-  private static let settingsPatience = Duration.seconds(3)
+  private static let settingsTimeout = Duration.seconds(3)
 
   let copy: SettingsCopy
   /// Whether a layout is in force on this disk.
@@ -18,7 +18,7 @@ package struct SettingsGate: Sendable {
   /// Waits briefly until the host knows the settings. Returns false if it still does not.
   nonisolated(nonsending) package func awaitSettings() async -> Bool {
     guard lacksSettings else { return true }
-    let deadline = Instant.after(Self.settingsPatience)
+    let deadline = Instant.after(Self.settingsTimeout)
     while true {
       let subscription = Event.Subscription(to: [copy.changes])
       guard lacksSettings else {

@@ -5,7 +5,7 @@ import Synchronization
 /// The groups that `GroupSweeper` must check, because their files may now belong to other disks.
 package final class SweepQueue: Sendable {
   private struct State {
-    var formerLists: FormerLists
+    var formerLists: FormerMemberLists
     var layout: Layout?
     var unswept = Set(0..<Slot.groupCount)
     var sweeping: Set<Int> = []
@@ -13,9 +13,9 @@ package final class SweepQueue: Sendable {
 
   private let state: Mutex<State>
 
-  init(_ formerLists: FormerLists) { state = Mutex(State(formerLists: formerLists)) }
+  init(_ formerLists: FormerMemberLists) { state = Mutex(State(formerLists: formerLists)) }
 
-  var formerLists: FormerLists { state.withLock { $0.formerLists } }
+  var formerLists: FormerMemberLists { state.withLock { $0.formerLists } }
 
   /// Whether all groups have been swept. Always true without a layout, when no file can belong to another disk.
   package var isEmpty: Bool { state.withLock { $0.unswept.isEmpty && $0.sweeping.isEmpty || $0.layout == nil } }

@@ -7,8 +7,8 @@ import KVLinux
 struct Heartbeat: Worker {
   /// The interval between rounds. `quickPace` applies before the first layout, and between checks for news while values
   /// move.
-  private static let steadyPace = Duration.seconds(1)
-  private static let quickPace = Duration.milliseconds(100)
+  private static let normalInterval = Duration.seconds(1)
+  private static let fastInterval = Duration.milliseconds(100)
   /// The interval at which the progress of other disks is saved. A power failure loses what was learned since the last
   /// save.
   private static let savingInterval = Duration.seconds(30)
@@ -30,10 +30,10 @@ struct Heartbeat: Worker {
 
   var pace: Duration {
     let hostCount = current.value.configuration.peers.count
-    guard hostCount > 0, !layouts.founding.defersFounding else { return Self.steadyPace }
-    if let known = layouts.known { return known.next == nil ? Self.steadyPace : Self.quickPace }
+    guard hostCount > 0, !layouts.founding.defersFounding else { return Self.normalInterval }
+    if let known = layouts.knownLayout { return known.next == nil ? Self.normalInterval : Self.fastInterval }
     // Before the first layout, most rounds have news for all hosts.
-    return min(Self.quickPace * max(hostCount / Geometry.heartbeatsPerRound, 1), Self.steadyPace)
+    return min(Self.fastInterval * max(hostCount / Geometry.heartbeatsPerRound, 1), Self.normalInterval)
   }
 
   mutating func begin() async { await step() }
@@ -41,28 +41,28 @@ struct Heartbeat: Worker {
   mutating func step() async {
     // While values move, only the proposer waits for news. If all hosts were notified each time, the cost of a change
     // for each host would grow with the number of hosts.
-    guard layouts.known?.next == nil || Instant.now >= nextRound else {
-      let heartbeat = peerRequests.host.exchange()
+    guard layouts.knownLayout?.next == nil || Instant.now >= nextRound else {
+      let heartbeat = peerRequests.host.exchangeLocalState()
       if lastChecked.map(heartbeat.hasChanged(after:)) ?? true { await peerRequests.exchangeWithProposer() }
       return lastChecked = heartbeat
     }
     await sendRound()
-    nextRound = .after(Self.steadyPace)
+    nextRound = .after(Self.normalInterval)
     if Instant.now >= nextSaving, layouts.hasUnsavedProgress {
       await layouts.saveProgress()
       nextSaving = .after(Self.savingInterval)
     }
     if layouts.founding.needsStandaloneUpdate { await layouts.founding.updateStandalone() }
-    if layouts.lacksAddress { await layouts.reloaded() }
+    if layouts.lacksAddress { await layouts.applyReloadedConfiguration() }
   }
 
   /// Runs one round of heartbeats. Hosts that are known to be healthy may be skipped, unless there is news for all.
   private mutating func sendRound() async {
-    let (cluster, heartbeat) = (current.value, peerRequests.host.exchange())
+    let (cluster, heartbeat) = (current.value, peerRequests.host.exchangeLocalState())
     let peers = cluster.configuration.peers
     guard let last = exchange(&lastRound, with: (heartbeat, peers)), last.peers == peers,
       heartbeat.all.map(\.process) == last.greeting.all.map(\.process),
-      layouts.known?.next != nil || !heartbeat.hasChanged(after: last.greeting)
+      layouts.knownLayout?.next != nil || !heartbeat.hasChanged(after: last.greeting)
     else { return await sendToAll(heartbeat) }
     let well = Set(reports.recent(within: HeartbeatSchedule.reportAgeMax).map(\.name))
     let health = peerRequests.acceptors.peers.health
@@ -88,7 +88,7 @@ struct Heartbeat: Worker {
       }
       greet(due)
       group.addTask(executorPreference: peerRequests.network) {
-        _ = await IOExecutor.current.wait(until: .after(Self.steadyPace))
+        _ = await IOExecutor.current.wait(until: .after(Self.normalInterval))
         return nil
       }
       while replies.count < greetedCount, let event = await group.next() {
@@ -100,7 +100,7 @@ struct Heartbeat: Worker {
   }
 
   /// Exchanges heartbeats with all other hosts that store values.
-  func sendToAll() async { await sendToAll(peerRequests.host.exchange()) }
+  func sendToAll() async { await sendToAll(peerRequests.host.exchangeLocalState()) }
 
   private func sendToAll(_ heartbeat: HostHeartbeat) async {
     let cluster = current.value

@@ -17,18 +17,18 @@ package struct LayoutCommands: Sendable {
 
   /// Executes a command, and returns a description of the result. `names` are the hosts to give up.
   package func execute(_ name: Name, lost names: [String]) async throws(Failure) -> String {
-    guard let layout = layouts.known else { throw Failure(.badRequest, "LAYOUT: this node knows of none") }
+    guard let layout = layouts.knownLayout else { throw Failure(.badRequest, "LAYOUT: this node knows of none") }
     guard current.value.topology.ownMember != nil else {
       throw Failure(.badRequest, "LAYOUT: this host is not in the layout: ask one that is")
     }
     let order: AdministratorCommand
     do throws(AdministratorCommand.Refusal) {
       switch name {
-      case .cancel: order = try .callingOff(layout)
+      case .cancel: order = try .cancellingChange(layout)
       case .force:
         guard !names.isEmpty else { throw AdministratorCommand.Refusal("nobody is named who is to be given up") }
         order = try .givingUp(
-          names, of: layout, heard: reports.recent(within: LayoutStore.signOfLife), own: layouts.hello,
+          names, of: layout, heard: reports.recent(within: LayoutStore.livenessWindow), own: layouts.hello,
           isRestored: layouts.isRestored)
       }
     } catch {
@@ -38,7 +38,7 @@ package struct LayoutCommands: Sendable {
       let disks = layout.members.filter { order.lost.contains($0.member) }.map(\.disk)
       reports.withLostVotes { $0.giveUp(Set(disks)) }
     }
-    guard await proposer.carryOut(order) else {
+    guard await proposer.execute(order) else {
       let silent = layout.members.filter { !order.lost.contains($0.member) }.map(\.name).filter {
         $0 != layouts.hello.name && !reports.hasReportedLately($0)
       }

@@ -12,16 +12,16 @@ extension LayoutProposer {
   func renew(above highest: Ballot) async -> Ballot {
     let record = layouts.record
     // A disk that knows no layout has nothing to vote on.
-    guard let known = record.known, layouts.status.missingAfterRestore.isEmpty,
+    guard let known = record.known, layouts.status.silentHostsAfterRestore.isEmpty,
       let ballot = await store.ballot(above: highest)
     else {
       return highest
     }
     let (lostVotes, heard) = (reports.lostVotes, layouts.hellos)
-    let request = RenewalRequest(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
-    var renewal = LayoutRenewal(
+    let request = VoteRecoveryRequest(ballot: ballot, disk: layouts.ownDisk, givenUp: lostVotes.givenUp)
+    var renewal = VoteRecoveryRound(
       at: ballot, of: request.disk, known: [known] + [record.layout].compactMap { $0 == known ? nil : $0 },
-      lostVotes: lostVotes, heard: heard)
+      lostVotes: lostVotes, heartbeats: heard)
     return await drive(ballot, { _ in renewal.start() }, { renewal.step($0) }) { effect, group in
       switch effect {
       case .prepare(let members):
@@ -30,11 +30,11 @@ extension LayoutProposer {
         }
       case .renewed(let accepted, let layout):
         // A layout that was learned meanwhile may have members that were not asked.
-        guard layouts.known?.members == known.members else { return ballot }
-        if reports.lostVotes.canSpare(request.disk, in: layouts.known ?? known, heard: heard) {
+        guard layouts.knownLayout?.members == known.members else { return ballot }
+        if reports.lostVotes.keepsQuorumWithout(request.disk, in: layouts.knownLayout ?? known, heard: heard) {
           await layouts.rejoinAsEmptyDisk()
         } else {
-          await layouts.voter.renew(at: ballot, accepted: accepted, layout)
+          await layouts.voter.restoreVotingRights(at: ballot, accepted: accepted, layout)
         }
         return ballot
       case .failed(let above): return max(above, ballot)
@@ -53,13 +53,13 @@ extension LayoutProposer {
 
   /// Requests a host's promise. An ordinary PREPARE is sent first, since earlier releases understand nothing else. A
   /// host that refuses it may also have been restored, and is then sent the renewal request.
-  private func promise(for request: RenewalRequest, of name: String) async -> LayoutRound.Event {
+  private func promise(for request: VoteRecoveryRequest, of name: String) async -> LayoutRound.Event {
     let cluster = current.value
     // The host may know a later layout than any backup has accepted.
     await peerRequests.catchUp(with: name, cluster)
     if case .layout(let answer, let disk)? = await answer(to: .prepareLayout(request.ballot), of: name, cluster) {
       // A restored disk that does not yet know of its restore would otherwise count as one that has kept its votes.
-      return reports.hasForgotten(disk) ? .timedOut : .answer(answer, from: disk)
+      return reports.hasLostVotes(disk) ? .timedOut : .answer(answer, from: disk)
     }
     guard case .layout(let answer, let disk)? = await answer(to: .renewLayout(request), of: name, cluster) else {
       return .timedOut

@@ -21,10 +21,10 @@ struct LayoutProposer: Sendable {
 
   /// Runs rounds until the administrator's command is decided, whether or not this node is the regular proposer.
   /// Returns false if too few nodes agree in time.
-  func carryOut(_ order: AdministratorCommand) async -> Bool {
+  func execute(_ order: AdministratorCommand) async -> Bool {
     let deadline = Instant.after(Self.commandTimeout)
     var highest = Ballot.none
-    while let known = layouts.known, order.following(known, .none) != nil {
+    while let known = layouts.knownLayout, order.nextLayout(known, .none) != nil {
       guard Instant.now < deadline,
         await IOExecutor.current.wait(until: .after(.milliseconds(Int.random(in: 1...50)))) == .timedOut
       else { return false }
@@ -32,14 +32,14 @@ struct LayoutProposer: Sendable {
       if layouts.isRestored { continue }
       highest = max(
         highest,
-        await decide(known, above: highest, without: order.lost) { layout, ballot in order.following(layout, ballot) })
+        await decide(known, above: highest, without: order.lost) { layout, ballot in order.nextLayout(layout, ballot) })
     }
     return true
   }
 
   func decide(_ known: Layout, above highest: Ballot) async -> Ballot {
     await decide(known, above: highest, without: []) { layout, ballot in
-      layouts.plan.following(layout.tabulated(like: known), ballot)
+      layouts.plan.nextLayout(layout.withOwnerTables(like: known), ballot)
     }
   }
 
@@ -79,7 +79,7 @@ struct LayoutProposer: Sendable {
     ) { effect, group in
       switch effect {
       case .count:
-        group.addTask(executorPreference: network) { .counted(await count(hosts, list, cluster, ballot)) }
+        group.addTask(executorPreference: network) { .counted(await recountHostContents(hosts, list, cluster, ballot)) }
       case .accept(let layout): ask(.acceptLayout(ballot, layout), hosts.map(\.name), to: &group)
       case .decided(let layout):
         await announce(layout)
@@ -92,11 +92,11 @@ struct LayoutProposer: Sendable {
 
   /// Asks all hosts again what they store, and returns the resulting first layout. Returns nil if a host does not
   /// respond or has been replaced.
-  private func count(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
+  private func recountHostContents(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
     let replies = await peerRequests.exchangeWithAll(current.value)
     let plan = layouts.plan
     guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),
-      let list = plan.founding(reusing: earlier)
+      let list = plan.foundingMemberList(reusing: earlier)
     else { return nil }
     return Layout(first: list, of: cluster, proposal: ballot)
   }
@@ -110,7 +110,7 @@ struct LayoutProposer: Sendable {
   ) async -> Ballot {
     await withTaskGroup(of: LayoutRound.Event.self) { group in
       defer { group.cancelAll() }
-      group.addTask(executorPreference: network) { await silence() }
+      group.addTask(executorPreference: network) { await awaitRoundTimeout() }
       var effects = begin(&group)
       while true {
         guard !effects.isEmpty else {
@@ -143,8 +143,8 @@ struct LayoutProposer: Sendable {
         }
         if given == .late { given = BatchedDiskResponse.Vote(await answer(to: vote.unbatched, of: name, cluster)) }
         // Ignore the vote of a disk that has forgotten votes, and may not know that yet.
-        guard case .layout(let answer, let disk) = given, !reports.hasForgotten(disk)
-        else { return await silence() }
+        guard case .layout(let answer, let disk) = given, !reports.hasLostVotes(disk)
+        else { return await awaitRoundTimeout() }
         return .answer(answer, from: disk)
       }
     }
@@ -154,7 +154,7 @@ struct LayoutProposer: Sendable {
   private func askByHost(
     _ vote: BatchedDiskRequest.Vote, _ names: [String], to group: inout TaskGroup<LayoutRound.Event>, _ cluster: Cluster
   ) -> [String: Mailbox<BatchedDiskResponse.Vote>] {
-    let sharing = Set(names).sorted().compactMap(cluster.topology.peer(named:)).filter(peers.sharesMessages)
+    let sharing = Set(names).sorted().compactMap(cluster.topology.peer(named:)).filter(peers.canBatchWithOtherDisks)
     let hosts = Dictionary(grouping: sharing, by: \.host).sorted { $0.key < $1.key }.map(\.value).filter {
       $0.count > 1
     }
@@ -165,7 +165,7 @@ struct LayoutProposer: Sendable {
         let requests = disks.map { BatchedDiskRequest(vote, ofDisk: $0.diskNumber) }
         let votes = await peers.votes(on: requests, at: disks[0].disk(0), cluster)
         for (index, disk) in disks.enumerated() { mailboxes[disk.name]?.put(votes?[index] ?? .absent) }
-        return await silence()
+        return await awaitRoundTimeout()
       }
     }
     return mailboxes
@@ -173,7 +173,7 @@ struct LayoutProposer: Sendable {
 
   /// Waits for the round's timeout. A silent host does not fail the round earlier, because the other hosts may form a
   /// quorum.
-  private func silence() async -> LayoutRound.Event {
+  private func awaitRoundTimeout() async -> LayoutRound.Event {
     _ = await IOExecutor.current.wait(until: .after(roundTimeout))
     return .timedOut
   }

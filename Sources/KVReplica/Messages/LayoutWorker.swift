@@ -16,54 +16,54 @@ struct LayoutWorker: Worker {
   private let layouts: LayoutStore
   private let current: CurrentCluster
   private let reports: PeerReports
-  private var highest = Ballot.none
+  private var highestBallot = Ballot.none
   private var hasSkippedBallots = false
   private var isPending = true
-  private var isSpare = false
+  private var isIdleAdditionalDisk = false
   private var firstList: MemberList?
 
   init(_ proposer: LayoutProposer, layouts: LayoutStore, current: CurrentCluster, reports: PeerReports) {
     (self.proposer, self.layouts, self.current, self.reports) = (proposer, layouts, current, reports)
   }
 
-  var pace: Duration { isSpare ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
-  var events: [Event] { isSpare ? [layouts.changes] : [layouts.changes, reports.news] }
+  var pace: Duration { isIdleAdditionalDisk ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
+  var events: [Event] { isIdleAdditionalDisk ? [layouts.changes] : [layouts.changes, reports.reportsChanged] }
   /// Longer before the first layout, when every host has news and each step reads the reports of all hosts.
   var delay: Duration {
-    .milliseconds(10) * (layouts.known == nil ? max(current.value.configuration.peers.count, 1) : 1)
+    .milliseconds(10) * (layouts.knownLayout == nil ? max(current.value.configuration.peers.count, 1) : 1)
   }
 
   mutating func begin() async { await step() }
 
   mutating func step() async {
-    (isPending, isSpare) = (true, false)
+    (isPending, isIdleAdditionalDisk) = (true, false)
     if case .restored(let remembered)? = layouts.reasonNotVoting { return await renew(after: remembered) }
     hasSkippedBallots = false
     guard layouts.mayVote else { return }
     // An additional disk proposes only while its host's data directory cannot, because that is failing or is not a
     // member, for example after a reinstallation.
     if let host = layouts.host {
-      isSpare = layouts.known == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
+      isIdleAdditionalDisk = layouts.knownLayout == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
     }
-    if isSpare { return }
+    if isIdleAdditionalDisk { return }
     let plan = layouts.plan
-    guard let known = layouts.known else {
+    guard let known = layouts.knownLayout else {
       isPending = !current.value.configuration.peers.isEmpty && !layouts.founding.defersFounding
-      guard isPending, let list = plan.founding(reusing: firstList) else { return }
+      guard isPending, let list = plan.foundingMemberList(reusing: firstList) else { return }
       firstList = list
-      highest = max(highest, await proposer.proposeFirstLayout(list, above: highest))
+      highestBallot = max(highestBallot, await proposer.proposeFirstLayout(list, above: highestBallot))
       return
     }
-    guard plan.isProposer, plan.following(known, .none) != nil else { return isPending = known.next != nil }
-    highest = max(highest, await proposer.decide(known, above: highest))
+    guard plan.isProposer, plan.nextLayout(known, .none) != nil else { return isPending = known.next != nil }
+    highestBallot = max(highestBallot, await proposer.decide(known, above: highestBallot))
   }
 
   private mutating func renew(after remembered: DiskProgress) async {
-    guard layouts.isFound else { return }
-    if !hasSkippedBallots || proposer.store.votes.begunAbove < remembered.used {
+    guard layouts.isReachableByPeers else { return }
+    if !hasSkippedBallots || proposer.store.votes.ignoredRoundCounterMax < remembered.highestUsedCounter {
       hasSkippedBallots = await proposer.store.skipBallotsAfterRestore(remembered)
     }
-    if hasSkippedBallots { highest = max(highest, await proposer.renew(above: highest)) }
+    if hasSkippedBallots { highestBallot = max(highestBallot, await proposer.renew(above: highestBallot)) }
     await proposer.backOffFromRenewal()
   }
 }

@@ -40,11 +40,11 @@ extension PeerRequestHandler {
 extension BatchedDiskRequest.Vote {
   fileprivate func timeout(_ limits: Limits) -> Duration {
     switch self {
-    case .read: Acceptors.promisePatience
-    case .register(let request) where request.request.registerValue == nil: Acceptors.promisePatience
+    case .read: Acceptors.batchedPromiseTimeout
+    case .register(let request) where request.request.registerValue == nil: Acceptors.batchedPromiseTimeout
     // The first layout needs all disks, so returning early would gain nothing. The round has its own timeout.
     case .acceptLayout(_, let layout) where layout.version == 1: limits.idleTimeout
-    case .register, .prepareLayout, .acceptLayout: Acceptors.acceptancePatience
+    case .register, .prepareLayout, .acceptLayout: Acceptors.batchedAcceptTimeout
     }
   }
 }

@@ -20,10 +20,10 @@ extension PeerRequestHandler {
       for hello in heartbeat.all { acceptors.peers.watch.noteIncomingHeartbeat(peer.disk(hello.diskNumber)) }
       // A plain hello does not show the sender's level: any release sends one to a host that it believes to be old.
       if heartbeat.level != .withPlainHello { acceptors.peers.watch.note(heartbeat.level, of: peer) }
-      hearSettings(in: heartbeat, of: peer, askedAt: nil)
+      recordSettingsNote(in: heartbeat, of: peer, askedAt: nil)
       // Contact a new process at once: it cannot vote, and does not count here, until it has been reached at its
       // address.
-      if heartbeat.all.count(where: reports.noteCall) > 0, heartbeat.host.disk != layouts.ownDisk {
+      if heartbeat.all.count(where: reports.recordIncomingMessage) > 0, heartbeat.host.disk != layouts.ownDisk {
         _ = backgroundTasks.submit(about: nil) { await self.exchange(with: peer, cluster) }
       }
     }
@@ -32,7 +32,7 @@ extension PeerRequestHandler {
 
   /// Returns the response to a heartbeat, in the same format as the request.
   func answer(to request: PeerRequest, from hello: Hello, remembered: [DiskProgress?] = []) -> PeerResponse {
-    let layout = host.newest.flatMap {
+    let layout = host.newestLayout.flatMap {
       hello.version < $0.version && hello.cluster ?? $0.cluster == $0.cluster ? $0 : nil
     }
     guard case .heartbeat = request else { return .hello(layouts.hello, layout, remembered.first ?? nil) }
@@ -42,11 +42,11 @@ extension PeerRequestHandler {
   /// Exchanges heartbeats with the named member's host, and adopts its layout if that is newer.
   package func catchUp(with name: String, _ cluster: Cluster) async {
     if MemberName.host(of: name) == cluster.topology.hostName {
-      host.exchange()
+      host.exchangeLocalState()
     } else if let peer = cluster.topology.peer(named: name) {
       await exchange(with: peer.disk(0), cluster)
     }
-    if let newest = host.newest, newest.version > layouts.known?.version ?? 0 { await layouts.learn(newest) }
+    if let newest = host.newestLayout, newest.version > layouts.knownLayout?.version ?? 0 { await layouts.learn(newest) }
   }
 
   /// Sends a heartbeat to a host, and records the state in its response.
@@ -59,7 +59,7 @@ extension PeerRequestHandler {
       _ = host.record(heartbeat, by: .answer)
       host.noteRestored(own, remembered)
       if let layout { await host.learn(layout, at: layouts) }
-      hearSettings(in: heartbeat, of: peer, askedAt: askedAt)
+      recordSettingsNote(in: heartbeat, of: peer, askedAt: askedAt)
       return .heard
     case .notUnderstood:
       acceptors.peers.watch.note(.withoutMessages, of: peer)
@@ -68,8 +68,8 @@ extension PeerRequestHandler {
     }
   }
 
-  private func hearSettings(in heartbeat: HostHeartbeat, of peer: Peer, askedAt: Instant?) {
-    guard heartbeat.host.name == peer.name, let cluster = heartbeat.host.cluster, cluster == layouts.known?.cluster
+  private func recordSettingsNote(in heartbeat: HostHeartbeat, of peer: Peer, askedAt: Instant?) {
+    guard heartbeat.host.name == peer.name, let cluster = heartbeat.host.cluster, cluster == layouts.knownLayout?.cluster
     else { return }
     settings.record(heartbeat.settings, of: peer.name, askedAt: askedAt)
   }

@@ -7,7 +7,7 @@ extension PeerRequestHandler {
   /// layout.
   func smallValues(_ requests: [ReadRequest]) -> [SmallValueResponse] {
     let topology = current.value.topology
-    guard reports.twinName == nil else { return requests.map { _ in .fetchSeparately } }
+    guard reports.cloneHostName == nil else { return requests.map { _ in .fetchSeparately } }
     // The request comes from a node, but clients are waiting for these values.
     acceptors.peers.metrics.noteForeground()
     acceptors.peers.metrics.load.add(

@@ -71,7 +71,7 @@ package final class PeerRequestHandler: LocalMember {
       failure.isLogged = true
       throw .refused(failure)
     }
-    guard case .settings(let note) = request else { return .tokenUses(settings.copy.uses) }
+    guard case .settings(let note) = request else { return .tokenUses(settings.copy.accessKeyUses) }
     guard let answer = await settings.answer(note, of: mark.node) else {
       throw .refused(Failure(.unavailable, "MESSAGE: this host cannot store access keys and rules now"))
     }
@@ -102,7 +102,7 @@ package final class PeerRequestHandler: LocalMember {
     case .disks(let requests):
       return .disks(await acceptors.peers.calls.votes(on: requests, current.value.limits))
     case .held(let request):
-      return await held(request)
+      return await listHeldKeys(request)
     case .write(let order):
       return await writes.handle(order)
     case .digests(let request):
@@ -116,9 +116,9 @@ package final class PeerRequestHandler: LocalMember {
         return .states(page, isLast: isLast)
       }
     case .sharedDigests(let version, let member, let partner): return await digests(of: member, with: partner, version)
-    case .sizes(let request): return await sums(request)
+    case .sizes(let request): return await prefixUsage(request)
     case .repair(let key):
-      acceptors.missed.note(key)
+      acceptors.repairQueue.scheduleRepair(key)
       return .acknowledged
     case .reads(let requests):
       return .reads(await acceptors.vote(requests))
@@ -135,7 +135,7 @@ package final class PeerRequestHandler: LocalMember {
         note, about: current.value.configuration.nodeName,
         syncMicroseconds: acceptors.store.syncs.usualMicroseconds)
       let own = Set([current.value.topology.ownMember].compactMap(\.self))
-      return .backlog(UInt32(acceptors.missed.withBacklog { $0.pendingCount(besideSlow: own) }))
+      return .backlog(UInt32(acceptors.repairQueue.withBacklog { $0.pendingCount(besideSlow: own) }))
     case .delete, .settings, .tokenUses:
       // These messages are handled by the caller, which has what they need.
       return nil
@@ -149,43 +149,43 @@ package final class PeerRequestHandler: LocalMember {
     guard layouts.epoch(of: Int(request.group)) == request.epoch, layouts.mayVote,
       current.value.topology.ownMember == request.member
     else {
-      return .otherLayout(layouts.known?.version ?? 0)
+      return .otherLayout(layouts.knownLayout?.version ?? 0)
     }
     return try? await look()
   }
 
   private func digests(of member: Member, with partner: Member, _ version: UInt64) async -> PeerResponse? {
-    guard let layout = layouts.known, layout.version == version, layouts.mayVote,
+    guard let layout = layouts.knownLayout, layout.version == version, layouts.mayVote,
       current.value.topology.ownMember == member
-    else { return .otherLayout(layouts.known?.version ?? 0) }
-    return await sharedDigests.numbers(of: member, with: partner, layout).map(PeerResponse.sharedDigests)
+    else { return .otherLayout(layouts.knownLayout?.version ?? 0) }
+    return await sharedDigests.groupDigests(of: member, with: partner, layout).map(PeerResponse.sharedDigests)
   }
 
   /// Returns this disk's usage of the requested prefixes. The layout is checked again at the end, since the disk
   /// removes the values that a later layout assigns to others.
-  private func sums(_ request: PrefixSumsRequest) async -> PeerResponse {
+  private func prefixUsage(_ request: PrefixSumsRequest) async -> PeerResponse {
     let topology = current.value.topology
     guard topology.layoutVersion == request.layoutVersion, topology.ownMember == request.member,
-      layouts.mayVote || topology.layout?.hasCopies == false
+      layouts.mayVote || topology.layout?.isReplicated == false
     else { return .otherLayout(topology.layoutVersion ?? 0) }
     let slots = CountedSlots(layout: topology.layout, member: request.member)
     let sums = await PrefixSums(acceptors.store.indexer).sums(of: request.prefixes, in: slots)
-    let version = layouts.known?.version ?? 0
+    let version = layouts.knownLayout?.version ?? 0
     return version == request.layoutVersion ? .sizes(sums) : .otherLayout(version)
   }
 
-  private func held(_ request: HeldKeysRequest) async -> PeerResponse? {
+  private func listHeldKeys(_ request: HeldKeysRequest) async -> PeerResponse? {
     let group = Int(request.group)
     // A host whose disk has been replaced must not answer for the disk that the request names.
-    guard let layout = layouts.known, layouts.epoch(of: group) == request.epoch, layouts.mayVote,
+    guard let layout = layouts.knownLayout, layouts.epoch(of: group) == request.epoch, layouts.mayVote,
       current.value.topology.ownMember == request.source
     else {
-      return .otherLayout(layouts.known?.version ?? 0)
+      return .otherLayout(layouts.knownLayout?.version ?? 0)
     }
     let (peers, asker) = (acceptors.peers, current.value.topology.peer(of: request.member))
     let namesUnreadable = asker.map { peers.isLocal($0) || peers.watch.has(.unreadableKeys, $0) } ?? false
     do throws(StoreError) {
-      let (page, isLast) = try await acceptors.registers.held(
+      let (page, isLast) = try await acceptors.registers.acceptedValuesPage(
         of: group, behind: request.afterKey, limit: PeerResponse.heldMax, namesUnreadable: namesUnreadable
       ) { layout.view(of: $0).nextOwners?.contains(request.member) ?? false }
       return .held(page, isLast: isLast)

@@ -9,7 +9,7 @@ import Synchronization
 /// comparison needs one message instead of one for each group, and the index is read once for all partners.
 final class SharedDigests: Sendable {
   /// The cached digests of one group, valid for one layout version and change stamp.
-  private struct Kept {
+  private struct CachedGroupDigests {
     let version: UInt64
     let stamp: StoreUsage.ChangeStamp
     /// The digest for each partner. Partners that share only empty slots are omitted.
@@ -17,15 +17,15 @@ final class SharedDigests: Sendable {
   }
 
   private let store: Store
-  private let kept = Mutex<[Int: Kept]>([:])
+  private let cache = Mutex<[Int: CachedGroupDigests]>([:])
 
   init(_ store: Store) { self.store = store }
 
   /// Returns, for each group, the digest of the slots shared with `partner`. Returns nil if the index cannot be read.
-  func numbers(of own: Member, with partner: Member, _ layout: Layout) async -> [UInt64]? {
+  func groupDigests(of own: Member, with partner: Member, _ layout: Layout) async -> [UInt64]? {
     var all: [UInt64] = []
     for group in 0..<Slot.groupCount {
-      var numbers = kept.withLock { $0[group] }.flatMap {
+      var numbers = cache.withLock { $0[group] }.flatMap {
         $0.version == layout.version && store.usage.isUnchanged(shard: group, since: $0.stamp) ? $0.numbers : nil
       }
       if numbers == nil { numbers = await read(group, of: own, layout) }
@@ -41,10 +41,10 @@ final class SharedDigests: Sendable {
     guard let digest = try? await store.groupFiles.summary(of: group).digest else { return nil }
     var numbers: [Member: UInt64] = [:]
     for (place, number) in digest.slots.enumerated() where number != 0 {
-      let owners = layout.view(of: Slot(group: group, place: place)).owners
+      let owners = layout.view(of: Slot(group: group, indexInGroup: place)).owners
       for owner in owners where owner != own && owners.contains(own) { numbers[owner, default: 0] ^= number }
     }
-    kept.withLock { [numbers] in $0[group] = Kept(version: layout.version, stamp: stamp, numbers: numbers) }
+    cache.withLock { [numbers] in $0[group] = CachedGroupDigests(version: layout.version, stamp: stamp, numbers: numbers) }
     return numbers
   }
 }

@@ -8,9 +8,9 @@ import Synchronization
 /// The worker that determines every second which hosts are slow, and notifies them. While peers report this host as
 /// slow, the worker also measures whether the process stalls.
 struct SpeedWatch: Worker {
-  private static let stallPace = Duration.milliseconds(50)
+  private static let stallCheckInterval = Duration.milliseconds(50)
   /// How long a host is probed after it has delayed a request. `probeCount` is the number of probes in each period.
-  private static let probingSpan = Duration.seconds(2)
+  private static let probeDuration = Duration.seconds(2)
   private static let probeCount = 3
 
   private let peers: PeerClient
@@ -18,7 +18,7 @@ struct SpeedWatch: Worker {
   private let reports: PeerReports
   private let logger: Logger
   private let host: HostMembers
-  private var nextJudgement = Instant.after(PeerSpeeds.period)
+  private var nextEvaluation = Instant.after(PeerSpeeds.period)
   private var pausedAt = Instant.now
   private(set) var pace = PeerSpeeds.period
 
@@ -31,18 +31,18 @@ struct SpeedWatch: Worker {
   mutating func step() async {
     let (now, slept, wanted) = (Instant.now, Instant.now.since(pausedAt), pace)
     let isSlow = slow.state.withLock { state in
-      if wanted == Self.stallPace { state.own.slept(slept, inPlaceOf: wanted) }
+      if wanted == Self.stallCheckInterval { state.own.recordSleep(slept, inPlaceOf: wanted) }
       return state.own.isSlow(at: now)
     }
-    if now >= nextJudgement || wanted == PeerSpeeds.period {
-      judge(isOwnSlow: isSlow, at: now)
+    if now >= nextEvaluation || wanted == PeerSpeeds.period {
+      evaluateSpeeds(isOwnSlow: isSlow, at: now)
       probeStalledHosts(at: now)
-      nextJudgement = now.advanced(by: PeerSpeeds.period)
+      nextEvaluation = now.advanced(by: PeerSpeeds.period)
     }
-    (pace, pausedAt) = (isSlow ? Self.stallPace : PeerSpeeds.period, .now)
+    (pace, pausedAt) = (isSlow ? Self.stallCheckInterval : PeerSpeeds.period, .now)
   }
 
-  private func judge(isOwnSlow: Bool, at now: Instant) {
+  private func evaluateSpeeds(isOwnSlow: Bool, at now: Instant) {
     let cluster = current.value
     // A very slow host occasionally misses a heartbeat, and must not count as healthy afterwards.
     let answering = Set(reports.recent().map(\.name))
@@ -53,7 +53,7 @@ struct SpeedWatch: Worker {
       for peer in state.unanswered.endPeriod().compactMap(cluster.topology.peer(of:)) {
         state.speeds.note(.acceptance, of: peer.name, waited: PeerSpeeds.period)
       }
-      state.speeds.judge(at: now, on: cluster.topology.hostName) { answering.contains($0) }
+      state.speeds.evaluate(at: now, on: cluster.topology.hostName) { answering.contains($0) }
       let names = state.speeds.slowNames
       // A slow host includes itself, so that it delegates its rounds to the same owner as the other hosts do. It would
       // otherwise outbid that owner.
@@ -79,7 +79,7 @@ struct SpeedWatch: Worker {
   private func probeStalledHosts(at now: Instant) {
     let cluster = current.value
     let names = slow.state.withLock { state in
-      state.stalls = state.stalls.filter { now.since($0.value) < Self.probingSpan }
+      state.stalls = state.stalls.filter { now.since($0.value) < Self.probeDuration }
       return state.stalls.keys.sorted()
     }
     for host in names.compactMap(cluster.topology.peer(named:))
@@ -97,7 +97,7 @@ struct SpeedWatch: Worker {
   /// here.
   private func notify(_ peer: Peer, _ cluster: Cluster) async {
     let note = SlownessNote(
-      isLasting: slow.state.withLock { $0.speeds.isLasting(peer.name) },
+      isPersistent: slow.state.withLock { $0.speeds.isPersistentlySlow(peer.name) },
       syncMicroseconds: UInt32(clamping: host.usualSyncMicroseconds))
     let members = Set(cluster.topology.layout?.members.filter { $0.name == peer.name }.map(\.member) ?? [])
     var count = host.pendingRepairCount(besideSlow: members)

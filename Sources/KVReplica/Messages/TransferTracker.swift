@@ -23,7 +23,7 @@ final class TransferTracker: Sendable {
   /// then asks the next owner.
   func handle(_ note: TransferNote) async -> PeerResponse? {
     let topology = current.value.topology
-    if note.event == .damaged { store.cache.distrust(note.key) }
+    if note.event == .damaged { store.cache.requireVerification(note.key) }
     guard topology.peer(named: note.host) != nil, let layout = topology.layout else { return .acknowledged }
     guard note.event == .wanted else {
       versions.withLock { versions in

@@ -9,10 +9,10 @@ struct GroupMover: Worker {
   /// The number of groups that move concurrently, so that one is listed while the values of another are transferred.
   /// `width` is the number of concurrent values in each group: small values mostly wait for the disk, which can sync
   /// several at once.
-  static let groupWidth = 2
-  private static let width = 4
+  static let concurrentGroupsMax = 2
+  private static let concurrentValuesMax = 4
   /// The interval at which a full disk's free space is checked.
-  private static let shortagePace = Duration.seconds(1)
+  private static let freeSpaceCheckInterval = Duration.seconds(1)
 
   private let layouts: LayoutStore
   private let current: CurrentCluster
@@ -42,10 +42,10 @@ struct GroupMover: Worker {
   /// Moves one group after another, reading the current layout each time, so that a large value in one group does not
   /// keep the nodes from starting further groups.
   mutating func step() async {
-    var (hasNews, now) = (await reviewShortage(), Instant.now)
-    while !Task.isCancelled, let layout = layouts.known, layout.next != nil,
+    var (hasNews, now) = (await recheckSpaceShortage(), Instant.now)
+    while !Task.isCancelled, let layout = layouts.knownLayout, layout.next != nil,
       let member = current.value.topology.ownMember,
-      let goal = claims.claim(from: goals(layout), at: now)
+      let goal = claims.claim(from: groupsToMove(layout), at: now)
     {
       let attempt = await attempt(goal, member, layout)
       now = .now
@@ -55,27 +55,27 @@ struct GroupMover: Worker {
     // Notify the proposer now, so that it need not wait for the next regular heartbeat.
     if hasNews, !Task.isCancelled { await peerRequests.exchangeWithProposer() }
     pace = claims.nextRetry(after: now).map { max($0.since(.now), .zero) } ?? Self.idlePace
-    if moves.lacksSpace { pace = min(pace, Self.shortagePace) }
+    if moves.lacksSpace { pace = min(pace, Self.freeSpaceCheckInterval) }
   }
 
-  private func reviewShortage() async -> Bool {
+  private func recheckSpaceShortage() async -> Bool {
     guard moves.lacksSpace else { return false }
     // Wait for the sweep: the leftovers of a group that moves again would go to aside/, and occupy space there.
-    let roomBytes = layouts.hellos.allSatisfy(\.isSwept) ? await store.freeSpace.availableBytes() ?? 0 : 0
-    return moves.reviewShortage(roomBytes: roomBytes)
+    let roomBytes = layouts.hellos.allSatisfy(\.hasCheckedLeftoverValues) ? await store.freeSpace.availableBytes() ?? 0 : 0
+    return moves.recheckSpaceShortage(roomBytes: roomBytes)
   }
 
   /// Returns the groups to move, ordered so that the last copies of all groups are fetched before any other value.
-  private func goals(_ layout: Layout) -> [SyncedGroup] {
-    let awaited = moves.awaitedGroups(layout)
-    return awaited.filter { !claims.isRescued($0) } + awaited.filter(claims.isRescued)
+  private func groupsToMove(_ layout: Layout) -> [SyncedGroup] {
+    let awaited = moves.pendingGroups(layout)
+    return awaited.filter { !claims.hasFetchedLastCopies($0) } + awaited.filter(claims.hasFetchedLastCopies)
   }
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
-    if layout.hasLastCopies, !claims.isRescued(goal) { return await rescue(Int(goal.group), to: member, layout) }
+    if layout.mayHaveLostCopyMajority, !claims.hasFetchedLastCopies(goal) { return await fetchLastCopies(Int(goal.group), to: member, layout) }
     let (group, began, roomBytes) = (Int(goal.group), Instant.now, await store.freeSpace.availableBytes() ?? 0)
     do throws(MoveObstacle) {
-      try await bring(group, to: member, layout)
+      try await copyGroup(group, to: member, layout)
       moves.noteArrival(of: goal)
       moves.note(trouble: nil, group: group)
       return .arrived
@@ -84,7 +84,7 @@ struct GroupMover: Worker {
       case .staleLayout: return .staleLayout
       case .noSpace(let text): moves.noteLackOfSpace(text, for: goal, roomBytes: roomBytes, began: began)
       case .blocked(let text):
-        if layouts.known?.version == layout.version { moves.note(trouble: text, group: group) }
+        if layouts.knownLayout?.version == layout.version { moves.note(trouble: text, group: group) }
       }
       return .obstructed
     }
@@ -92,8 +92,8 @@ struct GroupMover: Worker {
 
   /// Fetches only the last copies of a group. A persistent obstacle is left to the attempt at the whole group, which
   /// reports it.
-  private func rescue(_ group: Int, to member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
-    do throws(MoveObstacle) { try await bring(group, to: member, layout, only: \.mayBeLastCopy) } catch {
+  private func fetchLastCopies(_ group: Int, to member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
+    do throws(MoveObstacle) { try await copyGroup(group, to: member, layout, only: \.mayBeLastCopy) } catch {
       if case .staleLayout = error { return .staleLayout }
     }
     return .rescued
@@ -104,14 +104,14 @@ struct GroupMover: Worker {
   /// The owners' floors for purged tombstones are not copied. A new owner starts empty and under a new epoch, which
   /// excludes all earlier requests, so no ACCEPT or LEARN from before a purged deletion can reach it. Any request that
   /// can reach it was made under this epoch, to owners that still hold the tombstone or whose floor is above it.
-  private func bring(
+  private func copyGroup(
     _ group: Int, to member: Member, _ layout: Layout, only isWanted: (GroupSurvey.Finding) -> Bool = { _ in true }
   ) async throws(MoveObstacle) {
     var survey = GroupSurvey(of: group, for: member, layout) { $0.slot }
     var isOutdated = false
     let answering = layouts.status.reachedMembers(of: layout).answering
     let lacksCopies =
-      layout.hasCopies
+      layout.isReplicated
       && layout.source(of: group).members.contains { $0.storesValues && !answering.contains($0.member) }
     keys.pace.makesMissingCopies.store(lacksCopies, ordering: .relaxed)
     while true {
@@ -121,7 +121,7 @@ struct GroupMover: Worker {
           switch answer {
           case .held(let page, let isLast)?: survey.record(page, isLast: isLast, from: source)
           // A disk that has replaced a source gives this response permanently.
-          case .otherLayout? where !layouts.plan.departed(from: layout).contains(source):
+          case .otherLayout? where !layouts.plan.departedMembers(from: layout).contains(source):
             isOutdated = true
             survey.markUnresponsive(silent: source)
           default: survey.markUnresponsive(silent: source)
@@ -171,7 +171,7 @@ struct GroupMover: Worker {
           return nil
         }
       }
-      for _ in 0..<Self.width { begin() }
+      for _ in 0..<Self.concurrentValuesMax { begin() }
       var obstacle: MoveObstacle?
       for await failure in group {
         obstacle = obstacle ?? failure

@@ -45,7 +45,7 @@ struct GroupSweeper: Worker {
     var groups: Set<Int> = []
     var pause = GroupSweeper.retryPause
     var due = Instant.now
-    var logged = RepeatedError()
+    var logged = ErrorLogThrottle()
   }
 
   private let layouts: LayoutStore
@@ -71,14 +71,14 @@ struct GroupSweeper: Worker {
 
   mutating func step() async {
     (pace, delay) = (Self.idlePace, Self.layoutDelay)
-    guard let layout = layouts.known else { return }
+    guard let layout = layouts.knownLayout else { return }
     let retried = Instant.now >= failures.due ? failures.groups : []
     failures.groups.subtract(retried)
     if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
     let groups = sweeps.begin().union(retried)
     guard !groups.isEmpty else { return }
     for group in groups.sorted() {
-      guard !Task.isCancelled, layouts.known?.version == layout.version else {
+      guard !Task.isCancelled, layouts.knownLayout?.version == layout.version else {
         sweeps.add(group)
         continue
       }
@@ -90,7 +90,7 @@ struct GroupSweeper: Worker {
     }
     if !retried.isEmpty { stranded.invalidateCount() }
     sweeps.end()
-    reports.news.signal()
+    reports.reportsChanged.signal()
     if failures.groups.isEmpty { failures = Failures() }
   }
 
@@ -118,7 +118,7 @@ struct GroupSweeper: Worker {
     }
     var (outcome, asideCount) = (Outcome(), 0)
     // A sole owner needs no tombstones: no other member votes about the group, and a later owner begins with nothing.
-    if !layout.isShared(group) {
+    if !layout.hasMultipleVoters(group) {
       await outcome.attempt { () async throws(StoreError) in
         try await store.groupFiles.forgetDeletions(of: group, if: isCurrent)
       }
@@ -149,14 +149,14 @@ struct GroupSweeper: Worker {
   /// Asks the key's owners about this disk's copy. The result is `.taken`, which allows the removal, only if a majority
   /// holds the same or a later version with its bytes.
   private func verdict(about key: Key, _ layout: Layout) async throws(StoreError) -> OwnerVerdict {
-    guard let held = try await acceptors.store.records.held(key) else { return .doubtful }
+    guard let held = try await acceptors.store.records.acceptedValue(key) else { return .doubtful }
     var (taking, silent, unable, damaged) = (0, 0, 0, 0)
     let owners = layout.view(of: key.slot).owners
     // A host that was given up will not answer.
     for owner in owners where !layout.lost.contains(owner) {
       switch await acceptors.ask(.read, key, of: owner, layout, source: nil) {
       case .answer(.holds(let testimony), let member) where member == owner:
-        guard let theirs = testimony.held, Self.isTaken(held, by: theirs) else { continue }
+        guard let theirs = testimony.held, Self.isMadeRedundant(held, by: theirs) else { continue }
         if theirs.hasBytes { taking += 1 } else { damaged += 1 }
       case .answer(.unable, owner): unable += 1
       default: silent += 1
@@ -171,7 +171,7 @@ struct GroupSweeper: Worker {
 
   /// Returns whether an owner's version makes the local one redundant. A round that proposed an existing value again
   /// may have reached only this node. The other owners then hold the same bytes at an earlier ballot.
-  private static func isTaken(_ held: AcceptedValue, by theirs: AcceptedValue) -> Bool {
+  private static func isMadeRedundant(_ held: AcceptedValue, by theirs: AcceptedValue) -> Bool {
     theirs.ballot >= held.ballot
       || theirs.registerValue.blob == held.registerValue.blob
         && theirs.registerValue.checksum == held.registerValue.checksum

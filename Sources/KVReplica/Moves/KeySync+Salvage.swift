@@ -8,9 +8,9 @@ extension KeySync {
   /// Records the best available version of a key for which no round succeeds. Returns false if the key must be retried.
   func salvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Bool {
     let key = finding.key
-    do throws(StoreError) { _ = try await store.records.held(key) } catch {
+    do throws(StoreError) { _ = try await store.records.acceptedValue(key) } catch {
       // This disk does not vote on the key while its file is bad, and the status reports that.
-      return error.isDiskFault && store.files.readFailures.isBad(key)
+      return error.isDiskFault && store.files.readFailures.isPersistentlyUnreadable(key)
         && layout.view(of: key.slot).nextOwners?.count != 1
     }
     guard let salvage = await selectSalvage(finding, layout) else { return false }
@@ -25,7 +25,7 @@ extension KeySync {
     return isStored
   }
 
-  private func selectSalvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> Salvage? {
+  private func selectSalvage(_ finding: GroupSurvey.Finding, _ layout: Layout) async -> SalvagedVersion? {
     let view = layout.view(of: finding.key.slot)
     let unreadable: Set<Member> = if case .unreadable(_, let members) = finding { members } else { [] }
     var states: [Member: AcceptorState] = [:]
@@ -35,7 +35,7 @@ extension KeySync {
     // Without this disk's answer, a mark could replace its intact bytes.
     guard let own = current.value.topology.ownMember, states[own] != nil else { return nil }
     let plan = layouts.plan
-    return Salvage(view, states: states, readOnly: plan.readOnlyDisks(of: layout))
-      ?? Salvage(view, states: states, unreadable: unreadable, departed: plan.departed(from: layout))
+    return SalvagedVersion(view, states: states, readOnly: plan.readOnlyDisks(of: layout))
+      ?? SalvagedVersion(view, states: states, unreadable: unreadable, departed: plan.departedMembers(from: layout))
   }
 }

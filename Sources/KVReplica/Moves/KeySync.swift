@@ -17,7 +17,7 @@ enum MoveObstacle: Error {
 /// has the disk accept them. In this order, a client that writes the key meanwhile does not wait for the bytes.
 struct KeySync: Sendable {
   /// The result of `stageBytes`.
-  enum Bytes {
+  enum StagingResult {
     case fetched(from: Member)
     /// The bytes are already on this disk, or the version has none.
     case present
@@ -39,14 +39,14 @@ struct KeySync: Sendable {
   var store: Store { coordinator.store }
 
   /// Stages the bytes of a version, from the first other holder that sends them. The caller drops what was fetched.
-  func stageBytes(_ held: HeldKey, from holders: [Member]) async -> Bytes {
+  func stageBytes(_ held: HeldKey, from holders: [Member]) async -> StagingResult {
     let cluster = current.value
     do throws(StoreError) {
-      if let own = try await store.records.held(held.key) {
+      if let own = try await store.records.acceptedValue(held.key) {
         if own.ballot > held.ballot || own.ballot == held.ballot && own.hasBytes { return .current }
         if own.registerValue.blob == held.registerValue.blob, own.hasBytes { return .present }
       }
-      if try await store.blobs.findBytes(of: held.registerValue, held.key) { return .present }
+      if try await store.blobs.stageLocalBytes(of: held.registerValue, held.key) { return .present }
     } catch { return .failed(error) }
     guard held.registerValue.kind == .value else { return .present }
     for holder in holders
@@ -98,7 +98,7 @@ extension KeySync {
       guard let (held, holders) = chosen else { return }
       if try await copyKey(held, from: holders, layout) { return }
       if let reason = await store.freeSpace.reasonForNoSpace(for: held.registerValue.valueBytes),
-        try await stayWithoutBytes(held, layout, reason)
+        try await recordWithoutBytes(held, layout, reason)
       {
         return
       }
@@ -116,7 +116,7 @@ extension KeySync {
       // succeeded.
       guard await isDurable(held.key) else { throw .blocked("this node's store does not take '\(held.key)'") }
       // A later version may be here without its bytes.
-      return (try? await store.records.held(held.key))?.hasBytes ?? true
+      return (try? await store.records.acceptedValue(held.key))?.hasBytes ?? true
     }
     let answer = await learn(held, layout, source: bytes.source)
     await store.blobs.dropUpload(held.registerValue.blob, of: held.key)
@@ -134,7 +134,7 @@ extension KeySync {
   /// Records, without its bytes, a version that this owner had missed before the move and still has no space for.
   /// Otherwise a full host would block the very groups whose move frees its space. Repair fetches the bytes later.
   /// Returns false if a round is needed first.
-  private func stayWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
+  private func recordWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
   {
     let view = layout.view(of: held.key.slot)
     guard let own = current.value.topology.ownMember, let next = view.nextOwners,
@@ -155,20 +155,20 @@ extension KeySync {
     // A new owner that still lacks the bytes reports it itself if it cannot fetch them.
     guard view.mayStayWithoutBytes(own, holders: holders) else { throw isAwaited ? .staleLayout : .noSpace(reason) }
     guard await learn(held, layout, mayLackBytes: true) == .done else { return false }
-    acceptors.missed.note(held.key)
+    acceptors.repairQueue.scheduleRepair(held.key)
     return true
   }
 
   /// Waits for any change of the key that is in progress. Returns false if a sync has failed.
-  private func isDurable(_ key: Key) async -> Bool { await acceptors.registers.heldBallot(of: key) != nil }
+  private func isDurable(_ key: Key) async -> Bool { await acceptors.registers.acceptedBallot(of: key) != nil }
 
   /// Runs a round so that the key's value is chosen, and then reads that value, because the round's quorum may not
   /// include this node. Returns nil if the key has no value.
   private func settle(_ key: Key, _ layout: Layout) async throws(MoveObstacle) -> Chosen? {
     for attempt in 1...Self.attemptsMax {
       // A disk that holds nothing of the key refuses to learn a ballot below its floor.
-      let isAbsent = (try? await store.records.held(key)) == nil
-      let result = await coordinator.run(isAbsent ? .renewal() : .certainty, key, layout)
+      let isAbsent = (try? await store.records.acceptedValue(key)) == nil
+      let result = await coordinator.run(isAbsent ? .reaccepting() : .settling, key, layout)
       switch result.outcome {
       case .chosen:
         switch try? await coordinator.read(key, layout, current.value) {

@@ -28,7 +28,7 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
   }
 
   /// The maximum number of a route's in-flight messages that are not slow yet. `inFlightMax` includes the slow ones.
-  private static var promptMax: Int { 2 }
+  private static var recentInFlightMax: Int { 2 }
   private static var inFlightMax: Int { 16 }
   /// The maximum number of requests that may wait on a route. Further requests fail with nil.
   static var waitingMax: Int { 2048 }
@@ -78,7 +78,7 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
     /// Registers another sending task, and returns its id. Returns nil if there are enough tasks.
     mutating func beginTask(_ now: Instant, patience: Duration) -> Int? {
       guard startingTask == nil, inFlight.count < inFlightMax,
-        inFlight.values.count(where: { now.since($0) < patience }) < promptMax
+        inFlight.values.count(where: { now.since($0) < patience }) < recentInFlightMax
       else {
         return nil
       }
@@ -117,12 +117,12 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
       return (true, queues[route]?.beginTask(.now, patience: timeout), queues[route]?.isHeldUp == true)
     }
     guard isQueued else { return listener(nil) }
-    if let task { start(task, route) } else if isHeldUp { watch(route) }
+    if let task { start(task, route) } else if isHeldUp { startFlushTimer(route) }
   }
 
   /// Starts a timer that sends the waiting requests once the messages ahead of them have become slow. Without it, they
   /// would wait for a further request, which may never come.
-  private func watch(_ route: Route) {
+  private func startFlushTimer(_ route: Route) {
     guard watched.withLock({ $0.insert(route).inserted }) else { return }
     let isStarted = backgroundTasks.spawn { [self] in
       let wakeup = await IOExecutor.current.wait(until: .after(timeout))
@@ -131,7 +131,7 @@ final class Batcher<Request: Hashable & Sendable, Response: Sendable>: Sendable 
       if let task = queues.withLock({ $0[route]?.beginTask(.now, patience: timeout) }) {
         start(task, route)
       } else {
-        watch(route)
+        startFlushTimer(route)
       }
     }
     if !isStarted { _ = watched.withLock { $0.remove(route) } }

@@ -50,7 +50,7 @@ extension PeerLink {
   package func startCall(_ call: @escaping @Sendable () async -> Void) throws(ExchangeError) {
     try checkNotSuspect()
     guard peers.calls.start(atDisk: peer.diskNumber, limits, call) else {
-      throw failed(.turnedAway(reason: "too many requests wait for it"))
+      throw recordFailure(.turnedAway(reason: "too many requests wait for it"))
     }
   }
 
@@ -64,8 +64,8 @@ extension PeerLink {
       return message
     case .timedOut:
       noteSilence(after: timeout)
-      throw failed(.stream(.timedOut))
-    case .cancelled: throw failed(.stream(.stopped))
+      throw recordFailure(.stream(.timedOut))
+    case .cancelled: throw recordFailure(.stream(.stopped))
     }
   }
 

@@ -7,15 +7,15 @@ import KVWire
 /// `LocalCalls`.
 package final class LocalPort: Sendable {
   /// The server ends of new connections. Their number is bounded, because each has a client task that waits for it.
-  package let arrivals: AsyncStream<Handoff<Socket>>
+  package let incomingConnections: AsyncStream<Handoff<Socket>>
   package let pool = PeerPool()
-  private let entry: AsyncStream<Handoff<Socket>>.Continuation
+  private let connectionContinuation: AsyncStream<Handoff<Socket>>.Continuation
 
-  package init() { (arrivals, entry) = AsyncStream.makeStream() }
+  package init() { (incomingConnections, connectionContinuation) = AsyncStream.makeStream() }
 
   func connect(idleTimeout: Duration) throws(SystemError) -> Stream {
     let (own, other) = try Socket.pair { (Handoff($0), Handoff($1)) }
-    entry.yield(other)
+    connectionContinuation.yield(other)
     return Stream(own.take(), idleTimeout: idleTimeout)
   }
 }

@@ -73,19 +73,19 @@ extension PeerClient {
   ) {
     guard let peer = cluster.topology.peer(of: member) else { return listener(nil) }
     guard let batcher = votes.batcher(for: request), !watch.lacks(.voteBatches, peer) else {
-      return voteAlone(request, of: member, peer, cluster, listener)
+      return requestUnbatchedVote(request, of: member, peer, cluster, listener)
     }
     guard votes.begin(at: member) else { return listener(nil) }
     ask(.register(request), of: peer, in: batcher, cluster) { answer in
       self.votes.end(at: member)
       // Votes are idempotent, so the request can be sent again.
-      if answer == .busy { self.voteAlone(request, of: member, peer, cluster, listener) } else { listener(answer) }
+      if answer == .busy { self.requestUnbatchedVote(request, of: member, peer, cluster, listener) } else { listener(answer) }
     }
   }
 
   /// Returns whether the disk's votes may share a message with those of its host's other disks. An unhealthy disk would
   /// delay them.
-  func sharesMessages(_ peer: Peer) -> Bool {
+  func canBatchWithOtherDisks(_ peer: Peer) -> Bool {
     watch.has(.hostBatches, peer) && !isLocal(peer) && health.state(of: peer) == .healthy && !watch.isSuspect(peer)
   }
 
@@ -112,7 +112,7 @@ extension PeerClient {
     _ vote: BatchedDiskRequest.Vote, of peer: Peer, in batcher: VoteBatches.Votes, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Listener
   ) {
-    let isShared = peer.diskNumber > 0 && sharesMessages(peer)
+    let isShared = peer.diskNumber > 0 && canBatchWithOtherDisks(peer)
     let route = VoteBatches.Votes.Route(to: isShared ? peer.host : peer.name, isOfAllDisks: isShared, from: .current)
     batcher.ask(BatchedDiskRequest(vote, ofDisk: peer.diskNumber), route) { requests in
       isShared
@@ -137,7 +137,7 @@ extension PeerClient {
     }
   }
 
-  private func voteAlone(
+  private func requestUnbatchedVote(
     _ request: KeyRequest, of member: Member, _ peer: Peer, _ cluster: Cluster,
     _ listener: @escaping VoteBatches.Listener
   ) {

@@ -71,12 +71,12 @@ extension PeerClient {
       var connection = try await link.connect(isRepeatable: true)
       connection.answerTimeout = request.timeout(cluster.limits)
       answer = try await link.text(head, body, bytesMax: PeerResponse.writtenBytesMax, over: connection)
-      metrics.recordAnswer(of: peer.name, true)
-      watch.answered(peer, refusal: nil)
+      metrics.recordReachability(of: peer.name, true)
+      watch.recordMembershipResponse(peer, refusal: nil)
       if request.hello != nil { watch.noteHeartbeat(peer, failure: nil) }
     } catch {
       guard case .refused(let failure) = error else { return .silence }
-      if failure.peerCause == .accessDenied { watch.answered(peer, refusal: failure.reason(about: link.subject)) }
+      if failure.peerCause == .accessDenied { watch.recordMembershipResponse(peer, refusal: failure.reason(about: link.subject)) }
       if failure.showsLack(of: request.feature) { return .notUnderstood }
       if request.hello != nil { watch.noteHeartbeat(peer, failure: failure.reason(about: link.subject)) }
       return .silence
@@ -125,7 +125,7 @@ extension PeerClient {
     switch answer {
     case .written(let report)?: return .report(report)
     case .otherLayout(let other)?:
-      return other > version ? .report(.moved(mayBeWritten: order.mayBeWritten)) : .notAsked
+      return other > version ? .report(.moved(mayBeWritten: order.mayAlreadyBeApplied)) : .notAsked
     default: return .silence
     }
   }

@@ -14,7 +14,7 @@ package final class PeerClient: Sendable {
   package let slow: SlowPeers
   /// Returns the `MemberName` of the disk that sends the requests.
   private let ownName: @Sendable () -> String
-  package let names: PeerNames
+  package let names: PeerAddressResolver
   package let metrics: Metrics
   /// Returns the cluster secret with which requests are signed, or nil if there is none.
   package let secret: @Sendable () -> ClusterSecret?
@@ -35,7 +35,7 @@ package final class PeerClient: Sendable {
     Stream
 
   package init(
-    watch: PeerWatch, names: PeerNames, metrics: Metrics, backgroundTasks: BackgroundTasks,
+    watch: PeerWatch, names: PeerAddressResolver, metrics: Metrics, backgroundTasks: BackgroundTasks,
     secret: @escaping @Sendable () -> ClusterSecret? = { nil },
     tls: @escaping @Sendable () -> TLSContext? = { nil }, dial: @escaping Dialer = Stream.connect,
     ownName: @escaping @Sendable () -> String = { "" }, localHandlers: @escaping LocalCalls.Handlers = { _ in nil },

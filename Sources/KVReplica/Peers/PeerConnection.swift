@@ -65,7 +65,7 @@ package struct PeerConnection: ~Copyable, Sendable {
       answer = try await HeadReader().response(from: &stream, within: .whole(answerTimeout ?? stream.idleTimeout))
     } catch {
       // A node that was killed closes the connection without a TLS close notification.
-      if case .tls(let reason) = error, reason.isUnannouncedEnd, stream.unread.isEmpty { throw .closed }
+      if case .tls(let reason) = error, reason.isMissingCloseNotify, stream.unread.isEmpty { throw .closed }
       throw .stream(error)
     }
     switch answer {
@@ -117,7 +117,7 @@ package struct PeerConnection: ~Copyable, Sendable {
     var body = BodyReader(framing)
     while text.count <= bytesMax {
       do throws(BodyError) {
-        let count = try body.pass(from: &stream) { text.append(copying: $0) }
+        let count = try body.consumeAvailable(from: &stream) { text.append(copying: $0) }
         if body.isComplete { return text }
         if count != nil { continue }
       } catch {

@@ -26,7 +26,7 @@ package enum PeerError: Error {
   }
 
   /// Whether a connection from the pool may have been closed by the other node before the request got there.
-  var mayBeStale: Bool {
+  var mayBeStaleConnection: Bool {
     switch self {
     case .stream(.failed(let error)): !error.isTimeout
     case .closed: true
@@ -35,7 +35,7 @@ package enum PeerError: Error {
   }
 
   /// Whether the peer did not respond at all, which is worse than a wrong response.
-  var isSilence: Bool {
+  var isUnresponsive: Bool {
     switch self {
     case .stream(.timedOut): true
     case .stream(.failed(let error)): error.isTimeout
@@ -44,7 +44,7 @@ package enum PeerError: Error {
   }
 
   /// Whether the peer responded, even if wrongly. A pooled connection that the peer closed earlier does not count.
-  var isReaction: Bool {
+  var peerResponded: Bool {
     switch self {
     case .turnedAway, .malformed: true
     case .closed, .stream: false
@@ -56,7 +56,7 @@ package enum PeerError: Error {
     switch self {
     case .malformed: .malformed
     case .turnedAway: .refused
-    case .closed, .stream: isSilence ? .silent : .broken
+    case .closed, .stream: isUnresponsive ? .silent : .broken
     }
   }
 

@@ -29,7 +29,7 @@ package struct PeerHealth: Sendable {
     guard owners.count > 1 else { return owners }
     let ownHost = MemberName.host(of: ownName())
     let ranks = owners.map { (state(of: $0), $0.host == ownHost ? 0 : 1) }
-    if ranks[0].0 == .slow, let measure, slow.claimTrial(measure, of: owners[0]) { return owners }
+    if ranks[0].0 == .slow, let measure, slow.claimRecoveryProbe(measure, of: owners[0]) { return owners }
     return owners.indices.sorted { ranks[$0] < ranks[$1] }.map { owners[$0] }
   }
 

@@ -37,8 +37,8 @@ package struct PeerLink: Sendable {
   }
 
   func checkNotSuspect() throws(ExchangeError) {
-    if let obstacle = peers.watch.obstacle(to: peer, isBackground: isBackground) {
-      throw failed(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
+    if let obstacle = peers.watch.reasonNotToSend(to: peer, isBackground: isBackground) {
+      throw recordFailure(.suspect, Failure(.unavailable, "\(subject): \(obstacle)"))
     }
   }
 
@@ -60,15 +60,15 @@ package struct PeerLink: Sendable {
     do throws(PeerError) {
       return try await watched(&connection, head, body)
     } catch {
-      guard connection.isReused && error.mayBeStale else { throw failed(error) }
+      guard connection.isReused && error.mayBeStaleConnection else { throw recordFailure(error) }
     }
     connection = try await openConnection()
-    do throws(PeerError) { return try await watched(&connection, head, body) } catch { throw failed(error) }
+    do throws(PeerError) { return try await watched(&connection, head, body) } catch { throw recordFailure(error) }
   }
 
   /// Reads the head of the response to a value that was sent.
   package func receiveHead(_ connection: inout PeerConnection) async throws(ExchangeError) -> HTTPResponseHead {
-    do throws(PeerError) { return try await connection.receiveHead() } catch { throw failed(error) }
+    do throws(PeerError) { return try await connection.receiveHead() } catch { throw recordFailure(error) }
   }
 
   /// Reads the head of a response that may take long. `wait` is called each time the peer reports with status 102 that
@@ -94,7 +94,7 @@ package struct PeerLink: Sendable {
       if case .stored = response, !isAllSent { throw .malformed(.bad("success before the end of the value")) }
       return response
     } catch {
-      throw failed(error)
+      throw recordFailure(error)
     }
   }
 
@@ -115,10 +115,10 @@ package struct PeerLink: Sendable {
     do throws(PeerError) {
       text = try await connection.receiveText(answer, requestMethod: head.method, bytesMax: bytesMax)
     } catch {
-      throw failed(error)
+      throw recordFailure(error)
     }
     guard answer.status == 200 else {
-      throw failed(.refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
+      throw recordFailure(.refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
     }
     release(connection)
     return text
@@ -135,22 +135,22 @@ package struct PeerLink: Sendable {
   }
 
   /// Records a failed request, and returns the error to report to the client.
-  package func failed(_ error: PeerError) -> ExchangeError {
-    failed(error.kind, error.failure(subject, peer))
+  package func recordFailure(_ error: PeerError) -> ExchangeError {
+    recordFailure(error.kind, error.failure(subject, peer))
   }
 
   /// Records a failed request in the peer's health and in the metrics.
   package func count(_ failure: PeerFailure) {
     // A listing cancels the requests that it no longer needs.
-    if !failure.isAnswer, !Task.isCancelled { peers.watch.failed(peer) }
+    if !failure.peerResponded, !Task.isCancelled { peers.watch.recordFailure(peer) }
     if isBackground {
-      peers.metrics.recordAnswer(of: peer.name, failure.isAnswer)
+      peers.metrics.recordReachability(of: peer.name, failure.peerResponded)
     } else {
       peers.metrics.countFailure(of: peer.name, failure)
     }
   }
 
-  private func failed(_ kind: PeerFailure, _ failure: Failure) -> ExchangeError {
+  private func recordFailure(_ kind: PeerFailure, _ failure: Failure) -> ExchangeError {
     count(kind)
     var failure = failure
     if kind == .silent || kind == .suspect { failure.peerCause = .silence }
@@ -165,9 +165,9 @@ package struct PeerLink: Sendable {
       peers.watch.noteResponse(peer)
       return answer
     } catch {
-      if error.isSilence {
+      if error.isUnresponsive {
         noteSilence(after: connection.answerTimeout)
-      } else if error.isReaction {
+      } else if error.peerResponded {
         peers.watch.noteResponse(peer)
       }
       throw error
@@ -207,7 +207,7 @@ package struct PeerLink: Sendable {
     }
     var failure = Failure(.unavailable, "\(subject): \(peer) cannot be reached: \(reason)")
     if isSilent { failure.peerCause = .silence }
-    throw failed(.unreachable, failure)
+    throw recordFailure(.unreachable, failure)
   }
 
   private func addresses() async throws(ResolveError) -> [SocketAddress] {

@@ -7,7 +7,7 @@ import Synchronization
 /// A lookup can block indefinitely. Lookups therefore run on their own threads, at most one for each name, and a
 /// request waits for one no longer than for a connection. The last result is used while a name is resolved again, and
 /// is kept if that fails, so an outage of the name server removes no node from the cluster.
-package final class PeerNames: Sendable {
+package final class PeerAddressResolver: Sendable {
   /// A function that resolves a host name, and may block.
   package typealias LookUp = @Sendable (_ host: String, _ port: UInt16) throws(ResolveError) -> [SocketAddress]
 
@@ -26,16 +26,16 @@ package final class PeerNames: Sendable {
   }
 
   private let threads: IOExecutor
-  private let freshness: Duration
+  private let cacheLifetime: Duration
   private let lookUp: LookUp
   private let entries = Mutex<[PeerAddress: Entry]>([:])
 
   /// Creates a resolver that runs lookups on `threads`, and repeats them once a result is older than `freshness`.
   package init(
-    threads: IOExecutor, freshness: Duration = .seconds(10), lookUp: @escaping LookUp = SocketAddress.resolve
+    threads: IOExecutor, cacheLifetime: Duration = .seconds(10), lookUp: @escaping LookUp = SocketAddress.resolve
   ) {
     self.threads = threads
-    self.freshness = freshness
+    self.cacheLifetime = cacheLifetime
     self.lookUp = lookUp
   }
 
@@ -43,7 +43,7 @@ package final class PeerNames: Sendable {
   func addresses(
     of host: String, _ address: PeerAddress, within timeout: Duration
   ) async throws(ResolveError) -> [SocketAddress] {
-    let known = begin(host, address)
+    let known = cachedAddressesRefreshingIfStale(host, address)
     if !known.isEmpty { return known }
     await awaitLookUp(of: address, until: .after(timeout))
     return try entries.withLock { entries throws(ResolveError) in
@@ -64,11 +64,11 @@ package final class PeerNames: Sendable {
   }
 
   /// Returns the cached addresses of a name, and starts a lookup if they are missing or stale.
-  private func begin(_ host: String, _ address: PeerAddress) -> [SocketAddress] {
+  private func cachedAddressesRefreshingIfStale(_ host: String, _ address: PeerAddress) -> [SocketAddress] {
     let (known, begins) = entries.withLock { entries in
       var entry = entries[address, default: Entry()]
       let isFresh =
-        !entry.addresses.isEmpty && (entry.lookedUpAt.map { Instant.now.since($0) < freshness } ?? false)
+        !entry.addresses.isEmpty && (entry.lookedUpAt.map { Instant.now.since($0) < cacheLifetime } ?? false)
       let begins = !isFresh && !entry.isLookingUp
       if begins {
         entry.isLookingUp = true

@@ -36,7 +36,7 @@ package final class PeerPool: Sendable {
         clear(address)
         return nil
       }
-      if stream.isEncrypted(with: tls), !stream.hasArrived { return stream }
+      if stream.isEncrypted(with: tls), !stream.hasPendingInput { return stream }
     }
     return nil
   }

@@ -32,7 +32,7 @@ package final class PeerWatch: Sendable {
   }
 
   /// For how long one failure counts. A peer that is asked last may get no request that could clear it.
-  private static let failureMemory = Duration.seconds(5)
+  private static let failureLifetime = Duration.seconds(5)
 
   private let state = Mutex(State())
   private let logger: Logger
@@ -43,19 +43,19 @@ package final class PeerWatch: Sendable {
   ///
   /// A node that runs 0.1.0 gets no client requests, because it would decide alone, by its own list. Background
   /// requests detect when it has been upgraded.
-  func obstacle(to peer: Peer, isBackground: Bool) -> String? {
+  func reasonNotToSend(to peer: Peer, isBackground: Bool) -> String? {
     state.withLock { state in
-      if !isBackground, state.levels[peer.address]?.has(.layouts) == false { return Self.outdated([peer.name]) }
+      if !isBackground, state.levels[peer.address]?.has(.layouts) == false { return Self.outdatedHostsMessage([peer.name]) }
       // Heartbeats detect when a host is back, so its disks need not each delay requests meanwhile.
-      let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.standing : nil
-      let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].request(at: .now)
+      let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.verdictWithoutProbe : nil
+      let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].admitRequest(at: .now)
       guard case .failFast(let reason) = verdict else { return nil }
       return "\(peer) does not react: \(reason)"
     }
   }
 
   /// Returns the text that the log, the status and errors use for hosts that run 0.1.0.
-  static func outdated(_ names: [String]) -> String {
+  static func outdatedHostsMessage(_ names: [String]) -> String {
     "\(names.joined(separator: ", ")) \(names.count == 1 ? "runs" : "run") 0.1.0 and must be upgraded; "
       + "this version does not serve beside 0.1.0"
   }
@@ -74,7 +74,7 @@ package final class PeerWatch: Sendable {
   func note(_ level: ProtocolLevel, of peer: Peer) {
     let isNews = state.withLock { $0.levels.updateValue(level, forKey: peer.address) != level }
     if isNews, !level.has(.layouts) {
-      logger.error("\(Self.outdated([peer.name]))", metadata: ["peer": "\(peer.name)"])
+      logger.error("\(Self.outdatedHostsMessage([peer.name]))", metadata: ["peer": "\(peer.name)"])
     }
   }
 
@@ -83,7 +83,7 @@ package final class PeerWatch: Sendable {
     state.withLock { state in
       if state.silentNames.contains(peer.name) { return .silent }
       let failedAt = state.failures[Disk(peer)] ?? state.failures[Disk(hostOf: peer)]
-      return failedAt.flatMap { Instant.now.since($0) < Self.failureMemory ? .failing : nil }
+      return failedAt.flatMap { Instant.now.since($0) < Self.failureLifetime ? .failing : nil }
     }
   }
 
@@ -93,10 +93,10 @@ package final class PeerWatch: Sendable {
   }
 
   /// Records that a request to the peer got no response.
-  func failed(_ peer: Peer) { state.withLock { $0.failures[Disk(peer)] = .now } }
+  func recordFailure(_ peer: Peer) { state.withLock { $0.failures[Disk(peer)] = .now } }
 
   /// Returns whether several requests to the node have timed out, and it has not responded since.
-  func isSuspect(_ peer: Peer) -> Bool { state.withLock { $0.suspicions[Disk(peer)]?.standing != nil } }
+  func isSuspect(_ peer: Peer) -> Bool { state.withLock { $0.suspicions[Disk(peer)]?.verdictWithoutProbe != nil } }
 
   /// Returns when the peer last responded or let a request time out.
   package func heardAt(_ peer: Peer) -> Instant? { state.withLock { $0.heardAt[peer.address] } }
@@ -106,17 +106,17 @@ package final class PeerWatch: Sendable {
     let change = state.withLock { state in
       state.heardAt[peer.address] = .now
       if !state.failures.isEmpty { state.failures[Disk(peer)] = nil }
-      return state.suspicions[Disk(peer)]?.reacted()
+      return state.suspicions[Disk(peer)]?.recordReaction()
     }
     guard case .cleared = change else { return }
     logger.notice("\(peer) reacts again: requests go to it", metadata: ["peer": "\(peer.name)"])
   }
 
   /// Records that the node has sent a heartbeat of its own.
-  func noteIncomingHeartbeat(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.sentMessage() } }
+  func noteIncomingHeartbeat(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.recordIncomingMessage() } }
 
   /// Records that the node answered a message (`refusal` is nil), or why it rejected this node as a member.
-  func answered(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
+  func recordMembershipResponse(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
 
   /// Returns why the node refused the last message, if it rejected this node as a member of the cluster.
   package func refusal(by peer: Peer) -> String? { state.withLock { $0.refusals[peer.address] } }

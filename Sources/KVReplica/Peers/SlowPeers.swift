@@ -7,17 +7,17 @@ import Synchronization
 /// Tracks which hosts are slow, including this one. Requests ask slow hosts last, and wait for them only briefly.
 package final class SlowPeers: Sendable {
   /// The minimum time to wait for a healthy host once a majority has finished.
-  package static let patienceMin = Duration.seconds(2)
+  package static let stragglerWaitMin = Duration.seconds(2)
   /// The minimum time to wait for a slow host once a majority has finished.
-  private static let slowPatienceMin = Duration.milliseconds(2)
+  private static let slowHostWaitMin = Duration.milliseconds(2)
   /// The wait for the remaining owners, as a multiple of the time that the majority took. `awaitedShare` applies to a
   /// slow host whose backlog keeps growing.
-  private static let patienceShare = 0.25
-  private static let awaitedShare = 9.0
+  private static let stragglerWaitFactor = 0.25
+  private static let backpressureWaitFactor = 9.0
   /// The maximum number of concurrent uploads to a slow host; more would only queue. After it was left out of an
   /// upload, it gets none for `offerPause`.
-  private static let offersMax = 2
-  private static let offerPause = Duration.seconds(1)
+  private static let concurrentUploadsMax = 2
+  private static let uploadBackoff = Duration.seconds(1)
   /// The maximum number of bytes of small values that may be in flight to one disk of a slow host.
   private static let acceptBytesMax = 64 << 10
   private static let stallMin = Duration.milliseconds(250)
@@ -36,11 +36,11 @@ package final class SlowPeers: Sendable {
     var stalls: [String: Instant] = [:]
     var unanswered = UnansweredAccepts()
 
-    fileprivate func isAwaited(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
+    fileprivate func appliesBackpressure(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
   }
 
   /// An upload to another owner. It counts towards that owner's limit for as long as this object lives.
-  package final class Offer: Sendable {
+  package final class UploadReservation: Sendable {
     private let peers: SlowPeers
     package let peer: Peer
     /// Extra time to wait for a slow host, granted occasionally so that it can show whether it has recovered.
@@ -56,14 +56,14 @@ package final class SlowPeers: Sendable {
 
     /// Returns how long the host may delay the upload to the other owners, which has taken `elapsed` so far. Returns
     /// nil unless the host is slow.
-    package func holdMax(after elapsed: Duration) -> Duration? {
+    package func toleratedDelay(after elapsed: Duration) -> Duration? {
       guard peers.isSlow(peer.name) else { return nil }
-      return peers.patience(with: peer.name, after: elapsed) + extraPatience
+      return peers.stragglerTimeout(with: peer.name, after: elapsed) + extraPatience
     }
 
     package func noteLeftOut() {
       peers.state.withLock {
-        if $0.names.contains(peer.name) { $0.nextOffers[peer.name] = .after(SlowPeers.offerPause) }
+        if $0.names.contains(peer.name) { $0.nextOffers[peer.name] = .after(SlowPeers.uploadBackoff) }
       }
     }
   }
@@ -111,15 +111,15 @@ package final class SlowPeers: Sendable {
 
   /// Returns whether the next request of this kind should treat a slow peer as healthy, to test whether it has
   /// recovered.
-  func claimTrial(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
+  func claimRecoveryProbe(_ measure: SpeedMeasure, of peer: Peer) -> Bool {
     state.withLock { $0.speeds.claimTrial(measure, of: peer.name, at: .now) }
   }
 
   /// Returns how long to wait for a host after a majority has finished in `elapsed`.
-  package func patience(with name: String, after elapsed: Duration) -> Duration {
+  package func stragglerTimeout(with name: String, after elapsed: Duration) -> Duration {
     state.withLock { state in
-      let share = state.isAwaited(name) ? Self.awaitedShare : Self.patienceShare
-      return max(elapsed * share, state.names.contains(name) ? Self.slowPatienceMin : Self.patienceMin)
+      let share = state.appliesBackpressure(name) ? Self.backpressureWaitFactor : Self.stragglerWaitFactor
+      return max(elapsed * share, state.names.contains(name) ? Self.slowHostWaitMin : Self.stragglerWaitMin)
     }
   }
 
@@ -130,29 +130,29 @@ package final class SlowPeers: Sendable {
   {
     let elapsed = span.upperBound.since(span.lowerBound)
     return span.upperBound.advanced(
-      by: rest.map { patience(with: $0.name, after: elapsed) + $0.extraPatience }.max() ?? .zero)
+      by: rest.map { stragglerTimeout(with: $0.name, after: elapsed) + $0.extraPatience }.max() ?? .zero)
   }
 
   /// Returns whether writers wait for a slow host, because its backlog keeps growing.
-  func isAwaited(_ name: String) -> Bool { state.withLock { $0.isAwaited(name) } }
+  func appliesBackpressure(_ name: String) -> Bool { state.withLock { $0.appliesBackpressure(name) } }
 
   /// Registers an upload to the peer. Returns nil if the peer is slow and busy, unless `isNeeded` says that there is no
   /// majority without it.
-  package func offer(to peer: Peer, isNeeded: Bool = false) -> Offer? {
+  package func reserveUpload(to peer: Peer, isNeeded: Bool = false) -> UploadReservation? {
     let (name, now) = (peer.name, Instant.now)
     let isTrial: Bool? = state.withLock { state in
-      let isBusy = state.offerCounts[name] ?? 0 >= Self.offersMax || now < state.nextOffers[name] ?? now
-      if isBusy, !isNeeded, state.names.contains(name), !state.isAwaited(name) { return nil }
+      let isBusy = state.offerCounts[name] ?? 0 >= Self.concurrentUploadsMax || now < state.nextOffers[name] ?? now
+      if isBusy, !isNeeded, state.names.contains(name), !state.appliesBackpressure(name) { return nil }
       state.offerCounts[name, default: 0] += 1
       return state.speeds.claimTrial(.upload, of: name, at: now)
     }
-    return isTrial.map { Offer(self, peer, isTrial: $0) }
+    return isTrial.map { UploadReservation(self, peer, isTrial: $0) }
   }
 
   /// Whether a transfer would be much faster with one of these owners.
-  package func isCrawling(_ measure: SpeedMeasure, _ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
+  package func isMuchSlower(_ measure: SpeedMeasure, _ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
     state.withLock {
-      $0.speeds.isCrawling(measure, waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
+      $0.speeds.isTransferTooSlow(measure, waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
     }
   }
 
@@ -170,7 +170,7 @@ package final class SlowPeers: Sendable {
   /// The problems to report for this host: its own slowness, and the slow peers that delay its writes.
   package var problems: [Problem] {
     let (own, awaited) = state.withLock { state in
-      (state.own, state.trends.filter { [state] in state.isAwaited($0.key) }.sorted { $0.key < $1.key })
+      (state.own, state.trends.filter { [state] in state.appliesBackpressure($0.key) }.sorted { $0.key < $1.key })
     }
     return [own.problem(at: .now)].compactMap(\.self)
       + awaited.map { Problem(.writesSlowed, $0.key, figures: ["count": $0.value.count]) }

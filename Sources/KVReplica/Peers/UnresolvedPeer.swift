@@ -19,7 +19,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
     let peers = configuration.peers.filter { if case .name = $0.address.host { true } else { false } }
     guard !peers.isEmpty else { return }
     do throws(SystemError) {
-      let names = PeerNames(threads: try IOExecutor(name: "outside", threadCount: threadCount))
+      let names = PeerAddressResolver(threads: try IOExecutor(name: "outside", threadCount: threadCount))
       try IOExecutor(name: "names", threadCount: 1).runToEnd {
         lines(await names.unresolved(peers, within: configuration.limits.connectTimeout)).forEach(tell)
       }
@@ -36,7 +36,7 @@ package struct UnresolvedPeer: CustomStringConvertible, Sendable {
   }
 }
 
-extension PeerNames {
+extension PeerAddressResolver {
   /// Returns the peers whose names do not resolve, in the given order.
   func unresolved(_ peers: [Peer], within timeout: Duration) async -> [UnresolvedPeer] {
     await withTaskGroup(of: (Int, UnresolvedPeer)?.self) { group in

@@ -5,8 +5,8 @@ import KVCore
 extension Acceptors {
   /// Returns the version that each owner of a key holds, excluding disks that are permanently gone. Returns nil if any
   /// owner does not respond.
-  package func holdings(of key: Key) async -> [AcceptedValue?]? {
-    guard let layout = layouts.known else { return nil }
+  package func versionsAtAllOwners(of key: Key) async -> [AcceptedValue?]? {
+    guard let layout = layouts.knownLayout else { return nil }
     let (lostVotes, heard) = (layouts.reports.lostVotes, layouts.hellos)
     let gone = layout.members.filter { lostVotes.isGone($0, of: layout, heard: heard) }.map(\.member)
     var holdings: [AcceptedValue?] = []
@@ -22,8 +22,8 @@ extension Acceptors {
   /// Returns whether all owners hold the same value of the key, or all hold none. A value that only one owner has
   /// accepted, or that only the latest backup has, may still be chosen.
   package func isUnanimous(about key: Key) async -> Bool {
-    guard layouts.known?.hasCopies == true else { return true }
-    guard let holdings = await holdings(of: key) else { return false }
+    guard layouts.knownLayout?.isReplicated == true else { return true }
+    guard let holdings = await versionsAtAllOwners(of: key) else { return false }
     return Set(holdings.map { $0?.registerValue.kind == .value ? $0?.registerValue.blob : nil }).count == 1
   }
 }

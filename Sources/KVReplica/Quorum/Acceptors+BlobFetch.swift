@@ -14,9 +14,9 @@ extension Acceptors {
     _ registerValue: RegisterValue, of key: Key, from source: Member, _ cluster: Cluster, pace: MovePace? = nil
   ) async -> Bool {
     guard source != cluster.topology.ownMember, let peer = cluster.topology.peer(of: source) else { return false }
-    return await store.receiving(from: .cluster) {
+    return await store.runIncomingTransfer(from: .cluster) {
       // A version that is being kept or promoted may be stored only under its other key on the source.
-      for stored in [key, registerValue.twin(of: key)].compactMap(\.self)
+      for stored in [key, registerValue.twinKey(of: key)].compactMap(\.self)
       where (try? await receive(registerValue, of: key, storedAs: stored, from: peer, cluster, pace)) != nil {
         return true
       }
@@ -42,7 +42,7 @@ extension Acceptors {
       throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
     }
     let isWhole = try await fetch.run(
-      into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil }, moved: { await pace?.moved($0) })
+      into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil }, moved: { await pace?.recordAndThrottle($0) })
     guard isWhole else { throw .broken(reason: "\(peer) has not sent all") }
     do throws(StoreError) {
       // Sync a large value now, because requests for the key must wait while its commit makes the file durable.

@@ -41,7 +41,7 @@ package struct Acceptors: Sendable {
   package let store: Store
   package let peers: PeerClient
   /// The queue of keys to repair.
-  package let missed: RepairQueue
+  package let repairQueue: RepairQueue
 
   /// Sends a request to one owner. If the request does not carry the value's bytes, `source` is the member that has
   /// them.
@@ -65,7 +65,7 @@ package struct Acceptors: Sendable {
       KeyRequest(
         version: request.version, epoch: request.epoch, key: request.key, request: request.request, source: nil))
     switch answer {
-    case .register(.lacksBytes, _), .register(.outbid, _): missed.note(request.key)
+    case .register(.lacksBytes, _), .register(.outbid, _): repairQueue.scheduleRepair(request.key)
     default: break
     }
     return answer
@@ -83,13 +83,13 @@ package struct Acceptors: Sendable {
     let isStoring = requests.contains { $0.request.registerValue != nil }
     return await peers.backgroundTasks.complete(
       requests.map { ReadResponse(voteAtOnce($0)) }, about: current.value.topology.ownMember,
-      within: isStoring ? Self.acceptancePatience : Self.promisePatience
+      within: isStoring ? Self.batchedAcceptTimeout : Self.batchedPromiseTimeout
     ) { ReadResponse(await voteForPeer(requests[$0])) }.map { $0 ?? .busy }
   }
 
   /// How long a slow key may delay the other votes of its batch. Its vote is then requested again on its own.
-  static let promisePatience = Duration.milliseconds(50)
-  static let acceptancePatience = Duration.milliseconds(500)
+  static let batchedPromiseTimeout = Duration.milliseconds(50)
+  static let batchedAcceptTimeout = Duration.milliseconds(500)
 
   /// Returns this disk's vote from memory. Returns nil if the vote needs the disk or would be a refusal.
   func voteAtOnce(_ request: KeyRequest) -> PeerResponse? {
@@ -97,7 +97,7 @@ package struct Acceptors: Sendable {
     let group = request.key.slot.group
     let isCurrent = { layouts.epoch(of: group) == request.epoch }
     guard let member = voter(about: request.key, isCurrent) else { return nil }
-    return registers.answerAtOnce(request.request, request.key, isCurrent: isCurrent).map { .register($0, member) }
+    return registers.respondWithoutIO(request.request, request.key, isCurrent: isCurrent).map { .register($0, member) }
   }
 
   nonisolated(nonsending) func voteOnDisk(_ request: KeyRequest) async -> PeerResponse {
@@ -114,7 +114,7 @@ package struct Acceptors: Sendable {
     }
     guard let answer else { return await refusal(of: request) }
     // A slow host is given no source, and fetches the missing value later by repair.
-    if answer == .lacksBytes, request.source == nil, case .accept = request.request { missed.note(request.key) }
+    if answer == .lacksBytes, request.source == nil, case .accept = request.request { repairQueue.scheduleRepair(request.key) }
     return .register(answer, member)
   }
 
@@ -124,20 +124,20 @@ package struct Acceptors: Sendable {
   private func refusal(of request: KeyRequest) async -> PeerResponse {
     let group = request.key.slot.group
     if case .accept(let ballot, _) = request.request, layouts.mayVote,
-      let layout = layouts.known, layout.groups[group].epoch > request.epoch,
+      let layout = layouts.knownLayout, layout.groups[group].epoch > request.epoch,
       let member = current.value.topology.ownMember,
-      let held = await registers.heldBallot(of: request.key),
+      let held = await registers.acceptedBallot(of: request.key),
       held < ballot
     {
       return .register(.outbid(highest: held, accepted: held), member)
     }
-    return .otherLayout(layouts.known?.version ?? 0)
+    return .otherLayout(layouts.knownLayout?.version ?? 0)
   }
 
   /// Returns this disk's state of a key, or nil if reading it needs the disk.
   package func answerAtOnce(_ request: ReadRequest) -> ReadResponse? {
-    guard let member = voter(about: request.key, { isCurrent(request) }) else { return otherLayout }
-    return registers.readAtOnce(request.key) { isCurrent(request) }.map { .register($0, member) }
+    guard let member = voter(about: request.key, { isCurrent(request) }) else { return layoutMismatchResponse }
+    return registers.readWithoutIO(request.key) { isCurrent(request) }.map { .register($0, member) }
   }
 
   /// Returns this disk's state of several keys.
@@ -147,25 +147,25 @@ package struct Acceptors: Sendable {
       all[place] == nil ? voter(about: request.key, { isCurrent(request) }).map { (place, request, $0) } : nil
     }
     if !left.isEmpty {
-      let read = await registers.readNow(left.map(\.1.key)) { index in
+      let read = await registers.readIfUncontended(left.map(\.1.key)) { index in
         // The disk may have lost its vote while the request waited for a thread.
         let (_, request, member) = left[index]
         return voter(about: request.key) { isCurrent(request) } == member
       }
       for ((place, _, member), answer) in zip(left, read) { all[place] = answer.map { .register($0, member) } }
     }
-    return zip(all, requests).map { answer, request in answer ?? (isCurrent(request) ? .busy : otherLayout) }
+    return zip(all, requests).map { answer, request in answer ?? (isCurrent(request) ? .busy : layoutMismatchResponse) }
   }
 
   private func isCurrent(_ request: ReadRequest) -> Bool {
     layouts.epoch(of: request.key.slot.group) == request.epoch
   }
 
-  private var otherLayout: ReadResponse { .otherLayout(layouts.known?.version ?? 0) }
+  private var layoutMismatchResponse: ReadResponse { .otherLayout(layouts.knownLayout?.version ?? 0) }
 
   /// Returns this disk's member if it may vote on the key and the coordinator has the same layout.
   private func voter(about key: Key, _ isCurrent: () -> Bool) -> Member? {
-    guard layouts.mayVote, let layout = layouts.known, isCurrent(),
+    guard layouts.mayVote, let layout = layouts.knownLayout, isCurrent(),
       let member = current.value.topology.ownMember, layout.view(of: key.slot).hasVoter(member)
     else { return nil }
     return member

@@ -11,7 +11,7 @@ extension Coordinator {
     let view = layout.view(of: key.slot)
     var reading = QuorumRead(view)
     let own = cluster.topology.ownMember
-    let (asked, others) = view.firstAsked(
+    let (asked, others) = view.initialQuorum(
       by: own, avoiding: acceptors.peers.health.unhealthy(among: view.voters, cluster.topology))
     // Ask the local disk last: it usually answers at once, while the requests to the others are in flight.
     let ownLast = asked.filter { $0 != own } + asked.filter { $0 == own }
@@ -30,14 +30,14 @@ extension Coordinator {
           if case .chosen(_, _, let behind) = outcome, let member = behind.first,
             cluster.topology.owns(key.slot)
           {
-            missed.note(key, at: member)
+            repairQueue.scheduleRepair(key, at: member)
           }
           // An owner that abstains may be able to vote in a moment.
           if outcome == .unavailable, hasAbstention { throw StaleLayout() }
           return outcome
         }
         if case .answer = reply, replyCount < asked.count { continue }
-        call.askOthers()
+        call.askRemainingOwners()
       case .timedOut, .cancelled: return reading.end()
       }
     }
@@ -68,7 +68,7 @@ extension Coordinator {
 extension View {
   /// Splits the owners into the quorum that a coordinator asks first, and the rest. The quorum is the coordinator's own
   /// disk and those after it. Unhealthy owners come last.
-  func firstAsked(by own: Member?, avoiding unhealthy: [Member]) -> (asked: [Member], others: [Member]) {
+  func initialQuorum(by own: Member?, avoiding unhealthy: [Member]) -> (asked: [Member], others: [Member]) {
     // Sort by member number, so that a host asks the same peer about most keys, in larger batches.
     let voters = isMoving ? voters : voters.sorted()
     guard !isMoving, let own, let index = voters.firstIndex(of: own) else { return (voters, []) }

@@ -17,8 +17,8 @@ package final class Coordinator: Sendable {
   package let store: Store
   package let network: IOExecutor
   package let backgroundTasks: BackgroundTasks
-  let readings = ReadCoalescer()
-  package var missed: RepairQueue { acceptors.missed }
+  let readCoalescer = ReadCoalescer()
+  package var repairQueue: RepairQueue { acceptors.repairQueue }
   /// Serializes this node's rounds for each key, since two concurrent rounds would only outbid each other.
   let keyLocks = KeyLocks()
 
@@ -80,7 +80,7 @@ package final class Coordinator: Sendable {
   /// Makes the owners accept a chosen value again. The caller must hold the key's lock. Returns false if too few owners
   /// accepted it.
   nonisolated(nonsending) func confirmWhileLocked(_ key: Key, atLeast ballot: Ballot, _ layout: Layout) async -> Bool {
-    let result = await runWhileLocked(.renewal(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
+    let result = await runWhileLocked(.reaccepting(ofAtLeast: ballot), key, layout, .none, mayBeWritten: false)
     return if case .chosen = result.outcome { true } else { false }
   }
 
@@ -123,7 +123,7 @@ package final class Coordinator: Sendable {
         effects += round.step(.unsupplied(member))
         talk.giveUpSilentOwners()
       case .finish(let outcome):
-        if case .chosen(let held?) = outcome, held.registerValue.isTombstone { missed.noteDeleted(key) }
+        if case .chosen(let held?) = outcome, held.registerValue.isTombstone { repairQueue.noteDeleted(key) }
         if case .chosen(let held?) = outcome, purpose.write != nil { await talk.awaitSpread(of: held) }
         if case .chosen = outcome { await talk.awaitLaggards() }
         // An owner that abstains may be able to vote in a moment.

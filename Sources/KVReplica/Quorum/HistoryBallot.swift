@@ -26,7 +26,7 @@ struct HistoryBallot {
   }
 
   /// The value that was found in a register.
-  struct Found {
+  struct StoredRegister {
     let registerValue: RegisterValue
     /// An owner that has the bytes.
     let holder: Member?
@@ -45,21 +45,21 @@ struct HistoryBallot {
 
   /// Returns the register's chosen value, once a quorum has promised the ballot. A value that only some owners hold is
   /// first proposed to a quorum, which spends the ballot.
-  nonisolated(nonsending) func chosen(_ key: Key) async throws(Interruption) -> Found? {
+  nonisolated(nonsending) func chosen(_ key: Key) async throws(Interruption) -> StoredRegister? {
     try await prepare(key).found
   }
 
   /// Returns the chosen value, as `chosen` does, with its ballot. For an absent key, the ballot is the quorum's highest
   /// floor.
-  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: Found?, ballot: Ballot) {
-    var round = Round(.certainty, layout.view(of: key.slot))
+  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: StoredRegister?, ballot: Ballot) {
+    var round = Round(.settling, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))
     switch try await run(&round, first, key, .none) {
     case .finish(.chosen(let held)):
-      return (held.map { Found(registerValue: $0.registerValue, holder: round.holder) }, round.foundBallot)
+      return (held.map { StoredRegister(registerValue: $0.registerValue, holder: round.holder) }, round.foundBallot)
     case .send(.accept(_, let registerValue), _):
       try await accept(
-        registerValue, for: key, Found(registerValue: registerValue, holder: round.holder).bytes, isNew: false)
+        registerValue, for: key, StoredRegister(registerValue: registerValue, holder: round.holder).bytes, isNew: false)
       throw .spent
     default: preconditionFailure("promises lead to nothing else")
     }
@@ -85,7 +85,7 @@ struct HistoryBallot {
   /// runs no repair.
   nonisolated(nonsending) func purgeTombstone(_ key: Key) async {
     let view = layout.view(of: key.slot)
-    guard view.voters.count == 1, !view.isMoving else { return coordinator.missed.noteDeleted(key) }
+    guard view.voters.count == 1, !view.isMoving else { return coordinator.repairQueue.noteDeleted(key) }
     _ = await coordinator.answers(to: .purge(ballot), key, of: view.voters, layout)
   }
 

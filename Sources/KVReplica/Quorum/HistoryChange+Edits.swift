@@ -102,7 +102,7 @@ extension HistoryChange {
     let found = isOld ? try await registers.chosen(command.key) : current
     if let report = try await earlierOutcome(found, of: command.key, registers) { return report }
     guard let value = found?.value, value.hasContent(of: command.registerValue), command.condition.holds(value),
-      !isOld || command.key.versionOf?.number != current?.record?.number
+      !isOld || command.key.clientKeyAndVersion?.number != current?.record?.number
     else { return .refused(exists: found?.value != nil) }
     if isOld { try await fence(current, registers) }
     let amended = command.registerValue.with(value.versionRecord, committedAtNanoseconds: value.committedAtNanoseconds)

@@ -12,10 +12,10 @@ import KVStore
 /// current again.
 struct HistoryChange {
   typealias Interruption = HistoryBallot.Interruption
-  typealias Found = HistoryBallot.Found
+  typealias Found = HistoryBallot.StoredRegister
 
   /// The maximum number of ballots that may be spent on preliminary writes.
-  private static let spentMax = 8
+  private static let preliminaryBallotsMax = 8
 
   let coordinator: Coordinator
   let layout: Layout
@@ -39,7 +39,7 @@ struct HistoryChange {
 
   nonisolated(nonsending) mutating func run() async -> WriteReport {
     var (highest, failedCount, spentCount, hasAbstention) = (Ballot.none, 0, 0, false)
-    while failedCount < Round.attemptsMax, spentCount < Self.spentMax {
+    while failedCount < Round.attemptsMax, spentCount < Self.preliminaryBallotsMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
       let registers = HistoryBallot(
@@ -72,8 +72,8 @@ struct HistoryChange {
     // Compare ballots, not versions: a version becomes current again if its successor is removed.
     let isUndecided = triedBallot.map { foundBallot < $0 } ?? false
     let report =
-      switch command.change ?? .write(VersionTerms()) {
-      case .write(let terms) where terms.amends: try await amend(current, registers)
+      switch command.change ?? .write(VersioningOptions()) {
+      case .write(let terms) where terms.updatesMetadataOnly: try await amend(current, registers)
       case .write where command.key != key: WriteReport.declined(.absent)
       case .write(let terms): try await write(terms, over: current, isUndecided: isUndecided, registers)
       case .remove(let removal): try await remove(removal, current, registers)
@@ -114,10 +114,10 @@ extension HistoryChange {
   /// Writes a new version or a deletion over `current`. `isUndecided` is true if an earlier attempt was certainly not
   /// chosen.
   nonisolated(nonsending) private mutating func write(
-    _ terms: VersionTerms, over current: Found?, isUndecided: Bool, _ registers: HistoryBallot
+    _ terms: VersioningOptions, over current: Found?, isUndecided: Bool, _ registers: HistoryBallot
   ) async throws(Interruption) -> WriteReport {
     if !isUndecided, let report = try await earlierOutcome(current, of: key, registers) { return report }
-    let isRepeat = current.map { command.registerValue.repeats($0.registerValue) } == true
+    let isRepeat = current.map { command.registerValue.isRetryOf($0.registerValue) } == true
     if !isRepeat, let refusal = refusal(terms, current) { return refusal }
     let (number, previous, isDeletion) = (VersionID(registers.ballot), current?.record, command.isDeletion)
     let now = registers.nowNanoseconds / 1_000_000
@@ -126,9 +126,9 @@ extension HistoryChange {
     record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     // A follower adds versions also while versioning is suspended.
-    if let current, let record, !current.registerValue.isTombstone, policy.keeps(previous) || !record.isNull {
+    if let current, let record, !current.registerValue.isTombstone, policy.keepsWhenReplaced(previous) || !record.isNull {
       // A keep rule counts by this cluster's clocks, whatever time a follower states.
-      let isKeptFromNow = terms.original != nil && policy.keepSeconds != nil
+      let isKeptFromNow = terms.sourceMetadata != nil && policy.keepSeconds != nil
       try await keep(current, until: isKeptFromNow ? now : record.storedAtMilliseconds, registers)
     }
     let committedAt = record.map { min($0.storedAtMilliseconds, .max / 1_000_000) * 1_000_000 }
@@ -142,9 +142,9 @@ extension HistoryChange {
     return record.map { .versioned($0, isNew: true) } ?? .done(existed: current?.value != nil)
   }
 
-  private func refusal(_ terms: VersionTerms, _ current: Found?) -> WriteReport? {
-    guard terms.allow(after: current?.record) else { return .declined(.outdated) }
-    let isNeedless = command.isDeletion && current?.value == nil && !(terms.marksAbsent && policy.versioning != nil)
+  private func refusal(_ terms: VersioningOptions, _ current: Found?) -> WriteReport? {
+    guard terms.allowsWrite(after: current?.record) else { return .declined(.outdated) }
+    let isNeedless = command.isDeletion && current?.value == nil && !(terms.addsMarkerIfAbsent && policy.versioning != nil)
     return !isNeedless && command.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
   }
 
@@ -154,7 +154,7 @@ extension HistoryChange {
     async throws(Interruption) -> WriteReport?
   {
     let isOwn = found?.registerValue.blob == command.registerValue.blob
-    guard let found, isOwn || !mayBeWritten && command.registerValue.repeats(found.registerValue) else {
+    guard let found, isOwn || !mayBeWritten && command.registerValue.isRetryOf(found.registerValue) else {
       return mayBeWritten ? .unknown : nil
     }
     guard isOwn || found.registerValue.hasContent(of: command.registerValue) else { return .idempotencyConflict }
@@ -194,7 +194,7 @@ extension HistoryBallot {
   var nowNanoseconds: Int64 { max(coordinator.store.clock.nanoseconds, 0) }
 }
 
-extension HistoryBallot.Found {
+extension HistoryBallot.StoredRegister {
   /// The descriptor if it is a value, or nil for a deletion.
   var value: RegisterValue? { registerValue.kind == .value ? registerValue : nil }
 

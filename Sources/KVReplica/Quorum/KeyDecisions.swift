@@ -26,8 +26,8 @@ extension Coordinator: KeyDecisions {
   package func decision(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
     guard let layout = cluster.topology.layout else { throw StaleLayout() }
     let request = ReadCoalescer.ReadKey(key: key, layoutVersion: layout.version)
-    return try await readings.decision(about: request) { () async throws(StaleLayout) in
-      for _ in 0..<Self.readingsMax {
+    return try await readCoalescer.decision(about: request) { () async throws(StaleLayout) in
+      for _ in 0..<Self.quorumReadsMax {
         switch try await read(key, layout, cluster) {
         case .chosen(let held, let holders, _): return .chosen(held, holders: holders)
         case .unavailable: return .unavailable
@@ -57,7 +57,7 @@ extension Coordinator: KeyDecisions {
 
   /// The number of quorum reads before a round is run. Owners usually disagree because a write is in flight, which
   /// finishes shortly and whose round a reader's round would outbid.
-  private static let readingsMax = 5
+  private static let quorumReadsMax = 5
 
   /// Runs a round to determine a key's chosen value.
   package func settle(_ key: Key, _ cluster: Cluster) async throws(StaleLayout) -> Decision {
@@ -77,7 +77,7 @@ extension Coordinator: KeyDecisions {
   }
 
   private static let readerRoundsMax = 6
-  private static let readerPatience = Duration.seconds(5)
+  private static let readerRetryTimeout = Duration.seconds(5)
   private static let readerPauseMax = Duration.seconds(1)
 
   /// Runs a reader's round, and retries it if it is outbid. Readers on several hosts outbid each other, and on a busy
@@ -88,7 +88,7 @@ extension Coordinator: KeyDecisions {
     var result = await run(.reading, key, layout)
     for _ in 1..<Self.readerRoundsMax {
       let elapsed = Instant.now.since(began)
-      guard result.outcome == .notWritten, result.wasOutbid, elapsed < Self.readerPatience else { break }
+      guard result.outcome == .notWritten, result.wasOutbid, elapsed < Self.readerRetryTimeout else { break }
       let pause = min(elapsed, Self.readerPauseMax) * Double.random(in: 0...1)
       guard await IOExecutor.current.wait(until: .after(pause), interruptible: true) == .timedOut else { break }
       result = await run(.reading, key, layout)

@@ -5,7 +5,7 @@ import KVCore
 struct OwnersReading: Sendable {
   package let outcome: QuorumRead.Outcome
   /// The ballot of the tombstone that all owners hold, if there is one.
-  let deletionOfAll: Ballot?
+  let unanimousTombstoneBallot: Ballot?
   /// The version with the highest ballot, whether or not it is chosen.
   let highest: AcceptedValue?
   /// The owners that gave no usable response.
@@ -27,7 +27,7 @@ struct OwnersReading: Sendable {
       }
     }
     outcome = reading.end()
-    (deletionOfAll, highest, self.silent, self.held) = (reading.purgeableBallot, reading.highest, silent, held)
+    (unanimousTombstoneBallot, highest, self.silent, self.held) = (reading.purgeableBallot, reading.highest, silent, held)
   }
 
   /// Returns the version that a member holds.

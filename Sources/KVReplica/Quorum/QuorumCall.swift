@@ -39,13 +39,13 @@ struct QuorumCall<Answer: Sendable> {
   }
 
   /// Asks the owners that have not been asked yet.
-  mutating func askOthers() {
+  mutating func askRemainingOwners() {
     guard let (members, timeout, request) = others.take() else { return }
     ask(members, within: timeout, request)
   }
 
   /// Cancels the pending request to the owners that have not been asked yet.
-  mutating func spareOthers() { others = nil }
+  mutating func skipRemainingOwners() { others = nil }
 
   /// Stops waiting for responses after `duration`, and asks no further owners.
   mutating func end(after duration: Duration) { (others, deadline) = (nil, .after(duration)) }
@@ -58,7 +58,7 @@ struct QuorumCall<Answer: Sendable> {
     while true {
       switch await answers.next(until: deadline) {
       case .message(let answer): return .answer(answer)
-      case .timedOut where others != nil: askOthers()
+      case .timedOut where others != nil: askRemainingOwners()
       case .timedOut: return .timedOut
       case .cancelled: return .cancelled
       }

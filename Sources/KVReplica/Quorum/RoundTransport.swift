@@ -8,7 +8,7 @@ import KVLinux
 /// go to all owners. An ACCEPT goes to all at once, or in the order that `AcceptSequence` specifies.
 struct RoundTransport {
   /// How long slow owners are waited for once a healthy one has outbid a request.
-  private static let outbidPatience = Duration.milliseconds(250)
+  private static let waitAfterOutbid = Duration.milliseconds(250)
 
   private let coordinator: Coordinator
   private let key: Key
@@ -19,9 +19,9 @@ struct RoundTransport {
   /// The slow owners that have not answered the write's ACCEPT.
   private var unanswered: [Member] = []
   /// The slow owners that were not sent the ACCEPT, and have not been queued for repair yet.
-  private var busy: [Member] = []
+  private var skippedSlowOwners: [Member] = []
   /// The responses to the last ACCEPT, tracked if a quorum may be on one host or in one zone.
-  private var spread: SpreadWait?
+  private var spread: RemoteCopyWait?
   private var call = QuorumCall<News>()
   private var lastRequest: RegisterRequest?
   /// Whether nothing but the first PREPARE has been sent.
@@ -50,21 +50,21 @@ struct RoundTransport {
   ) {
     let isFirst = exchange(&lastRequest, with: request) == nil
     guard case .prepare = request, isFirst else {
-      call.spareOthers()
+      call.skipRemainingOwners()
       isAtFirstPrepare = false
-      if layout.hasMajorityInOnePlace, case .accept = request, request != spread?.request {
-        spread = SpreadWait(request, key, layout, coordinator)
+      if layout.hasMajorityInOneFailureDomain, case .accept = request, request != spread?.request {
+        spread = RemoteCopyWait(request, key, layout, coordinator)
       }
       confirmation = isWrite || request.registerValue == nil ? nil : request
       guard isWrite, case .accept = request else { return ask(request, members, bytes) }
       let order = AcceptSequence(members, by: layout.view(of: key.slot))
-      let spared = acceptance == nil ? dispensable(among: order.first) : []
+      let spared = acceptance == nil ? skippableSlowOwners(among: order.first) : []
       (acceptance, unanswered) = ((request, bytes, order), members.filter(slow.contains))
       return propose(request, to: order.first, sparing: spared, bytes)
     }
     isAtFirstPrepare = true
     let topology = coordinator.current.value.topology
-    let (first, others) = layout.view(of: key.slot).firstAsked(
+    let (first, others) = layout.view(of: key.slot).initialQuorum(
       by: topology.ownMember, avoiding: coordinator.acceptors.peers.health.unhealthy(among: members, topology))
     ask(request, first, then: others, bytes)
   }
@@ -77,15 +77,15 @@ struct RoundTransport {
   ) {
     guard !spared.isEmpty else { return ask(request, members, bytes) }
     let mayWait = bytes.content != nil && !layout.view(of: key.slot).isMoving
-    busy = mayWait ? spared.filter(coordinator.acceptors.peers.slow.isBusy) : []
-    ask(request, spared.filter { !busy.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content))
-    ask(request, members.filter { !spared.contains($0) }, then: busy, after: SlowPeers.patienceMin, bytes)
+    skippedSlowOwners = mayWait ? spared.filter(coordinator.acceptors.peers.slow.isBusy) : []
+    ask(request, spared.filter { !skippedSlowOwners.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content))
+    ask(request, members.filter { !spared.contains($0) }, then: skippedSlowOwners, after: SlowPeers.stragglerWaitMin, bytes)
   }
 
   /// Returns the slow owners, if a quorum of other owners responds. They are not given a source for the bytes, because
   /// a fetch for each write would overload them, while repair runs at their pace. A second attempt does give them the
   /// source.
-  private func dispensable(among members: [Member]) -> [Member] {
+  private func skippableSlowOwners(among members: [Member]) -> [Member] {
     guard !slow.isEmpty, spread == nil else { return [] }
     let (view, layouts) = (layout.view(of: key.slot), coordinator.layouts)
     return view.isQuorum(view.voters.filter { !slow.contains($0) && !layouts.isSilent($0) })
@@ -103,24 +103,24 @@ struct RoundTransport {
 
   /// Waits until an owner on another host or in another zone also has the write, as long as such an owner responds.
   nonisolated(nonsending) mutating func awaitSpread(of chosen: AcceptedValue) async {
-    guard layout.hasMajorityInOnePlace else { return }
+    guard layout.hasMajorityInOneFailureDomain else { return }
     let request = RegisterRequest.accept(chosen.ballot, chosen.registerValue)
     // A retry may find its value chosen, and send no ACCEPT.
-    if request != spread?.request { return await SpreadWait(request, key, layout, coordinator).awaitRepair() }
+    if request != spread?.request { return await RemoteCopyWait(request, key, layout, coordinator).awaitRepair() }
     while spread?.awaitsAnswer == true {
-      call.end(after: SpreadWait.pollPause)
+      call.end(after: RemoteCopyWait.pollPause)
       guard await next() != nil else { return }
     }
-    if spread?.wasRefused == true { await spread?.awaitRepair() } else { spread?.reportLack() }
+    if spread?.wasRefused == true { await spread?.awaitRepair() } else { spread?.reportMissingCopy() }
   }
 
   /// Slows the writer down, if a slow owner's backlog keeps growing: waits for that owner too, for a limited time.
   nonisolated(nonsending) mutating func awaitLaggards() async {
     let peers = coordinator.acceptors.peers.slow
     guard !unanswered.isEmpty,
-      let laggard = layout.members.first(where: { unanswered.contains($0.member) && peers.isAwaited($0.name) })
+      let laggard = layout.members.first(where: { unanswered.contains($0.member) && peers.appliesBackpressure($0.name) })
     else { return }
-    call.end(after: peers.patience(with: laggard.name, after: Instant.now.since(began)))
+    call.end(after: peers.stragglerTimeout(with: laggard.name, after: Instant.now.since(began)))
     while unanswered.contains(laggard.member), case .answer(let (event, _)) = await call.next() {
       if case .answer(_, acceptance?.request, let asked, _) = event { unanswered.removeAll { $0 == asked } }
     }
@@ -136,20 +136,20 @@ struct RoundTransport {
       switch event {
       case .answer(.promised, _, _, _): return event
       // Repair finds a difference only once an owner has the write.
-      case .answer(.done, _, _, _): for member in exchange(&busy, with: []) { coordinator.missed.note(key, at: member) }
-      default: call.askOthers()
+      case .answer(.done, _, _, _): for member in exchange(&skippedSlowOwners, with: []) { coordinator.repairQueue.scheduleRepair(key, at: member) }
+      default: call.askRemainingOwners()
       }
       // Retrying with a higher ballot is quicker than waiting for a slow owner. A waiting round blocks the key's other
       // writes, whose senders would time out.
       if case .answer(.outbid, lastRequest, let asked, _) = event, !slow.contains(asked),
         layout.view(of: key.slot).voters.contains(where: slow.contains)
       {
-        call.end(after: Self.outbidPatience)
+        call.end(after: Self.waitAfterOutbid)
       }
       // An answer to an earlier ACCEPT may be late.
       if case .answer(let answer, to: let request, let asked, let member) = event, request == acceptance?.request {
         unanswered.removeAll { $0 == asked }
-        goOn(after: answer, asked: asked, member: member)
+        continueAcceptSequence(after: answer, asked: asked, member: member)
       }
       return event
     case .timedOut: return .timedOut
@@ -157,7 +157,7 @@ struct RoundTransport {
     }
   }
 
-  private mutating func goOn(after answer: RegisterResponse, asked: Member, member: Member) {
+  private mutating func continueAcceptSequence(after answer: RegisterResponse, asked: Member, member: Member) {
     guard let (request, bytes, _) = acceptance else { return }
     // No bytes are supplied to an owner that has failed to fetch them.
     switch acceptance?.order.record(answer == .lacksBytes ? .unable : answer, asked: asked, member: member) {
@@ -185,7 +185,7 @@ struct RoundTransport {
       peers?.beginAccept(at: member, byteCount: byteCount)
       coordinator.ask(request, key, of: member, layout, bytes) { reply in
         peers?.endAccept(at: member, byteCount: byteCount, isAnswered: !reply.isSilence)
-        if case .accept = request, !reply.isDone { coordinator.missed.note(key, at: member) }
+        if case .accept = request, !reply.isDone { coordinator.repairQueue.scheduleRepair(key, at: member) }
         tell(Self.news(reply, request, member))
       }
     }

@@ -4,13 +4,13 @@ import KVLinux
 
 /// Makes a chosen write wait for a copy outside the host or zone that holds its quorum. The wait delays the response,
 /// but never changes it.
-struct SpreadWait {
+struct RemoteCopyWait {
   /// The interval between checks whether an awaited host has become silent.
   static let pollPause = Duration.milliseconds(100)
 
   /// How long to wait for an owner that abstains. An owner learns a layout with the next heartbeat, so a longer
   /// abstention has another cause.
-  private static let layoutPatience = Duration.seconds(2)
+  private static let abstentionTimeout = Duration.seconds(2)
 
   let request: RegisterRequest
   private let key: Key
@@ -39,31 +39,31 @@ struct SpreadWait {
   }
 
   /// Whether an owner elsewhere has yet to answer, and none has the write.
-  var awaitsAnswer: Bool { !isStale && Instant.now < deadline && lacking.contains { answers[$0] == nil } }
+  var awaitsAnswer: Bool { !isStale && Instant.now < deadline && pendingRemoteOwners.contains { answers[$0] == nil } }
 
   /// Whether an owner elsewhere refused the write but may get it by repair. Either it has a different layout, or it was
   /// killed and refuses all ballots below its horizon.
-  var wasRefused: Bool { lacking.contains { if case .outbid? = answers[$0] { true } else { isStale } } }
+  var wasRefused: Bool { pendingRemoteOwners.contains { if case .outbid? = answers[$0] { true } else { isStale } } }
 
   /// Asks an owner elsewhere to repair the key, and waits for that. Returns early if such an owner has the write, or
   /// none accepts writes.
   nonisolated(nonsending) func awaitRepair() async {
     var (end, isConfirmed) = (deadline, false)
-    while Instant.now < end, let layout = layouts.known {
+    while Instant.now < end, let layout = layouts.knownLayout {
       guard let isVoting = await askForRepair(layout, &isConfirmed) else { return }
-      end = isVoting ? deadline : min(end, .after(Self.layoutPatience))
+      end = isVoting ? deadline : min(end, .after(Self.abstentionTimeout))
       guard await IOExecutor.current.wait(until: .after(Self.pollPause)) == .timedOut else { return }
     }
-    reportLack()
+    reportMissingCopy()
   }
 
   /// Reports in the status the host that responds but lacks the write, if there is one.
-  func reportLack() {
-    let holders = answers.isEmpty ? [current.value.topology.ownMember].compactMap(\.self) : accepting
-    guard let member = awaited(beside: holders, layout).first,
+  func reportMissingCopy() {
+    let holders = answers.isEmpty ? [current.value.topology.ownMember].compactMap(\.self) : acceptingOwners
+    guard let member = responsiveRemoteOwners(beside: holders, layout).first,
       let host = layout.members.first(where: { $0.member == member })?.host
     else { return }
-    layouts.status.noteMissedSpread(to: host)
+    layouts.status.recordMissedCopy(to: host)
   }
 
   /// Asks an owner elsewhere to repair the key. Returns whether that owner is voting, or nil if there is nothing to
@@ -82,7 +82,7 @@ struct SpreadWait {
       case .answer, .silence: break
       }
     }
-    guard let member = awaited(beside: holders, layout).first(where: reached.writable.contains) else {
+    guard let member = responsiveRemoteOwners(beside: holders, layout).first(where: reached.writable.contains) else {
       return holders.isEmpty && isStale ? false : nil
     }
     _ = await coordinator.acceptors.peers.ask(.repair(key), of: member, current.value)
@@ -94,10 +94,10 @@ struct SpreadWait {
     return behind.contains(member)
   }
 
-  private var accepting: [Member] { answers.filter { $0.value == .done }.map(\.key) }
-  private var lacking: [Member] { awaited(beside: accepting, layout) }
+  private var acceptingOwners: [Member] { answers.filter { $0.value == .done }.map(\.key) }
+  private var pendingRemoteOwners: [Member] { responsiveRemoteOwners(beside: acceptingOwners, layout) }
 
-  private func awaited(beside holders: [Member], _ layout: Layout) -> [Member] {
+  private func responsiveRemoteOwners(beside holders: [Member], _ layout: Layout) -> [Member] {
     layout.owners(of: key.slot, apartFrom: holders).filter { !layouts.isSilent($0) }
   }
 }

@@ -51,7 +51,7 @@ package struct Writes: Sendable {
     var mayBeWritten = false
     let report = try? await current.retryingIfStale(current.value) { cluster throws(ExchangeError) -> WriteReport? in
       await prepare(cluster)
-      guard let layout = layouts.known else { return nil }
+      guard let layout = layouts.knownLayout else { return nil }
       let report = await decide(order, layout, current.value.topology.ownMember, mayBeWritten)
       guard case .moved(let mayBe) = report else { return report }
       mayBeWritten = mayBe
@@ -90,27 +90,27 @@ package struct Writes: Sendable {
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
     let cluster = current.value
-    guard let peer = cluster.topology.peer(of: owner), isHeard(owner, layout) else { return .notAsked }
+    guard let peer = cluster.topology.peer(of: owner), hasReportedRecently(owner, layout) else { return .notAsked }
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     let asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
-      source: own ?? owner, content: order.content, conditions: order.preconditions.lines, mayBeWritten: mayBeWritten,
+      source: own ?? owner, content: order.content, conditions: order.preconditions.lines, mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
     return await coordinator.acceptors.peers.delegate(asked, by: layout.version, of: peer, cluster)
   }
 
   /// Returns whether the owner's disk has reported recently. Other owners are not worth asking: a hung host accepts
   /// connections but never responds, and a host with a different disk has no vote.
-  private func isHeard(_ owner: Member, _ layout: Layout) -> Bool {
+  private func hasReportedRecently(_ owner: Member, _ layout: Layout) -> Bool {
     layout.members.contains { $0.member == owner && reports.hasReportedLately($0.disk) }
   }
 
   /// Runs the round for a write that another node has delegated. That node must have the same layout.
   nonisolated(nonsending) package func handle(_ order: WriteCommand) async -> PeerResponse? {
     let group = order.key.slot.group
-    guard layouts.mayVote, let layout = layouts.known, layouts.epoch(of: group) == order.epoch,
+    guard layouts.mayVote, let layout = layouts.knownLayout, layouts.epoch(of: group) == order.epoch,
       let own = current.value.topology.ownMember, layout.view(of: order.key.slot).hasVoter(own)
-    else { return .otherLayout(layouts.known?.version ?? 0) }
+    else { return .otherLayout(layouts.knownLayout?.version ?? 0) }
     let preconditions: Preconditions
     do throws(HTTPSyntaxError) { preconditions = try Preconditions(lines: order.conditions, now: .now) } catch {
       return nil
@@ -119,7 +119,7 @@ package struct Writes: Sendable {
       key: order.key, registerValue: order.registerValue, content: order.content, preconditions: preconditions,
       change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
-    return .written(await run(mine, layout, bytes, mayBeWritten: order.mayBeWritten))
+    return .written(await run(mine, layout, bytes, mayBeWritten: order.mayAlreadyBeApplied))
   }
 
   /// Runs the round for a write on this node. A deletion of an absent key writes nothing.
@@ -128,7 +128,7 @@ package struct Writes: Sendable {
   ) async -> WriteReport {
     guard await settingsGate.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
-    if settings.isStarting, order.change != nil || settings.hasNews { await settings.confirm() }
+    if settings.isStarting, order.change != nil || settings.hasUnfetchedSettings { await settings.confirm() }
     guard !order.needsHistory, versionPolicy(of: order.key).isOff else {
       return await changeHistory(order, layout, bytes, mayBeWritten: mayBeWritten)
     }
@@ -143,7 +143,7 @@ package struct Writes: Sendable {
     case .refused(let held?) where held.registerValue.versionRecord != nil:
       return await changeHistory(order, layout, bytes, mayBeWritten: result.mayBeWritten)
     case .chosen(let held?) where held.registerValue.blob != order.registerValue.blob: return .doneBefore
-    case .refused(let held?) where order.registerValue.repeats(held.registerValue): return .idempotencyConflict
+    case .refused(let held?) where order.registerValue.isRetryOf(held.registerValue): return .idempotencyConflict
     // A deletion is made only where there is a value.
     case .chosen: return .done(existed: isDeletion ? true : seen.withLock { $0 })
     case .refused(let held): return .refused(exists: held?.registerValue.kind == .value)
@@ -156,13 +156,13 @@ package struct Writes: Sendable {
   nonisolated(nonsending) private func changeHistory(
     _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
-    let key = order.key.versionOf?.key ?? order.key
+    let key = order.key.clientKeyAndVersion?.key ?? order.key
     await settings.compareClocks()
     let mayLackRules = await mayLackRules(for: key)
     return await coordinator.keyLocks.withLock(of: key) { [self] in
       var change = HistoryChange(
         coordinator: coordinator, layout: layout, command: order, bytes: bytes, key: key,
-        policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.passedTime },
+        policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.clusterTimeLowerBound },
         mayBeWritten: mayBeWritten)
       return await change.run()
     } ?? (mayBeWritten ? .unknown : .notWritten)
@@ -173,7 +173,7 @@ package struct Writes: Sendable {
   nonisolated(nonsending) private func mayLackRules(for key: Key) async -> Bool {
     guard versionPolicy(of: key).isOff, !settings.isConfirmed else { return false }
     await settings.confirm()
-    return !settings.isConfirmed && !settings.isVouched(for: key.slot, byOne: false, current.value.topology)
+    return !settings.isConfirmed && !settings.isConfirmedByOwners(for: key.slot, byOne: false, current.value.topology)
   }
 
   /// Returns the key's version policy from the host's copy of the rules, which the host's additional disks also use.

@@ -21,26 +21,26 @@ struct BacklogWorker: Worker {
   var delay: Duration { RepairLoop.shortestPause }
 
   mutating func step() async {
-    await retryIfRoom()
-    while !Task.isCancelled, let layout = layouts.known, layout.hasCopies, layouts.mayVote,
+    await retryIfSpaceAvailable()
+    while !Task.isCancelled, let layout = layouts.knownLayout, layout.isReplicated, layouts.mayVote,
       let key = record.queue.popDue(silent: layouts.silentMembers(of: layout))
     {
       await attemptRepair(at: key, layout)
     }
-    if layouts.known?.hasCopies == false { record.queue.withBacklog { $0 = RepairBacklog() } }
+    if layouts.knownLayout?.isReplicated == false { record.queue.withBacklog { $0 = RepairBacklog() } }
     noteSilentHosts()
     // A key stays overdue while the disk has no vote, and regaining the vote does not always signal an event.
     pace = record.queue.withBacklog { $0.nextDue }.map(RepairLoop.pause(until:)) ?? Self.idlePace
   }
 
-  private func retryIfRoom() async {
-    guard record.lackingRoomCount > 0, let roomBytes = await store.freeSpace.availableBytes() else { return }
+  private func retryIfSpaceAvailable() async {
+    guard record.lackingSpaceCount > 0, let roomBytes = await store.freeSpace.availableBytes() else { return }
     record.queue.withBacklog { $0.resumeWithFreeSpace(for: roomBytes, at: .now) }
   }
 
   private func attemptRepair(at key: Key, _ layout: Layout) async {
     let outcome = await repair.repair(key, layout)
-    record.obstacle = obstacle(outcome, layout)
+    record.lastFailureReason = failureReason(outcome, layout)
     let news = record.queue.withBacklog { $0.finish(key, outcome, at: .now) }
     // Wake the other workers, because this one may be busy with a large value when the key is due again.
     record.queue.changes.signal()
@@ -51,13 +51,13 @@ struct BacklogWorker: Worker {
   /// Records silent hosts as the obstacle. A key that waits for a silent host is not attempted, so no attempt would
   /// report the reason.
   private func noteSilentHosts() {
-    guard let layout = layouts.known, record.obstacle == nil, record.behindCount > 0,
-      let reason = obstacle(.waiting(for: Array(layouts.silentMembers(of: layout))), layout)
+    guard let layout = layouts.knownLayout, record.lastFailureReason == nil, record.staleKeyCount > 0,
+      let reason = failureReason(.waiting(for: Array(layouts.silentMembers(of: layout))), layout)
     else { return }
-    record.obstacle = reason
+    record.lastFailureReason = reason
   }
 
-  private func obstacle(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
+  private func failureReason(_ outcome: KeyRepair.Outcome, _ layout: Layout) -> String? {
     switch outcome {
     case .done, .notBefore: return nil
     case .failed(let reason), .lacksRoom(_, let reason): return reason

@@ -19,7 +19,7 @@ struct ComparisonWorker: Worker {
   private var dueAfterRestore = Instant.now
   private var pauseAfterRestore = Self.restoredRetryPause
   private var version: UInt64?
-  private var silentBefore: Set<Member> = []
+  private var previouslySilentMembers: Set<Member> = []
   private(set) var pace = RepairLoop.shortestPause
 
   init(_ comparison: GroupComparison, layouts: LayoutStore, current: CurrentCluster) {
@@ -31,7 +31,7 @@ struct ComparisonWorker: Worker {
 
   mutating func step() async {
     pace = Self.idlePace
-    guard let layout = layouts.known, layout.hasCopies, current.value.topology.ownMember != nil else { return }
+    guard let layout = layouts.knownLayout, layout.isReplicated, current.value.topology.ownMember != nil else { return }
     // Poll, because regaining the vote does not always signal an event.
     guard layouts.mayVote else { return pace = RepairLoop.shortestPause }
     await compareIfDue(layout)
@@ -41,16 +41,16 @@ struct ComparisonWorker: Worker {
 
   private mutating func compareIfDue(_ layout: Layout) async {
     let silent = layouts.silentMembers(of: layout)
-    let returned = silentBefore.subtracting(silent)
-    silentBefore = silent
+    let returned = previouslySilentMembers.subtracting(silent)
+    previouslySilentMembers = silent
     let isNew = layout.version != version && layout.next == nil
     let isAfterRestore = layouts.status.needsComparison && layout.next == nil && Instant.now >= dueAfterRestore
     let isDue = isNew || isAfterRestore || Instant.now >= due
     guard isDue || !returned.isEmpty else { return }
     if layout.next == nil { version = layout.version }
-    let summary = await comparison.pass(with: isDue ? nil : returned)
+    let summary = await comparison.compareAllGroups(with: isDue ? nil : returned)
     // An owner that was skipped, even for part of the pass, is compared as soon as it responds.
-    silentBefore.formUnion(summary.leftOut)
+    previouslySilentMembers.formUnion(summary.leftOut)
     if isDue { due = .after(Self.comparisonPause) }
     if summary.isCutShort { due = min(due, .after(Self.retryPause)) }
     if isDue, summary.leftOut.isEmpty, !summary.isCutShort { comparison.record.queue.withBacklog { $0.markComplete() } }

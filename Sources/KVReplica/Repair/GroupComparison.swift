@@ -7,11 +7,11 @@ import KVStore
 /// is behind. Every owner does this, so each difference is found by the owner that is behind.
 struct GroupComparison: Sendable {
   /// How many keys are repaired at a time.
-  private static let width = 4
+  private static let concurrentRepairsMax = 4
   /// The minimum pause after a group. While the node serves clients, the pause is `servingPart` times as long as the
   /// group's comparison took.
   private static let pause = Duration.milliseconds(2)
-  private static let servingPart = 3
+  private static let pauseFactorWhileServing = 3
   /// The maximum number of times that a group's tombstones are listed, if one listing does not hold them all.
   private static let listingsMax = 1000
 
@@ -37,18 +37,18 @@ struct GroupComparison: Sendable {
   }
 
   /// Compares all groups with the `wanted` members, or with all owners if that is nil.
-  package func pass(with wanted: Set<Member>?) async -> Summary {
+  package func compareAllGroups(with wanted: Set<Member>?) async -> Summary {
     let before = record.counts
     var summary = Summary()
     var reported: PartnerDigests = [:]
     defer { record.progress = nil }
     for group in 0..<Slot.groupCount {
-      guard !Task.isCancelled, let layout = layouts.known, let own = current.value.topology.ownMember else {
+      guard !Task.isCancelled, let layout = layouts.knownLayout, let own = current.value.topology.ownMember else {
         break
       }
       let began = Instant.now
       record.progress = "comparing copies: \(group) of \(Slot.groupCount) groups"
-      guard layout.isShared(group) else { continue }
+      guard layout.hasMultipleVoters(group) else { continue }
       guard layout.groups[group].phase != .moving else {
         summary.isCutShort = true
         continue
@@ -63,13 +63,13 @@ struct GroupComparison: Sendable {
           summary.leftOut.insert(partner)
           continue
         }
-        if let shared, await number(of: group, at: partner, for: own, layout, &reported) == shared[partner] ?? 0 {
+        if let shared, await partnerDigest(of: group, at: partner, for: own, layout, &reported) == shared[partner] ?? 0 {
           continue
         }
         await compare(group, slots, &digest, with: partner, layout, &summary)
       }
       await purgeTombstones(of: group, own, views, layout, &summary)
-      await rest(after: Instant.now.since(began))
+      await throttle(after: Instant.now.since(began))
     }
     let counts = record.counts
     (summary.repaired, summary.forgotten) = (counts.repaired - before.repaired, counts.purged - before.purged)
@@ -81,7 +81,7 @@ struct GroupComparison: Sendable {
   /// report them.
   private typealias PartnerDigests = [Member: (version: UInt64, numbers: [UInt64])]
 
-  private func number(
+  private func partnerDigest(
     of group: Int, at partner: Member, for own: Member, _ layout: Layout, _ reported: inout PartnerDigests
   ) async
     -> UInt64?
@@ -98,8 +98,8 @@ struct GroupComparison: Sendable {
   }
 
   /// Pauses after a group, for longer if the node is serving clients.
-  private func rest(after work: Duration) async {
-    let share = metrics.servesClients ? work * Self.servingPart : .zero
+  private func throttle(after work: Duration) async {
+    let share = metrics.servesClients ? work * Self.pauseFactorWhileServing : .zero
     _ = await IOExecutor.current.wait(until: .after(max(Self.pause, min(share, .seconds(10)))))
   }
 
@@ -159,7 +159,7 @@ struct GroupComparison: Sendable {
 
   /// Repairs keys, a few at a time. Returns the number that are left for later.
   private func repairKeys(_ keys: [Key], _ layout: Layout) async -> Int {
-    await keys.concurrentMap(atOnce: Self.width, on: network) { key in
+    await keys.concurrentMap(atOnce: Self.concurrentRepairsMax, on: network) { key in
       if Task.isCancelled { return 1 }
       let outcome = await repair.repair(key, layout)
       return record.requeue(key, outcome) ? 1 : 0
@@ -174,7 +174,7 @@ struct GroupComparison: Sendable {
     for _ in 0..<Self.listingsMax {
       guard let contents = await contents(of: group), !contents.deletions.isEmpty else { return }
       let due = contents.deletions.filter { key in
-        let owners = views[key.slot.place].owners
+        let owners = views[key.slot.indexInGroup].owners
         return owners.first == own && !owners.contains { layouts.isSilent($0) }
       }
       let left = await repairKeys(due, layout)
@@ -186,12 +186,12 @@ struct GroupComparison: Sendable {
 
 extension LayoutStore {
   package func silentMembers(of layout: Layout) -> Set<Member> {
-    let (topology, silent) = (current.value.topology, silent)
+    let (topology, silent) = (current.value.topology, silentHosts)
     return Set(layout.members.lazy.map(\.member).filter { topology.isSilent($0, silent) })
   }
 
   /// Returns whether a member did not respond in the last round of heartbeats.
-  func isSilent(_ member: Member) -> Bool { current.value.topology.isSilent(member, silent) }
+  func isSilent(_ member: Member) -> Bool { current.value.topology.isSilent(member, silentHosts) }
 }
 
 extension Topology {

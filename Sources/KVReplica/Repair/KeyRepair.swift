@@ -45,7 +45,7 @@ struct KeyRepair: Sendable {
       else { return .postponed }
       switch reading.outcome {
       case .chosen(_, _, let behind) where behind.isEmpty:
-        return await settled(key, layout, view, reading)
+        return await finishAgreedKey(key, layout, view, reading)
       case .chosen(nil, _, _): return .done
       case .chosen(let held?, let holders, let behind):
         if behind.contains(own) {
@@ -81,13 +81,13 @@ struct KeyRepair: Sendable {
   }
 
   /// Finishes the repair of a key on which all responding owners agree, and purges its tombstone if that is due.
-  private func settled(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
+  private func finishAgreedKey(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
     if !reading.silent.isEmpty, reading.highest != nil { return .waiting(for: reading.silent) }
-    guard let ballot = reading.deletionOfAll, let deletion = reading.highest?.registerValue else { return .done }
+    guard let ballot = reading.unanimousTombstoneBallot, let deletion = reading.highest?.registerValue else { return .done }
     let age = Duration.nanoseconds(Instant.wallNanoseconds - deletion.committedAtNanoseconds)
     // A timestamp from a clock that is far ahead must not keep the tombstone forever.
-    if age >= .zero - RepairQueue.deletionAge, age < RepairQueue.deletionAge {
-      return .notBefore(.after(RepairQueue.deletionAge - max(age, .zero)))
+    if age >= .zero - RepairQueue.tombstonePurgeAge, age < RepairQueue.tombstonePurgeAge {
+      return .notBefore(.after(RepairQueue.tombstonePurgeAge - max(age, .zero)))
     }
     return await purge(ballot, key, layout, view)
   }
@@ -99,7 +99,7 @@ struct KeyRepair: Sendable {
     _ missed: HeldKey, from holders: [Member], over had: AcceptedValue?, _ layout: Layout,
     _ fetched: inout Set<BlobID>
   ) async -> String? {
-    let obstacle = await bring(missed, from: holders, &fetched)
+    let obstacle = await stageMissedBytes(missed, from: holders, &fetched)
     switch await sync.learn(missed, layout) {
     case .done?:
       record.countRepaired()
@@ -108,7 +108,7 @@ struct KeyRepair: Sendable {
       }
       return nil
     // This disk's floor is above the ballot, so the key may have been deleted and purged since.
-    case .outbid?: return await decide(missed.key, layout, .renewal())
+    case .outbid?: return await decide(missed.key, layout, .reaccepting())
     case .lacksBytes?: return obstacle ?? "its bytes are gone again"
     case .some: return obstacle ?? "this node's store does not take it"
     case nil: return "the layout is changing"
@@ -116,7 +116,7 @@ struct KeyRepair: Sendable {
   }
 
   /// Stages the bytes of a missed version. Returns the reason for a failure, or nil on success.
-  private func bring(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<BlobID>) async -> String? {
+  private func stageMissedBytes(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<BlobID>) async -> String? {
     guard missed.registerValue.kind == .value else { return nil }
     switch await sync.stageBytes(missed, from: holders) {
     case .fetched: fetched.insert(missed.registerValue.blob)
@@ -134,15 +134,15 @@ struct KeyRepair: Sendable {
     _ key: Key, _ layout: Layout, _ own: Member, _ reading: OwnersReading, isFirst: Bool,
     _ fetched: inout Set<BlobID>
   ) async -> String? {
-    guard let highest = reading.highest else { return await decide(key, layout, .certainty) }
+    guard let highest = reading.highest else { return await decide(key, layout, .settling) }
     let holders = reading.holders(of: highest.ballot)
     if !holders.contains(own) {
       // Ask the holders to repair the key too: a round that a holder runs is certain to see the version, because its
       // own vote comes first.
       if !isFirst { await requestRepair(key, holders) }
-      if let obstacle = await bring(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
+      if let obstacle = await stageMissedBytes(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
     }
-    return await decide(key, layout, .certainty(ofAtLeast: highest.ballot))
+    return await decide(key, layout, .settling(ofAtLeast: highest.ballot))
   }
 
   private func decide(_ key: Key, _ layout: Layout, _ purpose: Round.Purpose) async -> String? {

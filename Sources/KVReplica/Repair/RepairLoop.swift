@@ -20,7 +20,7 @@ package struct RepairLoop: Sendable {
   /// its lock.
   static let shortestPause = Duration.milliseconds(250)
   /// The number of keys that are repaired concurrently, so that a large value does not delay the others.
-  private static let width = 4
+  private static let concurrentRepairsMax = 4
 
   package let record: RepairStatus
   let workers: [any Worker]
@@ -29,7 +29,7 @@ package struct RepairLoop: Sendable {
     _ coordinator: Coordinator, _ sharedDigests: SharedDigests, _ layouts: LayoutStore, _ current: CurrentCluster,
     _ metrics: Metrics, _ executors: Executors, _ logger: Logger
   ) {
-    let record = RepairStatus(coordinator.missed)
+    let record = RepairStatus(coordinator.repairQueue)
     let pace = MovePace(current, metrics) { record.countFetched(byteCount: $0) }
     pace.makesMissingCopies.store(true, ordering: .relaxed)
     let repair = KeyRepair(
@@ -40,7 +40,7 @@ package struct RepairLoop: Sendable {
       network: executors.network, sharedDigests: sharedDigests)
     self.record = record
     workers =
-      [any Worker](repeating: BacklogWorker(repair, layouts: layouts, store: coordinator.store), count: Self.width)
+      [any Worker](repeating: BacklogWorker(repair, layouts: layouts, store: coordinator.store), count: Self.concurrentRepairsMax)
       + [ComparisonWorker(comparison, layouts: layouts, current: current)]
   }
 

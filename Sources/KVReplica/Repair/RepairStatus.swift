@@ -39,21 +39,21 @@ package final class RepairStatus: Sendable {
   }
 
   /// The reason why the most recent repair of a key failed, or nil if it succeeded.
-  var obstacle: String? {
+  var lastFailureReason: String? {
     get { state.withLock { $0.obstacle } }
     set { state.withLock { $0.obstacle = newValue } }
   }
 
   /// The number of keys for which an owner may be behind the others.
-  package var behindCount: Int { queue.withBacklog { $0.behindCount } }
+  package var staleKeyCount: Int { queue.withBacklog { $0.staleKeyCount } }
 
   /// The number of values that lack their copy on this disk because it has no free space for them.
-  package var lackingRoomCount: Int { queue.withBacklog { $0.lackingRoomCount } }
+  package var lackingSpaceCount: Int { queue.withBacklog { $0.waitingForSpaceCount } }
 
   /// A status line that says how many keys are behind, since when and why, followed by the progress of a comparison.
   /// Nil if there is nothing to report.
   package var text: String? {
-    let (count, since, isIncomplete) = queue.withBacklog { ($0.behindCount, $0.behindSince, $0.isIncomplete) }
+    let (count, since, isIncomplete) = queue.withBacklog { ($0.staleKeyCount, $0.oldestStaleSince, $0.isIncomplete) }
     let (progress, obstacle) = state.withLock { ($0.progress, $0.obstacle) }
     guard count > 0, let since else { return progress }
     let seconds = Instant.now.since(since).components.seconds
@@ -69,25 +69,25 @@ package final class RepairStatus: Sendable {
 extension [RepairStatus] {
   package func write(to text: inout PrometheusText) {
     let sum = { (count: (RepairStatus) -> Int) in Double(map(count).reduce(0, +)) }
-    text.single(
+    text.writeSingleSample(
       "kvnode_keys_behind", .gauge,
       "Keys of which an owner is known to hold less than the others, up to the size of the backlog.",
-      sum(\.behindCount))
-    let age = compactMap { $0.queue.withBacklog { $0.behindSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
-    text.single(
+      sum(\.staleKeyCount))
+    let age = compactMap { $0.queue.withBacklog { $0.oldestStaleSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
+    text.writeSingleSample(
       "kvnode_keys_behind_seconds", .gauge, "How long ago the first of these keys was found to be so; 0 without any.",
       age)
-    text.single(
+    text.writeSingleSample(
       "kvnode_repaired_values_total", .counter,
       "Values and deletions that this node had missed, or whose bytes were damaged.",
       sum(\.counts.repaired))
-    text.single(
+    text.writeSingleSample(
       "kvnode_repaired_bytes_total", .counter, "Bytes of values that were fetched to repair them.",
       sum(\.counts.fetchedBytes))
-    text.single(
+    text.writeSingleSample(
       "kvnode_forgotten_deletions_total", .counter, "Deletions that all owners held and this node had them forget.",
       sum(\.counts.purged))
-    text.single(
+    text.writeSingleSample(
       "kvnode_comparisons_total", .counter, "Times that what this node has was compared with what other owners have.",
       sum(\.counts.passes))
   }

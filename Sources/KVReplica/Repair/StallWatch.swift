@@ -16,10 +16,10 @@ struct StallWatch: Worker {
   private let sweeps: SweepQueue
   private let repair: RepairStatus
   private let mover: GroupMover
-  private var arrival = Standstill()
-  private var sweep = Standstill()
-  private var decision = Standstill()
-  private var repairs = Standstill()
+  private var moveStandstill = StallDetector()
+  private var sweepStandstill = StallDetector()
+  private var decisionStandstill = StallDetector()
+  private var repairStandstill = StallDetector()
 
   init(
     layouts: LayoutStore, current: CurrentCluster, store: Store, moves: MoveTracker, sweeps: SweepQueue,
@@ -30,19 +30,19 @@ struct StallWatch: Worker {
   }
 
   mutating func step() async {
-    guard let layout = layouts.known else { return }
-    var found = [stalledArrival(layout)]
+    guard let layout = layouts.knownLayout else { return }
+    var found = [stalledMove(layout)]
     // A read-only disk can neither remove nor repair anything, and the status reports it anyway.
     if !store.isOpenedReadOnly { found += [stalledSweep(layout), stalledDecision(layout), stalledRepair()] }
     moves.note(stalls: found.compactMap(\.self))
   }
 
-  private mutating func stalledArrival(_ layout: Layout) -> String? {
+  private mutating func stalledMove(_ layout: Layout) -> String? {
     let groups =
-      current.value.topology.ownMember == nil ? [] : moves.awaitedGroups(layout).map { Int($0.group) }
-    guard arrival.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
+      current.value.topology.ownMember == nil ? [] : moves.pendingGroups(layout).map { Int($0.group) }
+    guard moveStandstill.observe(groups.isEmpty ? nil : groups + mover.progress, at: .now) else { return nil }
     if store.isOpenedReadOnly { return stalledByReadOnlyDisk(layout) }
-    return "a move waits for values from their present owners\(silence)"
+    return "a move waits for values from their present owners\(silentHostsText)"
   }
 
   /// Returns the message for a move that waits for this read-only disk, or nil if the other next owners are enough.
@@ -56,31 +56,31 @@ struct StallWatch: Worker {
 
   private mutating func stalledSweep(_ layout: Layout) -> String? {
     let isAwaited = layout.movedGroupCount == layout.groups.count && !sweeps.isEmpty
-    guard sweep.observe(isAwaited ? [store.usage.total.count.values] : nil, at: .now) else { return nil }
-    return "the end of a move waits for the new owners to confirm their copies\(silence)"
+    guard sweepStandstill.observe(isAwaited ? [store.usage.total.count.values] : nil, at: .now) else { return nil }
+    return "the end of a move waits for the new owners to confirm their copies\(silentHostsText)"
   }
 
   private mutating func stalledDecision(_ layout: Layout) -> String? {
     guard !layouts.isAdditionalDisk else { return nil }
     let plan = layouts.plan
-    guard decision.observe(plan.following(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now) else {
+    guard decisionStandstill.observe(plan.nextLayout(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now) else {
       return nil
     }
-    return "a change waits for \(plan.otherProposer ?? "this host") to get the votes of most hosts\(silence)"
+    return "a change waits for \(plan.otherProposer ?? "this host") to get the votes of most hosts\(silentHostsText)"
   }
 
   private mutating func stalledRepair() -> String? {
-    let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.behindSince })
+    let (counts, since) = (repair.counts, repair.queue.withBacklog { $0.oldestStaleSince })
     // Bytes that are fetched for repeatedly failing attempts do not count as progress.
-    let byteCount = repair.obstacle == nil ? counts.fetchedBytes : 0
-    guard repairs.observe(since.map { [Int($0.nanoseconds), counts.repaired, byteCount] }, at: .now) else {
+    let byteCount = repair.lastFailureReason == nil ? counts.fetchedBytes : 0
+    guard repairStandstill.observe(since.map { [Int($0.nanoseconds), counts.repaired, byteCount] }, at: .now) else {
       return nil
     }
-    return "the repair of \(Counted(repair.behindCount, "key")) waits: \(repair.obstacle ?? "the log has the reason")"
+    return "the repair of \(Counted(repair.staleKeyCount, "key")) waits: \(repair.lastFailureReason ?? "the log has the reason")"
   }
 
-  private var silence: String {
-    let names = layouts.silent.sorted().prefix(8)
+  private var silentHostsText: String {
+    let names = layouts.silentHosts.sorted().prefix(8)
     return names.isEmpty ? "" : " (no answer from \(names.joined(separator: ", ")))"
   }
 }

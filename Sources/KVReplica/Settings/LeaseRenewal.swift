@@ -4,8 +4,8 @@ import KVCore
 struct LeaseRenewal: Worker {
   let exchange: SettingsExchange
 
-  var events: [Event] { [exchange.news, exchange.copy.changes] }
+  var events: [Event] { [exchange.newerSettingsReported, exchange.copy.changes] }
   var pace: Duration { exchange.copy.current.value.usesSettings ? .seconds(1) : Self.idlePace }
 
-  func step() { if exchange.copy.current.value.usesSettings || exchange.hasNews { exchange.renew() } }
+  func step() { if exchange.copy.current.value.usesSettings || exchange.hasUnfetchedSettings { exchange.renewLeases() } }
 }

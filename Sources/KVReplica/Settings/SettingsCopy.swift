@@ -16,7 +16,7 @@ package final class SettingsCopy: Sendable {
     var restoredEra: UInt64?
     var generation = 0
     var hasSeenVersions = false
-    var trouble = RepeatedError()
+    var trouble = ErrorLogThrottle()
   }
 
   /// The host's cluster snapshot, which the host's additional disks also use for the settings.
@@ -34,13 +34,13 @@ package final class SettingsCopy: Sendable {
     do throws(ByteReader.Malformed) { file = try SettingsCopyFile(in: store.dataDirectory.root) } catch {
       logger.error(
         "the data directory's file 'settings' cannot be used; access keys and rules are fetched again: \(error)")
-      file.isUnknown = true
+      file.mayLackSettings = true
     }
     (self.store, self.current, self.logger) = (store, current, logger)
     let isRestored = try RestoreMark.isSet(in: store.dataDirectory.root)
     // The disks may have a later record.
-    if isRestored, !current.value.configuration.diskPatterns.isEmpty { file.isUnknown = true }
-    state = Mutex(State(wanted: file, saved: file, restoredEra: isRestored ? file.version.stamp.era : nil))
+    if isRestored, !current.value.configuration.diskPatterns.isEmpty { file.mayLackSettings = true }
+    state = Mutex(State(wanted: file, saved: file, restoredEra: isRestored ? file.version.stamp.restoreCount : nil))
     if file.version != .none { current.install(file.version.settings) }
   }
 
@@ -56,15 +56,15 @@ package final class SettingsCopy: Sendable {
 
   /// Whether the cluster may have rules that this host has lost. Reading the settings record, or another host's copy,
   /// clears this.
-  package var isUnknown: Bool { state.withLock { $0.wanted.isUnknown } }
+  package var isUnknown: Bool { state.withLock { $0.wanted.mayLackSettings } }
 
   /// Whether the host was restored from a backup, and no new era of the settings has begun since.
-  package var isRestored: Bool { state.withLock { $0.restoredEra == $0.wanted.version.stamp.era } }
+  package var isRestored: Bool { state.withLock { $0.restoredEra == $0.wanted.version.stamp.restoreCount } }
 
   /// Whether expiry is paused until the administrator resumes it.
   package var isExpiryPaused: Bool {
     let (isRestored, settings) = (isRestored, version.settings)
-    return settings.isExpiryPaused || isRestored && settings.removesByTime
+    return settings.isExpiryPaused || isRestored && settings.hasTimeBasedRemoval
   }
 
   /// Removes the restore mark, for a restore that the cluster need not know about.
@@ -78,30 +78,30 @@ package final class SettingsCopy: Sendable {
 
   /// Marks the settings as unknown if this copy is empty. Called on a sign that the host has lost its copy.
   func markUnknownIfEmpty() {
-    state.withLock { if $0.wanted.version == .none { $0.wanted.isUnknown = true } }
+    state.withLock { if $0.wanted.version == .none { $0.wanted.mayLackSettings = true } }
     changes.signal()
   }
 
   /// Records that the settings record has nothing newer than this copy.
-  package func noteKnown() {
-    if state.withLock({ exchange(&$0.wanted.isUnknown, with: false) }) { changes.signal() }
+  package func markUpToDate() {
+    if state.withLock({ exchange(&$0.wanted.mayLackSettings, with: false) }) { changes.signal() }
   }
 
   /// When each access key was last used on this host.
-  package var uses: TokenUses {
-    var uses = state.withLock { $0.wanted.uses }
-    uses.keep(current.value.access.tokens)
+  package var accessKeyUses: TokenUses {
+    var uses = state.withLock { $0.wanted.accessKeyUses }
+    uses.retainOnly(current.value.access.tokens)
     return uses
   }
 
   package func noteUse(of token: Token) {
     let seconds = HTTPDate.now.secondsSince1970
-    state.withLock { $0.wanted.uses.note(token, atSeconds: seconds) }
+    state.withLock { $0.wanted.accessKeyUses.note(token, atSeconds: seconds) }
   }
 
   /// Whether the version in force is on the disk.
   package var isDurable: Bool {
-    state.withLock { ($0.saved.version.stamp, $0.saved.isUnknown) == ($0.wanted.version.stamp, $0.wanted.isUnknown) }
+    state.withLock { ($0.saved.version.stamp, $0.saved.mayLackSettings) == ($0.wanted.version.stamp, $0.wanted.mayLackSettings) }
   }
 
   /// A counter that increases when this host joins a cluster, so that settings read before cannot be adopted into that
@@ -115,7 +115,7 @@ package final class SettingsCopy: Sendable {
       guard state.wanted.version.stamp < version.stamp, generation ?? state.generation == state.generation else {
         return nil
       }
-      state.wanted.isUnknown = false
+      state.wanted.mayLackSettings = false
       current.install(version.settings)
       return exchange(&state.wanted.version, with: version)
     }
@@ -136,7 +136,7 @@ package final class SettingsCopy: Sendable {
 
   /// Discards the settings that this host had before it joined a cluster, where their expiry rules would delete the
   /// values of other hosts. The caller must hold the layout lock. Returns false if the change is not durable.
-  func forget() -> Bool {
+  func discardPreJoinSettings() -> Bool {
     let hadSettings = state.withLock { state in
       state.generation += 1
       current.install(SharedSettings())
@@ -152,7 +152,7 @@ package final class SettingsCopy: Sendable {
   private func write() -> Bool {
     let tokens = current.value.access.tokens
     let file = state.withLock { state in
-      state.wanted.uses.keep(tokens)
+      state.wanted.accessKeyUses.retainOnly(tokens)
       return state.wanted
     }
     do throws(SystemError) {
@@ -163,8 +163,8 @@ package final class SettingsCopy: Sendable {
       if state.withLock({ $0.trouble.note(reason, at: .now) }) { logger.error("\(reason)") }
       return false
     }
-    state.withLock { ($0.saved, $0.trouble) = (file, RepeatedError()) }
-    if state.withLock({ $0.restoredEra != file.version.stamp.era }) { removeRestoreMark() }
+    state.withLock { ($0.saved, $0.trouble) = (file, ErrorLogThrottle()) }
+    if state.withLock({ $0.restoredEra != file.version.stamp.restoreCount }) { removeRestoreMark() }
     return true
   }
 }

@@ -11,7 +11,7 @@ package final class SettingsExchange: Sendable {
   /// How long a request waits for a host that may have later settings, and a change for a host to store it.
   private static let timeout = Duration.seconds(3)
   /// How long a write waits for the clocks of up to `comparedHostsMax` other hosts.
-  private static let clockPatience = Duration.seconds(1)
+  private static let clockComparisonTimeout = Duration.seconds(1)
   private static let comparedHostsMax = 4
 
   /// The facts about the cluster that each heartbeat needs, cached for one snapshot.
@@ -32,7 +32,7 @@ package final class SettingsExchange: Sendable {
     var lease = SettingsLease()
     var clocks = ClockReadings()
     /// The setting of this host's clock when it was last compared with the others.
-    var comparedClock: ClockSetting?
+    var comparedClock: WallClockOffset?
     /// The hosts that have reported later settings.
     var ahead: Set<String> = []
     /// The latest settings that a host without values has reported.
@@ -47,8 +47,8 @@ package final class SettingsExchange: Sendable {
       if let view, view.cluster === cluster { return view }
       let view = View(cluster)
       self.view = view
-      lease.keep(view.otherNames)
-      clocks.keep(view.otherNames)
+      lease.retainOnly(view.otherNames)
+      clocks.retainOnly(view.otherNames)
       ahead.formIntersection(view.otherNames)
       return view
     }
@@ -56,16 +56,16 @@ package final class SettingsExchange: Sendable {
 
   package let copy: SettingsCopy
   /// Signalled when a host reports later settings.
-  package let news = Event()
+  package let newerSettingsReported = Event()
   private let answered = Event()
   private let peers: PeerClient
-  private let clock: StampClock
+  private let clock: TimestampClock
   private let state = Mutex(State())
   /// Atomics, because every request reads them.
   private let leaseEndNanoseconds = Atomic<Int64>(0)
   private let hasAsked = Atomic(false)
 
-  init(_ copy: SettingsCopy, _ peers: PeerClient, _ clock: StampClock) {
+  init(_ copy: SettingsCopy, _ peers: PeerClient, _ clock: TimestampClock) {
     (self.copy, self.peers, self.clock) = (copy, peers, clock)
   }
 
@@ -79,7 +79,7 @@ package final class SettingsExchange: Sendable {
   /// Asks the other hosts for later settings, and waits until enough have answered. Hosts that are known to hang are
   /// not waited for.
   package func confirm() async {
-    renew()
+    renewLeases()
     while true {
       let subscription = Event.Subscription(to: [answered])
       guard !isConfirmed, let deadline = state.withLock({ $0.asking.values.max() }) else {
@@ -93,10 +93,10 @@ package final class SettingsExchange: Sendable {
 
   /// Returns whether a majority of a slot's owners (or one, if `byOne`) is this host or vouches for its copy. Without a
   /// lease, a request must depend on no other owner.
-  package func isVouched(for slot: Slot, byOne: Bool, _ topology: Topology) -> Bool {
+  package func isConfirmedByOwners(for slot: Slot, byOne: Bool, _ topology: Topology) -> Bool {
     let (owners, now) = (topology.ownerNames(of: slot).map(MemberName.host(of:)), Instant.now)
     let count = state.withLock { state in
-      owners.count { $0 == topology.hostName || state.lease.isVouched(by: $0, at: now) }
+      owners.count { $0 == topology.hostName || state.lease.isConfirmed(by: $0, at: now) }
     }
     return count > (byOne ? 0 : owners.count / 2)
   }
@@ -105,10 +105,10 @@ package final class SettingsExchange: Sendable {
   package var allowsExpiry: Bool { isConfirmed && !copy.isUnknown && !copy.isExpiryPaused }
 
   /// A wall-clock time that has certainly passed, or nil if no other host's clock is known.
-  package var passedTime: HTTPDate? {
-    let isOnlyHost = storing.others.isEmpty
+  package var clusterTimeLowerBound: HTTPDate? {
+    let isOnlyHost = storingHosts.others.isEmpty
     return state.withLock {
-      $0.clocks.passedNanoseconds(own: Instant.wallNanoseconds, at: .now, isOnlyHost: isOnlyHost)
+      $0.clocks.majorityTimeNanoseconds(own: Instant.wallNanoseconds, at: .now, isOnlyHost: isOnlyHost)
     }
     .map(HTTPDate.init(nanosecondsSince1970:))
   }
@@ -116,16 +116,16 @@ package final class SettingsExchange: Sendable {
   /// Asks other hosts for their time, unless this host's clock has not jumped since the last comparison.
   nonisolated(nonsending) func compareClocks() async {
     let (own, now) = (Instant.wallNanoseconds, Instant.now)
-    if state.withLock({ $0.comparedClock?.holds(own, at: now) == true }) { return }
+    if state.withLock({ $0.comparedClock?.isUnchanged(own, at: now) == true }) { return }
     let (cluster, note) = (copy.current.value, note)
     let hosts = Array(
       cluster.topology.otherStoringPeers.filter { !peers.watch.isSuspect($0) }.prefix(Self.comparedHostsMax))
     _ = await peers.backgroundTasks.complete(
-      [Bool?](repeating: nil, count: hosts.count), about: nil, within: Self.clockPatience
+      [Bool?](repeating: nil, count: hosts.count), about: nil, within: Self.clockComparisonTimeout
     ) { [self] in
       await ask(note, of: hosts[$0], cluster)
     }
-    state.withLock { $0.comparedClock = ClockSetting(own, at: now) }
+    state.withLock { $0.comparedClock = WallClockOffset(own, at: now) }
   }
 
   // MARK: Between hosts
@@ -150,10 +150,10 @@ package final class SettingsExchange: Sendable {
       } else if own < reported {
         state.ahead.insert(host)
       } else if let askedAt, view.storing.includesOwn || own == reported {
-        state.lease.vouch(host, askedAt: askedAt)
+        state.lease.recordConfirmation(host, askedAt: askedAt)
       }
     }
-    if own < reported { news.signal() }
+    if own < reported { newerSettingsReported.signal() }
   }
 
   /// Handles a request from a host of this cluster. Returns nil if the settings that it sent cannot be stored.
@@ -166,11 +166,11 @@ package final class SettingsExchange: Sendable {
   }
 
   /// Sends the lease requests that are due, without waiting for the responses.
-  func renew() {
+  func renewLeases() {
     let cluster = copy.current.value
     let due = update { state in
       guard cluster.topology.layout != nil else { return [Peer]() }
-      let names = state.ahead.union(state.lease.due(among: StoringHosts(cluster.topology), at: .now))
+      let names = state.ahead.union(state.lease.hostsToAsk(among: StoringHosts(cluster.topology), at: .now))
       let due = cluster.topology.otherPeers.filter { names.contains($0.name) && state.asking[$0.name] == nil }
       for peer in due { state.asking[peer.name] = peers.watch.isSuspect(peer) ? .now : .after(Self.timeout) }
       return due
@@ -192,19 +192,19 @@ package final class SettingsExchange: Sendable {
   }
 
   /// Whether a host has reported later settings that have not been fetched yet.
-  package var hasNews: Bool { state.withLock { !$0.ahead.isEmpty } }
+  package var hasUnfetchedSettings: Bool { state.withLock { !$0.ahead.isEmpty } }
 
   /// The hosts that store values.
-  package var storing: StoringHosts {
+  package var storingHosts: StoringHosts {
     let cluster = copy.current.value
     return state.withLock { $0.follow(cluster).storing }
   }
 
   /// The stamp of later settings that a host without values has reported. Backups omit such hosts, so only the settings
   /// record can show whether these are new or were abandoned by a restore.
-  package var unprovenStamp: SettingsStamp? {
+  package var unverifiedNewerStamp: SettingsStamp? {
     let stamp = state.withLock { $0.unproven }
-    return copy.version.stamp < stamp && storing.includesOwn ? stamp : nil
+    return copy.version.stamp < stamp && storingHosts.includesOwn ? stamp : nil
   }
 
   /// Exchanges settings with a host. Returns false unless it responded and supports settings.
@@ -212,7 +212,7 @@ package final class SettingsExchange: Sendable {
     let askedAt = Instant.now
     switch await peers.reply(to: .settings(request), of: peer, cluster) {
     case .answer(.settings(let note)):
-      if let version = note.version, storing.others.contains(peer.name) { await copy.adopt(version) }
+      if let version = note.version, storingHosts.others.contains(peer.name) { await copy.adopt(version) }
       record(note, of: peer.name, askedAt: askedAt)
       return true
     case .notUnderstood: record(nil, of: peer.name, askedAt: askedAt)
@@ -228,7 +228,7 @@ package final class SettingsExchange: Sendable {
       let view = state.follow(cluster)
       let result = change(&state)
       // Limit the lease even if no other host must vouch, because the list of hosts may change.
-      let end = state.lease.end(among: view.storing).map { min($0, .after(SettingsLease.duration)) }
+      let end = state.lease.expiryTime(among: view.storing).map { min($0, .after(SettingsLease.duration)) }
       leaseEndNanoseconds.store(end?.nanoseconds ?? 0, ordering: .releasing)
       if end != nil { hasAsked.store(true, ordering: .relaxed) }
       clock.setFloor(
@@ -274,18 +274,18 @@ package final class SettingsExchange: Sendable {
   }
 
   /// Returns when each access key was last used on any host, and the hosts that did not respond.
-  package func allUses() async -> (uses: TokenUses, absent: [String]) {
+  package func accessKeyUsesOnAllHosts() async -> (uses: TokenUses, absent: [String]) {
     let cluster = copy.current.value
     let (answers, absent) = await askAll(cluster) { [peers] peer in
       if case .tokenUses(let uses)? = await peers.ask(.tokenUses, of: peer, cluster) { uses } else { nil }
     }
-    return (answers.reduce(into: copy.uses) { $0.merge($1) }, absent)
+    return (answers.reduce(into: copy.accessKeyUses) { $0.merge($1) }, absent)
   }
 
   private func askAll<Answer: Sendable>(_ cluster: Cluster, _ ask: @escaping @Sendable (Peer) async -> Answer?) async
     -> (answers: [Answer], absent: [String])
   {
-    let hosts = cluster.topology.isAlone ? [] : cluster.topology.otherPeers
+    let hosts = cluster.topology.isStandalone ? [] : cluster.topology.otherPeers
     let answers = await peers.backgroundTasks.complete(
       [Answer?](repeating: nil, count: hosts.count), about: nil, within: Self.timeout
     ) { await ask(hosts[$0]) }

@@ -16,7 +16,7 @@ package struct S3Answer {
   }
 
   /// The read options of a GetObject or HeadObject request; nil for other actions.
-  private var reading: S3ReadOptions? {
+  private var readOptions: S3ReadOptions? {
     switch request?.action {
     case .getObject(let reading), .headObject(let reading): reading
     default: nil
@@ -25,19 +25,19 @@ package struct S3Answer {
 
   /// Converts `response` to an HTTP response. The length, date and connection headers are added later, as for every
   /// response.
-  package func written(_ response: Response, now: HTTPDate) -> Response {
-    var (head, text) = parts(response, now: now)
+  package func httpResponse(_ response: Response, now: HTTPDate) -> Response {
+    var (head, text) = headAndBody(response, now: now)
     head.fields.append("x-amz-request-id", requestID)
     return .written(head, text)
   }
 
-  private func parts(_ response: Response, now: HTTPDate) -> (HTTPResponseHead, [UInt8]) {
+  private func headAndBody(_ response: Response, now: HTTPDate) -> (HTTPResponseHead, [UInt8]) {
     switch response {
     case .value(let value):
       // For an empty value, S3 refuses a range with a first offset. Plain HTTP and suffix ranges get the whole, empty
       // value.
       if value.byteCount == 0, case .from? = requestHead.fields["Range"].flatMap({ ByteRange(parsing: $0) }) {
-        return parts(.rangeNotSatisfiable(byteCount: 0), now: now)
+        return headAndBody(.rangeNotSatisfiable(byteCount: 0), now: now)
       }
       return (head(of: value, now: now), [])
     case .notModified(let value):
@@ -50,16 +50,16 @@ package struct S3Answer {
       return (HTTPResponseHead(status: 304, fields: fields), [])
     case .deleted: return (HTTPResponseHead(status: 204), [])
     case .rangeNotSatisfiable(let byteCount):
-      var (head, text) = parts(S3Error(.invalidRange, details: [.actualObjectSize: "\(byteCount)"]))
+      var (head, text) = headAndBody(S3Error(.invalidRange, details: [.actualObjectSize: "\(byteCount)"]))
       head.fields.append("Content-Range", ContentRange.unsatisfied(byteCount: byteCount))
       return (head, text)
-    case .failure(let failure): return parts(S3Error(failure))
+    case .failure(let failure): return headAndBody(S3Error(failure))
     case .written(let head, let text): return (head, text)
     case .stored, .json, .message, .text, .document, .methods: preconditionFailure("the gateway answers otherwise")
     }
   }
 
-  private func parts(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
+  private func headAndBody(_ error: S3Error) -> (HTTPResponseHead, [UInt8]) {
     var fields: HTTPFields = ["Content-Type": "application/xml", "x-amz-id-2": nodeName]
     if error.status == 503 { fields.append("Retry-After", "1") }
     if error.status == 405 {
@@ -67,7 +67,7 @@ package struct S3Answer {
         "Allow", error.details[.deleteMarkerField] == nil ? "GET, HEAD, PUT, POST, DELETE, OPTIONS" : "DELETE")
     }
     for name in S3Error.Detail.fields { if let text = error.details[name] { fields.append(name.rawValue, text) } }
-    let document = error.completed(for: requestHead, request).document(
+    let document = error.withDerivedDetails(for: requestHead, request).document(
       resource: String(decoding: requestHead.target.path, as: UTF8.self), requestID: requestID, nodeName: nodeName)
     return (HTTPResponseHead(status: error.status, fields: fields), document)
   }
@@ -79,10 +79,10 @@ package struct S3Answer {
     appendValidators(value, object, now: now, to: &fields)
     fields.append("Accept-Ranges", "bytes")
     value.versionRecord?.lock.appendForS3(to: &fields)
-    if reading?.wantsChecksum == true { checksum(of: value, object)?.append(to: &fields) }
+    if readOptions?.wantsChecksum == true { checksum(of: value, object)?.append(to: &fields) }
     let properties = object.properties
     if !properties.tags.isEmpty { fields.append("x-amz-tagging-count", "\(properties.tags.count)") }
-    if reading?.part != nil, let count = properties.partCount { fields.append("x-amz-mp-parts-count", "\(count)") }
+    if readOptions?.part != nil, let count = properties.partCount { fields.append("x-amz-mp-parts-count", "\(count)") }
     guard let range = value.range else { return HTTPResponseHead(status: 200, fields: fields) }
     fields.append("Content-Range", ContentRange.format(range, of: value.byteCount))
     return HTTPResponseHead(status: 206, fields: fields)
@@ -91,8 +91,8 @@ package struct S3Answer {
   /// Returns the checksum that covers exactly the bytes sent: that of the whole object or of the requested part.
   private func checksum(of value: ValueHead, _ object: S3Object) -> S3Checksum? {
     guard value.range != nil else { return object.checksum }
-    if reading?.part != nil, object.properties.partCount == nil { return object.checksum }
-    guard let number = reading?.part, let whole = object.checksum, object.parts.indices.contains(number - 1) else {
+    if readOptions?.part != nil, object.properties.partCount == nil { return object.checksum }
+    guard let number = readOptions?.part, let whole = object.checksum, object.parts.indices.contains(number - 1) else {
       return nil
     }
     return object.parts[number - 1].checksum.map { S3Checksum($0.algorithm, whole.kind, text: $0.text) }
@@ -102,10 +102,10 @@ package struct S3Answer {
   private func appendStoredFields(_ kept: ValueFields, to fields: inout HTTPFields) {
     var all: HTTPFields = [:]
     kept.append(to: &all)
-    let overrides = reading?.overrides ?? []
+    let overrides = readOptions?.overrides ?? []
     for field in all where !overrides.contains(where: { $0.name.lowercased() == field.name.lowercased() }) {
-      if field.name.utf8.span.startsIgnoringCase(with: ValueFields.ownPrefix) {
-        fields.append(Self.metadataPrefix + field.name.lowercased().dropFirst(ValueFields.ownPrefix.count), field.value)
+      if field.name.utf8.span.startsIgnoringCase(with: ValueFields.userMetadataPrefix) {
+        fields.append(Self.metadataPrefix + field.name.lowercased().dropFirst(ValueFields.userMetadataPrefix.count), field.value)
       } else if field.name != ValueFields.s3Name, field.name != ValueFields.digestName {
         fields.append(field.name, field.value)
       }
@@ -132,7 +132,7 @@ package struct S3Answer {
     }
     if let codings = S3Conditions.contentEncoding(fields) { kept.append("Content-Encoding", codings) }
     for field in fields.selected({ name, _ in name.startsIgnoringCase(with: metadataPrefix) }) {
-      kept.append(ValueFields.ownPrefix + field.name.lowercased().dropFirst(metadataPrefix.count), field.value)
+      kept.append(ValueFields.userMetadataPrefix + field.name.lowercased().dropFirst(metadataPrefix.count), field.value)
     }
     return kept
   }

@@ -32,7 +32,7 @@ package enum S3BucketSetting: String, CaseIterable, Sendable {
   }
 
   /// Returns whether `wanted` requests only the fixed configuration that every bucket already has.
-  package func isInForce(_ wanted: XMLElement) -> Bool {
+  package func matchesFixedConfiguration(_ wanted: XMLElement) -> Bool {
     func says(_ root: String, _ allowed: [String: [String]] = [:]) -> Bool {
       wanted.name == root && wanted.children.allSatisfy { allowed[$0.name]?.contains($0.trimmedText) ?? false }
     }

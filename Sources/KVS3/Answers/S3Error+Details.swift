@@ -64,7 +64,7 @@ extension S3Error {
   }
 
   /// Returns the error with the details that can be derived from its code and the request.
-  func completed(for head: HTTPRequestHead, _ request: S3Request?) -> S3Error {
+  func withDerivedDetails(for head: HTTPRequestHead, _ request: S3Request?) -> S3Error {
     with(statedDetails(head, request).compactMapValues { $0 })
   }
 

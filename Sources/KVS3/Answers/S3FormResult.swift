@@ -15,7 +15,7 @@ package struct S3FormResult: Equatable, Sendable {
 
   /// Returns the response that the form requests: a redirect, an XML document or an empty body.
   package func response(to form: S3Form) -> Response {
-    var fields = object.receipt
+    var fields = object.uploadResponseFields
     if let target = ["success_action_redirect", "redirect"].compactMap({ form[$0].flatMap(redirection) }).first {
       fields.append("Location", target)
       return .written(HTTPResponseHead(status: 303, fields: fields), [])

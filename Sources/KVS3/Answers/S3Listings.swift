@@ -48,7 +48,7 @@ extension S3ObjectListing {
       writer.keepsAllCharacters = true
       writer.element("Name", bucket)
       writer.element("Prefix", prefixText)
-      position(&writer, next, count: objects.count + prefixes.count)
+      writePagination(&writer, next, count: objects.count + prefixes.count)
       writer.element("MaxKeys", max)
       writer.element("Delimiter", ifPresent: delimiter.map(text))
       writer.element("IsTruncated", next != nil)
@@ -60,7 +60,7 @@ extension S3ObjectListing {
     }
   }
 
-  private func position(_ writer: inout XMLWriter, _ next: [UInt8]?, count: Int) {
+  private func writePagination(_ writer: inout XMLWriter, _ next: [UInt8]?, count: Int) {
     switch form {
     case .version1:
       writer.element("Marker", text(marker ?? []))

@@ -37,15 +37,15 @@ package struct S3Part: Equatable, Sendable {
 package struct S3Upload: Sendable {
   package let key: [UInt8]
   package let id: String
-  package let begun: HTTPDate
+  package let initiatedAt: HTTPDate
   package let owner: S3Owner
   package let checksum: (algorithm: S3Checksum.Algorithm, kind: S3Checksum.Kind)?
 
   package init(
-    key: [UInt8], id: String, begun: HTTPDate, owner: S3Owner,
+    key: [UInt8], id: String, initiatedAt: HTTPDate, owner: S3Owner,
     checksum: (algorithm: S3Checksum.Algorithm, kind: S3Checksum.Kind)? = nil
   ) {
-    (self.key, self.id, self.begun, self.owner, self.checksum) = (key, id, begun, owner, checksum)
+    (self.key, self.id, self.initiatedAt, self.owner, self.checksum) = (key, id, initiatedAt, owner, checksum)
   }
 
   /// Returns the CreateMultipartUpload response.
@@ -108,7 +108,7 @@ extension S3UploadListing {
           writer.element("Key", text(upload.key))
           writer.element("UploadId", upload.id)
           upload.writeDetails(to: &writer)
-          writer.element("Initiated", upload.begun)
+          writer.element("Initiated", upload.initiatedAt)
         }
       }
       for prefix in prefixes { writer.element("CommonPrefixes") { $0.element("Prefix", text(prefix)) } }

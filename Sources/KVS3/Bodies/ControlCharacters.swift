@@ -8,7 +8,7 @@ package struct ControlCharacters {
   /// The document with the forbidden characters escaped, ready for parsing.
   package private(set) var document: [UInt8]
   /// The escape character that precedes each substitute; nil if nothing was escaped.
-  private var mark: Unicode.Scalar?
+  private var escapeCharacter: Unicode.Scalar?
 
   package init(_ document: [UInt8]) {
     self.document = document
@@ -17,12 +17,12 @@ package struct ControlCharacters {
     guard Self.first(in: document, from: 0) != nil,
       let mark = marks.first(where: { !document.contains(Array("\($0)".utf8)) })
     else { return }
-    self.mark = mark
+    self.escapeCharacter = mark
     var replaced: [UInt8] = []
     var end = 0
     while let (range, character) = Self.first(in: document, from: end) {
       replaced +=
-        document[end..<range.lowerBound] + "\(mark)".utf8 + [UInt8(truncatingIfNeeded: character & 0x3F) + Self.shift]
+        document[end..<range.lowerBound] + "\(mark)".utf8 + [UInt8(truncatingIfNeeded: character & 0x3F) + Self.substituteOffset]
       end = range.upperBound
     }
     self.document = replaced + document[end...]
@@ -30,16 +30,16 @@ package struct ControlCharacters {
 
   /// Returns a text from the parsed document with its original characters restored.
   package func restored(_ text: String) -> String {
-    guard let mark else { return text }
+    guard let escapeCharacter else { return text }
     var restored = String.UnicodeScalarView()
     var isMarked = false
     for scalar in text.unicodeScalars {
       if isMarked, let character = Self.character(writtenAs: scalar) {
         restored.append(character)
-      } else if scalar != mark {
+      } else if scalar != escapeCharacter {
         restored.append(scalar)
       }
-      isMarked = !isMarked && scalar == mark
+      isMarked = !isMarked && scalar == escapeCharacter
     }
     return String(restored)
   }
@@ -50,11 +50,11 @@ package struct ControlCharacters {
   }
 
   /// The offset that turns the low six bits of a forbidden character into its ASCII substitute.
-  private static let shift: UInt8 = 0x40
+  private static let substituteOffset: UInt8 = 0x40
 
   private static func character(writtenAs letter: Unicode.Scalar) -> Unicode.Scalar? {
     guard (0x40...0x7F).contains(letter.value) else { return nil }
-    let bits = letter.value - UInt32(shift)
+    let bits = letter.value - UInt32(substituteOffset)
     return Unicode.Scalar(bits < 0x20 ? bits : 0xFFC0 + bits)
   }
 

@@ -70,7 +70,7 @@ package struct S3Form: Equatable, Sendable {
   package func head() throws(S3Error) -> HTTPRequestHead {
     var head = HTTPRequestHead(
       method: "PUT", target: HTTPTarget(key: Array("\(bucket)/".utf8) + key), fields: ["Transfer-Encoding": "chunked"])
-    for (name, value) in fields.sorted(by: { $0.key < $1.key }) where Self.isOfObject(name) {
+    for (name, value) in fields.sorted(by: { $0.key < $1.key }) where Self.isObjectField(name) {
       let value = value[HTTPByte.trim(value.span, 0..<value.count)]
       guard name.utf8.allSatisfy(HTTPByte.isToken), value.allSatisfy(HTTPByte.isFieldValue) else {
         let quoted = HTTPSyntaxError.quote(name.utf8.span)
@@ -81,7 +81,7 @@ package struct S3Form: Equatable, Sendable {
     return head
   }
 
-  private static func isOfObject(_ name: String) -> Bool {
+  private static func isObjectField(_ name: String) -> Bool {
     name == "acl" || objectFields.contains(name) || objectPrefixes.contains { name.hasPrefix($0) }
   }
 }

@@ -30,7 +30,7 @@ package struct S3PostPolicy: Equatable, Sendable {
   private static let startsWith = "starts-with"
   private static let lengthRange = "content-length-range"
   /// The fields that need no condition in the policy.
-  private static let uncovered: Set<String> = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
+  private static let exemptFields: Set<String> = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
 
   private var expiration: HTTPDate?
   private var conditions: [Condition] = []
@@ -55,7 +55,7 @@ package struct S3PostPolicy: Equatable, Sendable {
     for condition in conditions where !condition.holds(for: form) {
       throw Self.denied("Policy Condition failed: \(condition.description)")
     }
-    let covered = Self.uncovered.union(conditions.map(\.name))
+    let covered = Self.exemptFields.union(conditions.map(\.name))
     if let name = form.names.filter({ !covered.contains($0) }).min() {
       throw Self.denied("Extra input fields: \(HTTPSyntaxError.quote(name.utf8.span))")
     }

@@ -41,12 +41,12 @@ struct S3ActionReader {
     case .bucket:
       let isDeletion = head.method == "DELETE"
       if isDeletion, query.first(of: S3ActionTable.deletableSettings) != nil { return nil }
-      if let name = query.first(of: S3QueryNames.absentOfBuckets) { return .notImplemented("?\(name) of a bucket") }
+      if let name = query.first(of: S3QueryNames.unimplementedBucketSubresources) { return .notImplemented("?\(name) of a bucket") }
       guard isDeletion, !query.contains("tagging") else { return nil }
       let setting = query.first(of: S3BucketSetting.allCases.map(\.rawValue))
       return setting.map { .notImplemented("deleting ?\($0) of a bucket") }
     case .object:
-      if let name = query.first(of: S3QueryNames.absentOfObjects) { return .notImplemented("?\(name) of an object") }
+      if let name = query.first(of: S3QueryNames.unimplementedObjectSubresources) { return .notImplemented("?\(name) of an object") }
       guard let name = Self.unimplementedFields.first(where: { head.fields.contains(prefix: $0) }) else { return nil }
       let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
       return .notImplemented("what \(name) asks for", header: header)
@@ -71,7 +71,7 @@ struct S3ActionReader {
   func slotsRequest() throws(S3Error) -> SlotsRequest {
     let text = query.bytes(SlotsRequest.parameter) ?? []
     guard let request = SlotsRequest(text, prefix: query.bytes("prefix") ?? []) else {
-      let expected = "nothing, or a group and up to \(SlotsRequest.placesMax) places in it, such as 7.0.255"
+      let expected = "nothing, or a group and up to \(SlotsRequest.slotIndicesMax) places in it, such as 7.0.255"
       throw S3Error(argument: SlotsRequest.parameter, nil, "\(SlotsRequest.parameter): expected \(expected)")
     }
     return request
@@ -141,7 +141,7 @@ struct S3ActionReader {
     throw S3Error(.invalidStorageClass, "the only storage class is STANDARD", details: [.storageClassRequested: name])
   }
 
-  func reading() throws(S3Error) -> S3ReadOptions {
+  func readOptions() throws(S3Error) -> S3ReadOptions {
     S3ReadOptions(
       part: try query.number("partNumber", in: Self.partNumbers),
       wantsChecksum: head.fields["x-amz-checksum-mode"]?.uppercased() == "ENABLED", overrides: try overrides())

@@ -38,8 +38,8 @@ enum S3ActionTable {
     }
   }
 
-  private static let bucketEntries = bucketSubresources + bucketSettings + bucketItself
-  private static let objectEntries = objectSubresources + uploads + objectItself
+  private static let bucketEntries = bucketSubresources + bucketSettings + plainBucketEntries
+  private static let objectEntries = objectSubresources + uploads + plainObjectEntries
 
   private static let serviceEntries: [Entry] = [
     // Each bucket is shown only to a client that may list it.
@@ -75,11 +75,11 @@ enum S3ActionTable {
   ]
 
   private static let bucketSettings: [Entry] =
-    S3BucketSetting.allCases.map(reading)
-    + S3BucketSetting.allCases.filter { $0 != .location && $0 != .policyStatus }.map(changing)
-    + deletableSettings.map(deleting)
+    S3BucketSetting.allCases.map(entryForGet)
+    + S3BucketSetting.allCases.filter { $0 != .location && $0 != .policyStatus }.map(entryForPut)
+    + deletableSettings.map(entryForDelete)
 
-  private static let bucketItself: [Entry] = [
+  private static let plainBucketEntries: [Entry] = [
     // The digests reveal when other keys change, so `list` alone is not enough.
     Entry(
       "GET", query: SlotsRequest.parameter, requires: .listAndStatus, publicUse: .never,
@@ -166,13 +166,13 @@ enum S3ActionTable {
       parse: { .abortUpload(uploadID: $0.uploadID) }),
   ]
 
-  private static let objectItself: [Entry] = [
+  private static let plainObjectEntries: [Entry] = [
     Entry(
       "GET", options: readingOptions, requires: .permission(.read), publicUse: .always, traits: .takesVersion,
-      parse: { reader throws(S3Error) in .getObject(try reader.reading()) }),
+      parse: { reader throws(S3Error) in .getObject(try reader.readOptions()) }),
     Entry(
       "HEAD", options: readingOptions, requires: .permission(.read), publicUse: .always, traits: .takesVersion,
-      parse: { reader throws(S3Error) in .headObject(try reader.reading()) }),
+      parse: { reader throws(S3Error) in .headObject(try reader.readOptions()) }),
     Entry(
       "PUT", requires: .permission(.create), publicUse: .unlessLocking,
       traits: [.acceptsLock, .createsObject, .mayTakeLong, .storesOtherBytes],
@@ -186,21 +186,21 @@ enum S3ActionTable {
   ]
 
   /// Client libraries request a bucket's location before anything else, so a public rule opens that one setting.
-  private static func reading(_ setting: S3BucketSetting) -> Entry {
+  private static func entryForGet(_ setting: S3BucketSetting) -> Entry {
     Entry(
       "GET", query: setting.rawValue, requires: setting == .location ? .listUnlessPublic : .permission(.list),
       publicUse: setting == .location ? .always : .never, traits: traits(of: setting)
     ) { _ in .bucketSetting(setting) }
   }
 
-  private static func changing(_ setting: S3BucketSetting) -> Entry {
+  private static func entryForPut(_ setting: S3BucketSetting) -> Entry {
     Entry(
       "PUT", query: setting.rawValue, requires: .permission(.write), publicUse: .never,
       traits: traits(of: setting).union(setting == .lifecycle ? .hasLargeDocument : [])
     ) { _ in .putBucketSetting(setting) }
   }
 
-  private static func deleting(_ name: String) -> Entry {
+  private static func entryForDelete(_ name: String) -> Entry {
     let setting = S3BucketSetting(rawValue: name)
     return Entry(
       "DELETE", query: name, requires: .permission(.write), publicUse: .never, traits: setting.map(traits) ?? []

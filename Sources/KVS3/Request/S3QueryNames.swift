@@ -14,11 +14,11 @@ struct S3QueryNames {
   }
 
   /// Sub-resources that kvnode does not implement, with any method.
-  static let absentOfBuckets = [
+  static let unimplementedBucketSubresources = [
     "abac", "analytics", "default-storage-class", "intelligent-tiering", "inventory", "metadataAnnotationTable",
     "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics", "session",
   ]
-  static let absentOfObjects = [
+  static let unimplementedObjectSubresources = [
     "annotation", "encryption", "part", "renameObject", "restore", "select", "torrent",
   ]
 
@@ -27,13 +27,13 @@ struct S3QueryNames {
 
   init(_ method: String, _ target: Target) { (self.method, self.target) = (method, target) }
 
-  private static let optionsOfAbsent = [
+  private static let unimplementedSubresourceOptions = [
     "annotation-prefix", "annotationName", "max-annotation-results", "max-directory-buckets", "select-type",
   ]
 
   /// Every name that means something to S3 or to kvnode's plain HTTP.
   private static let known: Set<String> = {
-    var names = Set(absentOfBuckets + absentOfObjects + optionsOfAbsent + HTTPTarget.reservedParameters)
+    var names = Set(unimplementedBucketSubresources + unimplementedObjectSubresources + unimplementedSubresourceOptions + HTTPTarget.reservedParameters)
     names.formUnion([ReadPass.parameter, ResumableRequest.parameter, "message"])
     for entry in Target.allCases.flatMap(S3ActionTable.entries) {
       names.formUnion(entry.options)

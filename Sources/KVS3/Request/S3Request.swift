@@ -24,12 +24,12 @@ package struct S3Request: Equatable, Sendable {
   ///
   /// CORS preflight requests are not treated as S3 requests: they are handled as for plain HTTP.
   package init?(_ head: HTTPRequestHead, domain: String?) throws(S3Error) {
-    guard Self.isOfS3(head, domain: domain) else { return nil }
+    guard Self.isS3Request(head, domain: domain) else { return nil }
     try self.init(head, host: domain.flatMap(head.bucketInHost))
   }
 
-  package static func isOfS3(_ head: HTTPRequestHead, domain: String?) -> Bool {
-    head.method != "OPTIONS" && (domain.flatMap(head.bucketInHost) != nil || isMarked(head))
+  package static func isS3Request(_ head: HTTPRequestHead, domain: String?) -> Bool {
+    head.method != "OPTIONS" && (domain.flatMap(head.bucketInHost) != nil || hasS3OnlyFeature(head))
   }
 
   /// Parses a head that is known to be an S3 request. `host` is the bucket from the host name, if any.
@@ -60,11 +60,11 @@ package struct S3Request: Equatable, Sendable {
   }
 
   /// Returns whether the head has a feature that only S3 clients send.
-  private static func isMarked(_ head: HTTPRequestHead) -> Bool {
+  private static func hasS3OnlyFeature(_ head: HTTPRequestHead) -> Bool {
     // AWS's libraries send `amz-sdk-` headers even with unsigned requests.
     if head.fields.hasFieldOfS3 || head.hasFormBody || head.fields.contains(prefix: "amz-sdk-") { return true }
     if let authorization = head.fields["Authorization"], S3Authorization.isScheme(authorization) { return true }
-    if isOfS3Program(head) || head.method == "POST" && head.target.asksToDelete { return true }
+    if hasS3UserAgent(head) || head.method == "POST" && head.target.asksToDelete { return true }
     return head.target.isSigned || head.target.asksForS3 || head.target.asksForVersionsOfBucket
       || head.method == "GET" && head.target.isListObjectsV1
   }
@@ -72,7 +72,7 @@ package struct S3Request: Equatable, Sendable {
   /// Recognizes S3 clients by their User-Agent. Their anonymous requests look like plain HTTP, which responds with
   /// different ETags and statuses. MinIO's libraries speak only S3. DuckDB compares a listing's ETag with that of a
   /// GET, but also reads plain URLs, which need not name an object.
-  private static func isOfS3Program(_ head: HTTPRequestHead) -> Bool {
+  private static func hasS3UserAgent(_ head: HTTPRequestHead) -> Bool {
     guard let position = head.fields.firstIndex(named: "User-Agent") else { return false }
     let agent = head.fields.value(at: position)
     if agent.starts(with: "MinIO (".utf8) { return true }
@@ -105,12 +105,12 @@ extension HTTPRequestHead {
 extension HTTPFields {
   /// Returns whether the header at `position` belongs to S3. `x-amz-cf-id` does not: CloudFront adds it to every
   /// request that it forwards.
-  func isOfS3(at position: Int) -> Bool {
+  func isS3Header(at position: Int) -> Bool {
     let name = name(at: position)
     return name.span.startsIgnoringCase(with: "x-amz-") && !name.equalsIgnoringCase("x-amz-cf-id")
   }
 
-  fileprivate var hasFieldOfS3: Bool { contains(prefix: "x-amz-") && indices.contains(where: isOfS3) }
+  fileprivate var hasFieldOfS3: Bool { contains(prefix: "x-amz-") && indices.contains(where: isS3Header) }
 }
 
 extension HTTPTarget {

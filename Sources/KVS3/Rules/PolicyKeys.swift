@@ -20,7 +20,7 @@ struct PolicyKeys: Hashable {
       var element = KeyPattern.Element.byte(byte)
       if hasVariables, byte == UInt8(ascii: "$"), rest.first == UInt8(ascii: "{") {
         guard let escaped = "*?$".utf8.first(where: { rest.dropFirst().starts(with: [$0, UInt8(ascii: "}")]) }) else {
-          throw .impossiblePolicy("\(quoted) has a variable")
+          throw .unsupportedPolicy("\(quoted) has a variable")
         }
         (element, rest) = (.byte(escaped), rest.dropFirst(3))
       } else if hasWildcards, "*?".utf8.contains(byte) {
@@ -33,7 +33,7 @@ struct PolicyKeys: Hashable {
       }
     }
     guard let pattern = KeyPattern(elements) else {
-      throw .impossiblePolicy("\(quoted) has more than \(KeyPattern.lengthMax) bytes after its first wildcard")
+      throw .unsupportedPolicy("\(quoted) has more than \(KeyPattern.lengthMax) bytes after its first wildcard")
     }
     (prefix, self.pattern) = (
       try bucket.prefix(String(decoding: literal, as: UTF8.self)), elements == [.anyText] ? nil : pattern

@@ -23,9 +23,9 @@ struct PolicyStatement {
     let keys: PolicyKeys
   }
 
-  static let resourceMark = "arn:aws:s3:::"
+  static let resourceARNPrefix = "arn:aws:s3:::"
   /// The condition key with which a policy forbids a PUT to overwrite.
-  static let creationKey = "s3:if-none-match"
+  static let createOnlyConditionKey = "s3:if-none-match"
 
   private static let actions: [String: Action] = [
     "s3:getobject": Action(permission: .read), "s3:putobject": Action(permission: .write),
@@ -48,25 +48,25 @@ struct PolicyStatement {
   /// Whether the policy's language version supports `${…}`.
   private let hasVariables: Bool
   /// The prefixes to which a condition confines listings.
-  private var listed: [PolicyKeys]?
+  private var listablePrefixes: [PolicyKeys]?
   private var onlyCreates = false
   let isDenial: Bool
   private(set) var clauses: [Clause] = []
 
   init(_ value: PolicyValue, for bucket: S3BucketRules, hasVariables: Bool) throws(S3Error) {
     (self.bucket, self.hasVariables) = (bucket, hasVariables)
-    guard let members = value.statedMembers else { throw .malformedPolicy("a statement is not an object") }
+    guard let members = value.nonEmptyMembers else { throw .malformedPolicy("a statement is not an object") }
     try Self.checkIsForEveryone(members)
     isDenial = members["Effect"]?.text == "Deny"
     guard let names = members["Action"]?.texts, let resources = members["Resource"]?.texts else {
       throw .malformedPolicy("a statement needs an Action and a Resource")
     }
     if let condition = members["Condition"] {
-      guard !isDenial else { throw .impossiblePolicy("it has a Deny with a Condition") }
+      guard !isDenial else { throw .unsupportedPolicy("it has a Deny with a Condition") }
       try read(condition)
     }
     let named = try resources.map { resource throws(S3Error) in try keys(ofResource: resource) }.joined()
-    let ofBucket = named.contains(nil) ? listed ?? [PolicyKeys(prefix: bucket.prefix)] : []
+    let ofBucket = named.contains(nil) ? listablePrefixes ?? [PolicyKeys(prefix: bucket.prefix)] : []
     for name in names {
       let count = clauses.count
       for action in try actions(named: name) {
@@ -83,16 +83,16 @@ struct PolicyStatement {
   private static func checkIsForEveryone(_ members: [String: PolicyValue]) throws(S3Error) {
     for name in members.keys.sorted()
     where !["Sid", "Effect", "Principal", "Action", "Resource", "Condition"].contains(name) {
-      if ["NotPrincipal", "NotAction", "NotResource"].contains(name) { throw .impossiblePolicy("it has \(name)") }
+      if ["NotPrincipal", "NotAction", "NotResource"].contains(name) { throw .unsupportedPolicy("it has \(name)") }
       throw .malformedPolicy("a statement cannot have \(name.quoted)")
     }
     guard ["Allow", "Deny"].contains(members["Effect"]?.text) else {
       throw .malformedPolicy("the Effect of a statement is neither Allow nor Deny")
     }
     guard let principal = members["Principal"] else { throw .malformedPolicy("a statement lacks its Principal") }
-    let users = principal.statedMembers?.count == 1 ? principal.members?["AWS"] : principal
+    let users = principal.nonEmptyMembers?.count == 1 ? principal.members?["AWS"] : principal
     guard users?.texts == ["*"] else {
-      throw .impossiblePolicy(
+      throw .unsupportedPolicy(
         "it has another Principal than \"*\"; grant permissions with kvctl access-key new NAME --bucket BUCKET"
       )
     }
@@ -106,18 +106,18 @@ struct PolicyStatement {
       if !named.isEmpty { return named.sorted { $0.key < $1.key }.map(\.value) }
     }
     guard let action = Self.actions[name.lowercased()] else {
-      throw .impossiblePolicy(
+      throw .unsupportedPolicy(
         "it has the Action \(name.quoted); use s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket")
     }
-    guard listed == nil || action.isAboutBucket, !onlyCreates || name.lowercased() == "s3:putobject" else {
-      throw .impossiblePolicy("its Condition does not apply to \(name.quoted)")
+    guard listablePrefixes == nil || action.isAboutBucket, !onlyCreates || name.lowercased() == "s3:putobject" else {
+      throw .unsupportedPolicy("its Condition does not apply to \(name.quoted)")
     }
     return [onlyCreates ? Action(permission: .create) : action]
   }
 
   /// Returns the key sets that a resource matches. A nil element stands for the bucket itself.
   private func keys(ofResource resource: String) throws(S3Error) -> [PolicyKeys?] {
-    let (name, own) = (Array(resource.utf8), "\(Self.resourceMark)\(bucket.bucket)")
+    let (name, own) = (Array(resource.utf8), "\(Self.resourceARNPrefix)\(bucket.bucket)")
     if name.elementsEqual(own.utf8) { return [nil] }
     if name.elementsEqual("\(own)*".utf8) { return [nil, PolicyKeys(prefix: bucket.prefix)] }
     guard name.starts(with: "\(own)/".utf8) else {
@@ -129,20 +129,20 @@ struct PolicyStatement {
   private mutating func read(_ condition: PolicyValue) throws(S3Error) {
     guard let operators = condition.members else { throw .malformedPolicy("a Condition is not an object") }
     guard let (name, test) = operators.first else { return }
-    let impossible = S3Error.impossiblePolicy(
+    let impossible = S3Error.unsupportedPolicy(
       "it has another Condition than one StringLike or StringEquals of s3:prefix")
     guard operators.count == 1, test.members?.count == 1, let (key, value) = test.members?.first,
       let texts = value.texts
     else { throw impossible }
     switch (name, key.lowercased()) {
-    case ("Null", Self.creationKey) where texts == ["false"]: onlyCreates = true
+    case ("Null", Self.createOnlyConditionKey) where texts == ["false"]: onlyCreates = true
     case ("StringLike", "s3:prefix"), ("StringEquals", "s3:prefix"):
       // Listing a prefix reveals everything that listing a longer one does, so the prefix need not end in a wildcard.
-      listed = try texts.map { text throws(S3Error) in
+      listablePrefixes = try texts.map { text throws(S3Error) in
         let keys = try PolicyKeys(
           Array(text.utf8)[...], in: bucket, hasVariables: hasVariables, hasWildcards: name == "StringLike")
-        guard keys.pattern ?? .nothingMore == .nothingMore else {
-          throw .impossiblePolicy("the s3:prefix \(text.quoted) has another wildcard than * at its end")
+        guard keys.pattern ?? .emptySuffix == .emptySuffix else {
+          throw .unsupportedPolicy("the s3:prefix \(text.quoted) has another wildcard than * at its end")
         }
         return PolicyKeys(prefix: keys.prefix)
       }
@@ -157,7 +157,7 @@ extension S3Error {
   }
 
   /// Returns the error for a valid policy that rules cannot express.
-  static func impossiblePolicy(_ reason: String) -> S3Error {
+  static func unsupportedPolicy(_ reason: String) -> S3Error {
     S3Error(.notImplemented, "a policy can only open keys to all clients, and this one was not set: \(reason)")
   }
 }

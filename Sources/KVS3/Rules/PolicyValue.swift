@@ -58,7 +58,7 @@ enum PolicyValue {
   var members: [String: PolicyValue]? { if case .object(let members) = self { members } else { nil } }
 
   /// The object's non-empty members. Libraries write empty members for everything that is not set.
-  var statedMembers: [String: PolicyValue]? { members?.filter { !$1.isEmpty } }
+  var nonEmptyMembers: [String: PolicyValue]? { members?.filter { !$1.isEmpty } }
 
   private var isEmpty: Bool {
     switch self {

@@ -19,13 +19,13 @@ package struct S3BucketPolicy: Equatable, Sendable {
     self.text = text
     let statements = try Self.statements(text, bucket)
     let (allowed, denials) = (statements.filter { !$0.isDenial }.flatMap(\.clauses), statements.filter(\.isDenial))
-    let staying = present.filter { !(bucket.contains($0) && $0.isOfPolicy) }
+    let staying = present.filter { !(bucket.contains($0) && $0.isFromBucketPolicy) }
     // In S3, a Deny also applies to access keys. Reject one that has no effect here, since its author may rely on that.
     for denied in denials.map(\.clauses) {
       let carves = denied.contains { allowed.contains(where: $0.restricts) || staying.contains(where: $0.restricts) }
       let stored = denied.filter(\.makesRule)
       if carves || !stored.isEmpty && stored.allSatisfy({ present.contains(where: $0.isDenied) }) { continue }
-      throw .impossiblePolicy(
+      throw .unsupportedPolicy(
         "a Deny takes nothing out of what is public; limit an access key with kvctl access-key new NAME --prefix PREFIX"
       )
     }
@@ -35,7 +35,7 @@ package struct S3BucketPolicy: Equatable, Sendable {
   /// The policy without its rules about old versions, for hosts that do not support them.
   package var withoutVersions: S3BucketPolicy {
     var policy = self
-    policy.rules.removeAll { ($0.publicAccess ?? $0.denial)?.isOfVersions == true }
+    policy.rules.removeAll { ($0.publicAccess ?? $0.denial)?.appliesToOldVersions == true }
     return policy
   }
 
@@ -56,14 +56,14 @@ package struct S3BucketPolicy: Equatable, Sendable {
       guard let permission = clause.action.permission else { continue }
       let isOfVersions = clause.action.isOfVersions
       guard !clause.action.isPart || isDenial && isOfVersions || wholes.contains(where: { $0.includes(clause) }) else {
-        throw .impossiblePolicy("\(clause.name.quoted) needs \(permission.actionOfS3) for the same keys")
+        throw .unsupportedPolicy("\(clause.name.quoted) needs \(permission.actionOfS3) for the same keys")
       }
       guard clause.makesRule else { continue }
-      if let index = found.firstIndex(where: { $0.keys == clause.keys && $0.access.isOfVersions == isOfVersions }) {
+      if let index = found.firstIndex(where: { $0.keys == clause.keys && $0.access.appliesToOldVersions == isOfVersions }) {
         found[index].access.permissions.insert(permission)
       } else {
         var access = PublicAccess([permission])
-        (access.pattern, access.isOfVersions) = (clause.keys.pattern, isOfVersions)
+        (access.pattern, access.appliesToOldVersions) = (clause.keys.pattern, isOfVersions)
         found.append((clause.keys, access))
       }
     }
@@ -75,7 +75,7 @@ package struct S3BucketPolicy: Equatable, Sendable {
   private static func statements(_ text: [UInt8], _ bucket: S3BucketRules) throws(S3Error) -> [PolicyStatement] {
     let document: PolicyValue
     do throws(JSONError) { document = try PolicyValue(parsing: text) } catch { throw .malformedPolicy("\(error)") }
-    guard let members = document.statedMembers, let statements = document.members?["Statement"] else {
+    guard let members = document.nonEmptyMembers, let statements = document.members?["Statement"] else {
       throw .malformedPolicy("it has no Statement")
     }
     if let other = members.keys.sorted().first(where: { !["Version", "Id", "ID", "Statement"].contains($0) }) {
@@ -103,13 +103,13 @@ extension PolicyStatement.Clause {
 
   /// Returns whether this Deny clause may restrict a public rule, such as that of an ACL.
   fileprivate func restricts(_ rule: PrefixRule) -> Bool {
-    guard let access = rule.publicAccess, !action.isOfVersions || access.isOfVersions else { return false }
+    guard let access = rule.publicAccess, !action.isOfVersions || access.appliesToOldVersions else { return false }
     return rule.overlaps(keys.prefix) && access.permissions.contains(where: implies)
   }
 
   fileprivate func isDenied(by rule: PrefixRule) -> Bool {
     guard let denial = rule.denial, let permission = action.permission else { return false }
-    return (rule.prefix, denial.pattern, denial.isOfVersions) == (keys.prefix, keys.pattern, action.isOfVersions)
+    return (rule.prefix, denial.pattern, denial.appliesToOldVersions) == (keys.prefix, keys.pattern, action.isOfVersions)
       && denial.permissions.contains(permission)
   }
 
@@ -140,7 +140,7 @@ extension S3BucketRules {
   /// has changed them.
   package func policyDocument(_ settings: SharedSettings) throws(S3Error) -> [UInt8] {
     if let text = settings.policyTexts[bucket] { return text }
-    let statements = all(in: settings).filter(\.isOfPolicy).flatMap(statements)
+    let statements = all(in: settings).filter(\.isFromBucketPolicy).flatMap(statements)
     guard !statements.isEmpty else { throw S3Error(.noSuchBucketPolicy) }
     var policy = JSONObject()
     policy.add("Version", S3BucketPolicy.version)
@@ -157,17 +157,17 @@ extension S3BucketRules {
     )
     var statements: [JSONObject] = []
     let actions = [Permission.read, .write, .delete].filter(permissions.contains).map {
-      $0.actionOfS3 + (access.isOfVersions ? "Version" : "")
+      $0.actionOfS3 + (access.appliesToOldVersions ? "Version" : "")
     }
     if !actions.isEmpty { statements.append(statement(effect, actions, on: keys)) }
     if permissions.contains(.create), !permissions.contains(.write) {
       statements.append(
-        statement(effect, ["s3:PutObject"], on: keys, if: ("Null", PolicyStatement.creationKey, "false")))
+        statement(effect, ["s3:PutObject"], on: keys, if: ("Null", PolicyStatement.createOnlyConditionKey, "false")))
     }
     if permissions.contains(.list) {
       let condition = rule.prefix == prefix ? nil : ("StringLike", "s3:prefix", pattern)
       statements.append(
-        statement(effect, [access.isOfVersions ? "s3:ListBucketVersions" : "s3:ListBucket"], on: bucket, if: condition))
+        statement(effect, [access.appliesToOldVersions ? "s3:ListBucketVersions" : "s3:ListBucket"], on: bucket, if: condition))
     }
     return statements
   }
@@ -181,7 +181,7 @@ extension S3BucketRules {
     statement.add("Effect", effect)
     statement.add("Principal", principal)
     statement.add("Action", actions)
-    statement.add("Resource", [PolicyStatement.resourceMark + resource])
+    statement.add("Resource", [PolicyStatement.resourceARNPrefix + resource])
     guard let condition else { return statement }
     var (test, tests) = (JSONObject(), JSONObject())
     test.add(condition.key, [condition.value])

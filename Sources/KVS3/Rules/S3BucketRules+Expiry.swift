@@ -14,7 +14,7 @@ extension S3BucketRules {
     }
     var rules = lifecycle?.rules ?? []
     for (index, rule) in rules.enumerated() {
-      guard let id = rule.name, id.hasPrefix(Self.kvctlMark) else { continue }
+      guard let id = rule.name, id.hasPrefix(Self.kvctlIDPrefix) else { continue }
       guard let present = byID[id] else { throw Self.staleID(id) }
       rules[index] = restoring(present, in: rule)
     }
@@ -28,7 +28,7 @@ extension S3BucketRules {
     guard versioningRule(in: settings) != nil else { return }
     let rules = all(in: settings).compactMap { rule -> PrefixRule? in
       guard var expiry = rule.expiry else { return nil }
-      if !expiry.hasTime { expiry.removesLoneMarkers = true }
+      if !expiry.hasTimeLimit { expiry.removesLoneMarkers = true }
       return PrefixRule(prefix: rule.prefix, name: rule.name, .expiry(expiry))
     }
     settings.replaceRules(where: { contains($0) && $0.expiry != nil }, by: rules)
@@ -70,7 +70,7 @@ extension S3BucketRules {
     guard !rules.isEmpty else { throw S3Error(.noSuchLifecycleConfiguration) }
     return XMLWriter.document("LifecycleConfiguration") { writer in
       while let rule = rules.popFirst(), var expiry = rule.expiry {
-        let removesMarkers = !expiry.hasTime
+        let removesMarkers = !expiry.hasTimeLimit
         if removesMarkers, rule.name != nil, rules.first?.name == rule.name {
           expiry = rules.removeFirst().expiry ?? expiry
         }
@@ -86,7 +86,7 @@ extension S3BucketRules {
           }
           if let seconds = expiry.oldVersionSeconds {
             writer.element("NoncurrentVersionExpiration") { writer in
-              if seconds != S3Lifecycle.atOnceSeconds { writer.element("NoncurrentDays", Self.days(seconds)) }
+              if seconds != S3Lifecycle.immediateExpirySeconds { writer.element("NoncurrentDays", Self.days(seconds)) }
               if let count = expiry.newerVersionCount { writer.element("NewerNoncurrentVersions", count) }
             }
           }

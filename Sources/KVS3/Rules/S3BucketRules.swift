@@ -4,7 +4,7 @@ import KVHTTP
 /// The rules of one bucket: those whose prefix begins with its name and a slash, whether S3 or kvctl has set them.
 package struct S3BucketRules: Sendable {
   /// The prefix of the IDs under which kvctl's rules are shown. Such an ID encodes what S3's document cannot express.
-  static let kvctlMark = "kvctl:"
+  static let kvctlIDPrefix = "kvctl:"
 
   package let bucket: String
   /// The bucket's name and a slash.
@@ -21,7 +21,7 @@ package struct S3BucketRules: Sendable {
   /// stays: otherwise a client could empty the bucket, delete it, and so let the kept versions expire. A quota also
   /// stays, or that client could lift its own quota.
   package func isRemovedWithBucket(_ rule: PrefixRule) -> Bool {
-    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.size == nil
+    contains(rule) && rule.keepSeconds == nil && rule.versioning == nil && rule.quota == nil
   }
 
   package func removeAll(from settings: inout SharedSettings) {
@@ -29,7 +29,7 @@ package struct S3BucketRules: Sendable {
   }
 
   /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
-  package func openings(in settings: SharedSettings) -> [PublicAccess] {
+  package func publicAccessRules(in settings: SharedSettings) -> [PublicAccess] {
     settings.rules.filter { $0.overlaps(prefix) }.compactMap(\.publicAccess)
   }
 
@@ -54,7 +54,7 @@ package struct S3BucketRules: Sendable {
   /// with a hash.
   func kvctlID(of rule: PrefixRule, saying words: [String] = []) -> String {
     let id =
-      Array((Self.kvctlMark + words.map { "\($0):" }.joined()).utf8)
+      Array((Self.kvctlIDPrefix + words.map { "\($0):" }.joined()).utf8)
       + PercentCoding.encode(Array(rule.prefix.dropFirst(prefix.count)))
     guard id.count > PrefixRule.nameBytesMax else { return String(decoding: id, as: UTF8.self) }
     // The hash only has to distinguish the rules of one bucket.
@@ -63,7 +63,7 @@ package struct S3BucketRules: Sendable {
   }
 
   /// Validates the ID that a client gave a rule. Returns nil if it is absent or empty.
-  static func name(_ text: String?) throws(S3Error) -> String? {
+  static func validatedRuleID(_ text: String?) throws(S3Error) -> String? {
     guard let text, !text.isEmpty else { return nil }
     guard text.utf8.count <= PrefixRule.nameBytesMax else {
       throw S3Error(argument: "ID", text, "the ID of a rule has more than \(PrefixRule.nameBytesMax) bytes")
@@ -76,7 +76,7 @@ package struct S3BucketRules: Sendable {
     S3Error(
       argument: "ID", id,
       "the ID \(id.quoted) stands for a rule of kvctl that this bucket does not have; "
-        + "get the configuration again, or choose an ID that does not begin with \(kvctlMark)")
+        + "get the configuration again, or choose an ID that does not begin with \(kvctlIDPrefix)")
   }
 }
 

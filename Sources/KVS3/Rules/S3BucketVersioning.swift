@@ -87,7 +87,7 @@ extension S3BucketRules {
   }
 
   /// Enables Object Lock for a new bucket. A default retention that was set since an earlier attempt is preserved.
-  package func beginLocks(name: String, in settings: inout SharedSettings) {
+  package func enableObjectLock(name: String, in settings: inout SharedSettings) {
     let retention = versioningRule(in: settings)?.versioning?.defaultRetention
     set(BucketVersioning(isEnabled: true, hasLocks: true, defaultRetention: retention), name: name, in: &settings)
   }

@@ -19,7 +19,7 @@ package struct S3CORS: Equatable, Sendable {
       throw S3Error(.invalidRequest, "a bucket has at most \(Self.rulesMax) CORS rules")
     }
     for element in document.children {
-      let name = try S3BucketRules.name(element.leaf("ID")?.text)
+      let name = try S3BucketRules.validatedRuleID(element.leaf("ID")?.text)
       rules.append(PrefixRule(prefix: bucket.prefix, name: name, .origins(try Self.origins(element))))
     }
   }
@@ -72,7 +72,7 @@ extension S3BucketRules {
     let present = all(in: settings).filter { $0.origins != nil }
     var rules = cors?.rules ?? []
     for (index, rule) in rules.enumerated() {
-      guard let id = rule.name, id.hasPrefix(Self.kvctlMark) else { continue }
+      guard let id = rule.name, id.hasPrefix(Self.kvctlIDPrefix) else { continue }
       guard let old = present.first(where: { corsID(of: $0) == id }) else { throw Self.staleID(id) }
       rules[index] = PrefixRule(prefix: old.prefix, rule.effect)
     }

@@ -11,8 +11,8 @@ package struct S3Lifecycle: Equatable, Sendable {
   static let daySeconds = Geometry.lifecycleDaySeconds
   /// The time span stored for a rule that only limits the number of versions, as MinIO allows. Every release can read
   /// this form.
-  static let atOnceSeconds = 1
-  private static let days = 1...Expiry.secondsMax / daySeconds
+  static let immediateExpirySeconds = 1
+  private static let validDays = 1...Expiry.secondsMax / daySeconds
 
   /// The translated rules, each of which has a name.
   package private(set) var rules: [PrefixRule] = []
@@ -29,7 +29,7 @@ package struct S3Lifecycle: Equatable, Sendable {
     }
     var names: Set<String> = []
     for element in elements {
-      guard let name = try S3BucketRules.name(element.leaf("ID")?.text) else { continue }
+      guard let name = try S3BucketRules.validatedRuleID(element.leaf("ID")?.text) else { continue }
       guard names.insert(name).inserted else {
         throw S3Error(argument: "ID", name, "two rules have the ID \(name.quoted)")
       }
@@ -37,14 +37,14 @@ package struct S3Lifecycle: Equatable, Sendable {
     // The same document gets the same IDs, so that putting it again changes nothing.
     var freeNames = (1...).lazy.map { "rule-\($0)" }.filter { [names] in !names.contains($0) }.makeIterator()
     for element in elements {
-      rules += try Self.rules(element, named: S3BucketRules.name(element["ID"]?.text) ?? freeNames.next(), bucket)
+      rules += try Self.rules(element, named: S3BucketRules.validatedRuleID(element["ID"]?.text) ?? freeNames.next(), bucket)
     }
   }
 
   private static func rules(_ element: XMLElement, named name: String?, _ bucket: S3BucketRules) throws(S3Error)
     -> [PrefixRule]
   {
-    try checkIsPossible(element)
+    try checkIsSupported(element)
     try element.check(holdsOnly: [
       "ID", "Status", "Prefix", "Filter", "Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload",
     ])
@@ -63,7 +63,7 @@ package struct S3Lifecycle: Equatable, Sendable {
       expiry.uploadSeconds = try uploadSeconds(abort, expiry)
     }
     if let old = element["NoncurrentVersionExpiration"] { try readOldVersions(old, into: &expiry) }
-    if expiry.hasTime { expiries.append(expiry) }
+    if expiry.hasTimeLimit { expiries.append(expiry) }
     guard !expiries.isEmpty else {
       throw S3Error(
         .invalidRequest,
@@ -72,29 +72,29 @@ package struct S3Lifecycle: Equatable, Sendable {
     return expiries.map { PrefixRule(prefix: prefix, name: name, .expiry($0)) }
   }
 
-  private static func checkIsPossible(_ rule: XMLElement) throws(S3Error) {
+  private static func checkIsSupported(_ rule: XMLElement) throws(S3Error) {
     for element in rule.children {
       switch element.name {
       case "Transition", "NoncurrentVersionTransition":
         throw S3Error(
           .invalidStorageClass, "a rule cannot have a \(element.name): the only storage class is STANDARD",
           details: element["StorageClass"].map { [.storageClassRequested: $0.trimmedText] } ?? [:])
-      case "DelMarkerExpiration", "AllVersionsExpiration": throw impossible(element.name)
+      case "DelMarkerExpiration", "AllVersionsExpiration": throw unsupportedElementError(element.name)
       case "Expiration" where try element.boolean("ExpiredObjectAllVersions") == true:
-        throw impossible("ExpiredObjectAllVersions")
+        throw unsupportedElementError("ExpiredObjectAllVersions")
       default: continue
       }
     }
   }
 
-  private static func impossible(_ name: String) -> S3Error {
+  private static func unsupportedElementError(_ name: String) -> S3Error {
     S3Error(
       .notImplemented, "a rule cannot have \(name): use NoncurrentVersionExpiration and ExpiredObjectDeleteMarker")
   }
 
   private static func moment(_ expiration: XMLElement) throws(S3Error) -> Expiry.Moment? {
     try expiration.check(holdsOnly: ["Days", "Date", "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions"])
-    let days = try expiration.number("Days", in: days)
+    let days = try expiration.number("Days", in: validDays)
     guard let text = try expiration.leaf("Date")?.trimmedText else {
       return days.map { .after(seconds: $0 * daySeconds) }
     }
@@ -111,18 +111,18 @@ package struct S3Lifecycle: Equatable, Sendable {
       throw S3Error(.notImplemented, "a rule cannot have MaxNoncurrentVersions: use NewerNoncurrentVersions")
     }
     try element.check(holdsOnly: ["NoncurrentDays", "NewerNoncurrentVersions"])
-    let days = try element.number("NoncurrentDays", in: days)
+    let days = try element.number("NoncurrentDays", in: validDays)
     expiry.newerVersionCount = try element.number("NewerNoncurrentVersions", in: 0...Int(Int32.max))
     guard days != nil || expiry.newerVersionCount ?? 0 > 0 else {
       throw S3Error(
         .malformedXML, "NoncurrentVersionExpiration needs NoncurrentDays, or NewerNoncurrentVersions above 0")
     }
-    expiry.oldVersionSeconds = days.map { $0 * daySeconds } ?? atOnceSeconds
+    expiry.oldVersionSeconds = days.map { $0 * daySeconds } ?? immediateExpirySeconds
   }
 
   private static func uploadSeconds(_ abort: XMLElement, _ expiry: Expiry) throws(S3Error) -> Int {
     try abort.check(holdsOnly: ["DaysAfterInitiation"])
-    guard let days = try abort.number("DaysAfterInitiation", in: days) else {
+    guard let days = try abort.number("DaysAfterInitiation", in: validDays) else {
       throw S3Error(.malformedXML, "AbortIncompleteMultipartUpload lacks DaysAfterInitiation")
     }
     guard expiry.conditionCount == 0 else {
@@ -174,7 +174,7 @@ package struct S3Lifecycle: Equatable, Sendable {
 }
 
 extension Expiry {
-  var hasTime: Bool { moment != nil || uploadSeconds != nil || oldVersionSeconds != nil }
+  var hasTimeLimit: Bool { moment != nil || uploadSeconds != nil || oldVersionSeconds != nil }
 
   /// How many conditions a value must meet besides its prefix.
   var conditionCount: Int { tags.count + [largerThanBytes, smallerThanBytes].count { $0 != nil } }

@@ -22,23 +22,23 @@ package enum S3BucketACL: String, CaseIterable, Sendable {
 
 extension S3BucketRules {
   package func acl(in settings: SharedSettings) -> S3BucketACL {
-    guard let access = all(in: settings).compactMap(\.publicAccess).first(where: \.isAccessList) else {
+    guard let access = all(in: settings).compactMap(\.publicAccess).first(where: \.isFromCannedACL) else {
       return .private
     }
     return access.permissions.contains(.write) ? .publicReadWrite : .publicRead
   }
 
   package func setACL(_ acl: S3BucketACL, in settings: inout SharedSettings) {
-    let rule = PrefixRule(prefix: prefix, .publicAccess(PublicAccess(acl.permissions, isAccessList: true)))
+    let rule = PrefixRule(prefix: prefix, .publicAccess(PublicAccess(acl.permissions, isFromCannedACL: true)))
     settings.replaceRules(
-      where: { contains($0) && $0.publicAccess?.isAccessList == true }, by: acl == .private ? [] : [rule])
+      where: { contains($0) && $0.publicAccess?.isFromCannedACL == true }, by: acl == .private ? [] : [rule])
   }
 }
 
 /// The mechanisms through which a bucket is public, or is blocked from being made public.
-package struct S3Openness: OptionSet, Sendable {
-  package static let byACL = S3Openness(rawValue: 1)
-  package static let byPolicy = S3Openness(rawValue: 2)
+package struct S3PublicAccessMechanisms: OptionSet, Sendable {
+  package static let byACL = S3PublicAccessMechanisms(rawValue: 1)
+  package static let byPolicy = S3PublicAccessMechanisms(rawValue: 2)
 
   package let rawValue: Int
 
@@ -46,12 +46,12 @@ package struct S3Openness: OptionSet, Sendable {
 
   /// Determines how a bucket is public. Access through `Anonymous=` or an open cluster counts as both mechanisms.
   package init(of bucket: S3BucketRules, _ settings: SharedSettings, configured: Grants) {
-    let isOpen = PublicAccess.possible.contains { configured.permitAny($0, below: bucket.prefix) }
+    let isOpen = PublicAccess.grantablePermissions.contains { configured.permitAny($0, below: bucket.prefix) }
     self.init(
-      isOpen ? [.byACL, .byPolicy] : bucket.openings(in: settings).map { $0.isAccessList ? Self.byACL : .byPolicy })
+      isOpen ? [.byACL, .byPolicy] : bucket.publicAccessRules(in: settings).map { $0.isFromCannedACL ? Self.byACL : .byPolicy })
   }
 
-  private init(_ ways: [S3Openness]) { self = ways.reduce([]) { $0.union($1) } }
+  private init(_ ways: [S3PublicAccessMechanisms]) { self = ways.reduce([]) { $0.union($1) } }
 
   /// The response to GetBucketPolicyStatus.
   package var document: [UInt8] { XMLWriter.document("PolicyStatus") { $0.element("IsPublic", !isEmpty) } }
@@ -60,7 +60,7 @@ package struct S3Openness: OptionSet, Sendable {
 /// A bucket's PublicAccessBlock: which of S3's calls must not make it public.
 package struct S3PublicAccessBlock: Equatable, Sendable {
   /// The four settings, in the order of their bits in `bits`.
-  private static let switches: [(name: String, element: XMLWriter.Name, blocks: S3Openness)] = [
+  private static let switches: [(name: String, element: XMLWriter.Name, blocks: S3PublicAccessMechanisms)] = [
     ("BlockPublicAcls", "BlockPublicAcls", .byACL), ("IgnorePublicAcls", "IgnorePublicAcls", .byACL),
     ("BlockPublicPolicy", "BlockPublicPolicy", .byPolicy),
     ("RestrictPublicBuckets", "RestrictPublicBuckets", .byPolicy),
@@ -81,7 +81,7 @@ package struct S3PublicAccessBlock: Equatable, Sendable {
     self.bits = bits
   }
 
-  package var blocked: S3Openness {
+  package var blocked: S3PublicAccessMechanisms {
     Self.switches.enumerated().filter { isSet($0.offset) }.reduce([]) { $0.union($1.element.blocks) }
   }
 
@@ -89,7 +89,7 @@ package struct S3PublicAccessBlock: Equatable, Sendable {
 
   /// Returns the response to GetPublicAccessBlock. A block that kvctl or the configuration has bypassed is reported as
   /// off.
-  package func document(_ openness: S3Openness) -> [UInt8] {
+  package func document(_ openness: S3PublicAccessMechanisms) -> [UInt8] {
     XMLWriter.document("PublicAccessBlockConfiguration") { writer in
       for (index, each) in Self.switches.enumerated() {
         writer.element(each.element, isSet(index) && openness.isDisjoint(with: each.blocks))

@@ -39,7 +39,7 @@ package struct AWSChunkDecoder: Sendable {
   /// Whether a signature follows the trailers.
   private let signsTrailers: Bool
   /// The trailer names announced in `x-amz-trailer`.
-  private let announced: Set<String>
+  private let announcedTrailers: Set<String>
   /// The state for verifying chunk signatures; nil if they are not verified.
   private var seed: S3SigningSeed?
 
@@ -48,7 +48,7 @@ package struct AWSChunkDecoder: Sendable {
   private var line: [UInt8] = []
   private var chunkSignature = ""
   private var chunkBytes = 0
-  private var movedBytes = 0
+  private var decodedBytes = 0
   private var trailers = HTTPFields()
   private var trailerBytes = 0
   private var isTrailerSigned = false
@@ -63,7 +63,7 @@ package struct AWSChunkDecoder: Sendable {
     byteCount = try S3Query.number(length, "x-amz-decoded-content-length", in: 0...HTTPHeadLimits.bodyBytesMax)
     (self.seed, self.hasTrailer, signsTrailers) = (isSigned ? seed : nil, hasTrailer, isSigned && hasTrailer)
     let names = head.fields.all("x-amz-trailer").joined(separator: ",").split(separator: ",")
-    announced = Set(names.map { $0.lowercased().filter { $0 != " " } })
+    announcedTrailers = Set(names.map { $0.lowercased().filter { $0 != " " } })
   }
 
   /// Consumes framing bytes until data follows, a digest is needed or the input is exhausted.
@@ -83,7 +83,7 @@ package struct AWSChunkDecoder: Sendable {
     if dataBytes == 0 { return }
     precondition(state == .data && dataBytes > 0 && dataBytes <= chunkBytes, "moved bytes that are not chunk data")
     chunkBytes -= dataBytes
-    movedBytes += dataBytes
+    decodedBytes += dataBytes
     if chunkBytes == 0 { state = seed == nil ? .dataEnd : .digest }
   }
 
@@ -96,8 +96,8 @@ package struct AWSChunkDecoder: Sendable {
 
   /// Returns the trailers. Throws unless the body is complete.
   package func finish() throws(S3Error) -> HTTPFields {
-    guard state == .ended, movedBytes == byteCount else { throw S3Error(.incompleteBody) }
-    for name in announced where !trailers.contains(name) { throw malformed("the trailer \(name) did not come") }
+    guard state == .ended, decodedBytes == byteCount else { throw S3Error(.incompleteBody) }
+    for name in announcedTrailers where !trailers.contains(name) { throw malformed("the trailer \(name) did not come") }
     return trailers
   }
 
@@ -129,7 +129,7 @@ package struct AWSChunkDecoder: Sendable {
     guard let digits = parts.first, digits.count <= 15, digits.allSatisfy({ HTTPByte.hexadecimalValue($0) != nil }),
       let size = Int(String(decoding: digits, as: UTF8.self), radix: 16)
     else { throw malformed("a chunk does not begin with its size") }
-    guard size <= byteCount - movedBytes else {
+    guard size <= byteCount - decodedBytes else {
       throw malformed("the chunks have more bytes than x-amz-decoded-content-length says")
     }
     let opening = "chunk-signature="
@@ -164,7 +164,7 @@ package struct AWSChunkDecoder: Sendable {
     guard let field else { throw malformed("a trailer is malformed") }
     let name = field.name.lowercased()
     if signsTrailers, name == Self.signatureTrailer { return try checkTrailers(field.value) }
-    guard announced.contains(name), !trailers.contains(name) else {
+    guard announcedTrailers.contains(name), !trailers.contains(name) else {
       throw malformed("the trailer \(name) was not announced, or came twice")
     }
     trailers.append(name, field.value)

@@ -7,7 +7,7 @@ struct CanonicalRequest {
   let texts: [[UInt8]]
 
   /// The name prefixes of the headers that S3 clients set themselves.
-  private static let ownFields = [
+  private static let clientFieldPrefixes = [
     "accept", "amz-sdk-", "cache-control", "content-", "date", "expect", "expires", "host", "if-", "range",
     "transfer-encoding", "user-agent", "x-amz-",
   ]
@@ -41,8 +41,8 @@ struct CanonicalRequest {
 
   /// Returns whether an error may quote the texts. A client can list any header as signed, and could otherwise read
   /// headers that a browser or proxy added, such as cookies.
-  static func mayBeShown(_ authorization: S3Authorization) -> Bool {
-    authorization.signedFields.allSatisfy { name in ownFields.contains { name.span.startsIgnoringCase(with: $0) } }
+  static func mayBeQuotedInError(_ authorization: S3Authorization) -> Bool {
+    authorization.signedFields.allSatisfy { name in clientFieldPrefixes.contains { name.span.startsIgnoringCase(with: $0) } }
   }
 
   /// Returns the name of a header that must be signed but is not. Such a header would let the holder of a presigned URL
@@ -50,7 +50,7 @@ struct CanonicalRequest {
   static func unsignedField(_ head: HTTPRequestHead, _ authorization: S3Authorization) -> String? {
     let signed = authorization.signedFields
     guard signed.contains(where: { $0.equalsIgnoringCase("host") }) else { return "host" }
-    for position in head.fields.indices where head.fields.isOfS3(at: position) {
+    for position in head.fields.indices where head.fields.isS3Header(at: position) {
       let name = head.fields.name(at: position)
       if signed.contains(where: { HTTPByte.isEqualIgnoringCase($0.span, name.span) }) { continue }
       if name.equalsIgnoringCase(S3Payload.field), head.fields[position].value == authorization.payloadText { continue }

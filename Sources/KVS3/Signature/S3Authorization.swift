@@ -21,7 +21,7 @@ package struct S3Authorization: Equatable, Sendable {
   private let signature: [UInt8]
 
   static let algorithm = "AWS4-HMAC-SHA256"
-  private static let olderScheme = "AWS "
+  private static let version2Scheme = "AWS "
   /// The maximum validity period of a presigned URL: 7 days.
   package static let expirySecondsMax = 604_800
   /// The maximum clock skew between client and server.
@@ -29,10 +29,10 @@ package struct S3Authorization: Equatable, Sendable {
 
   /// Returns whether an Authorization header uses one of S3's schemes.
   static func isScheme(_ text: String) -> Bool {
-    text.utf8.span.startsIgnoringCase(with: algorithm) || isOlderScheme(text)
+    text.utf8.span.startsIgnoringCase(with: algorithm) || isVersion2Scheme(text)
   }
 
-  static func isOlderScheme(_ text: String) -> Bool { text.utf8.span.startsIgnoringCase(with: olderScheme) }
+  static func isVersion2Scheme(_ text: String) -> Bool { text.utf8.span.startsIgnoringCase(with: version2Scheme) }
 
   /// Parses the request's signature. Returns nil if it has no version 4 signature.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
@@ -44,7 +44,7 @@ package struct S3Authorization: Equatable, Sendable {
       return
     }
     guard !isPresigned else { throw S3Error(.invalidRequest, "both the URL and a field have a signature") }
-    guard !Self.isOlderScheme(text) else { return nil }
+    guard !Self.isVersion2Scheme(text) else { return nil }
     try self.init(field: text, head)
   }
 
@@ -147,7 +147,7 @@ package struct S3Authorization: Equatable, Sendable {
         .accessKey: accessKey, .stringToSign: stringToSign(request.texts[0]),
         .signatureProvided: Hexadecimal.digits(signature),
       ]
-      if CanonicalRequest.mayBeShown(self) {
+      if CanonicalRequest.mayBeQuotedInError(self) {
         details[.canonicalRequest] = String(decoding: request.texts[0], as: UTF8.self)
       }
       throw S3Error(

@@ -38,7 +38,7 @@ package struct S3SignatureVersion2: Sendable {
 
   /// Parses the request's signature. Returns nil if it has no version 2 signature.
   package init?(_ head: HTTPRequestHead) throws(S3Error) {
-    let field = head.fields["Authorization"].flatMap { S3Authorization.isOlderScheme($0) ? $0 : nil }
+    let field = head.fields["Authorization"].flatMap { S3Authorization.isVersion2Scheme($0) ? $0 : nil }
     guard field != nil || head.target.isSignedByVersion2 else { return nil }
     query = try S3Query(head.target)
     if let field {
@@ -86,7 +86,7 @@ package struct S3SignatureVersion2: Sendable {
   /// Returns the string to sign for a canonical resource.
   private func text(_ resource: [UInt8]) -> [UInt8] {
     let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", timeText]
-    let names = Set(head.fields.indices.filter(head.fields.isOfS3).map { head.fields[$0].name.lowercased() }).sorted()
+    let names = Set(head.fields.indices.filter(head.fields.isS3Header).map { head.fields[$0].name.lowercased() }).sorted()
     let fields = names.map { "\($0):\(head.fields.all($0).joined(separator: ","))" }
     return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
   }

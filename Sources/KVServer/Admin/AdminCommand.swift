@@ -8,14 +8,14 @@ package enum AdminCommand: Equatable, Sendable {
   case disk(AdminDiskCommand)
 
   /// The path of each command, with its query parameters.
-  static let forms = [
+  static let syntaxes = [
     "/layout/cancel": [], "/layout/force": ["lost"], "/disk/add": ["path"], "/disk/remove": ["disk"],
     "/disk/replace": ["disk", "path"],
   ]
 
   /// Parses a command. `path` must be one of the keys of `forms`.
   init(_ path: String, _ query: HTTPQuery) throws(Failure) {
-    if let odd = query.parameters.first(where: { Self.forms[path]?.contains($0.name) != true }) {
+    if let odd = query.parameters.first(where: { Self.syntaxes[path]?.contains($0.name) != true }) {
       throw Failure(.badRequest, "the query \(odd.name) has no meaning here")
     }
     func one(_ name: String) throws(Failure) -> String {

@@ -14,7 +14,7 @@ struct AdminConnection: Sendable {
   let health: Health
   let notices: Notices
   let metrics: MetricsPage
-  let answers: NodeInfo
+  let nodeInfo: NodeInfo
   /// Executes a command, and returns the text of its result.
   let execute: @Sendable (AdminCommand) async throws(Failure) -> String
   let current: CurrentCluster
@@ -39,7 +39,7 @@ struct AdminConnection: Sendable {
         return
       }
       guard let parsed else { return }
-      guard place.settle(asPeer: false) else { return }
+      guard place.assignRole(asPeer: false) else { return }
       let (remote, local) = (stream.peer?.address, stream.local?.address)
       let isOwnHost = remote.map { $0.isLoopback || $0 == local } ?? false
       let (page, includesBody) = await answer(parsed, stream, isOwnHost: isOwnHost, &keepAlive)
@@ -60,7 +60,7 @@ struct AdminConnection: Sendable {
       let head = try parsed.get()
       keepAlive = try head.bodyFraming() == .none && head.keepAlive
       let refusal = await access.refusal(
-        ofAdmin: Self.need(of: head), String(decoding: head.target.path, as: UTF8.self), Credential(head.fields),
+        ofAdmin: Self.requiredPermission(of: head), String(decoding: head.target.path, as: UTF8.self), Credential(head.fields),
         over: stream, isOwnHost: isOwnHost, current.value)
       if let refusal { return (AdminPage(refusal), head.method != "HEAD") }
       if head.method == "POST" {
@@ -79,7 +79,7 @@ struct AdminConnection: Sendable {
 
   /// Returns the permission that a request requires. Any client may check the health. A command can lose values, so it
   /// requires the permission to delete them.
-  private static func need(of head: HTTPRequestHead) -> RequiredPermission? {
+  private static func requiredPermission(of head: HTTPRequestHead) -> RequiredPermission? {
     if head.method == "POST" { return RequiredPermission(.delete) }
     // The web page contains nothing that needs protection, and prompts for an access key itself.
     let isPage = head.target.path == [HTTPByte.slash] && head.target.query == nil
@@ -110,7 +110,7 @@ struct AdminConnection: Sendable {
   }
 
   private var problems: [Problem] {
-    notices.problems + answers.own.now(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
+    notices.problems + nodeInfo.ownStatus.currentStatus(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
   }
 
   /// Returns whether the request also asks for problems that do not make the node unhealthy. They are omitted by
@@ -127,12 +127,12 @@ struct AdminConnection: Sendable {
     if let host = head.fields["Host"], head.fields.contains("Accept-Language") || head.fields.contains("Origin") {
       if let refusal = cluster.crossOrigin.refusalOfHost(host) { return AdminPage(refusal) }
     }
-    switch await answers.answer(request, cluster) {
+    switch await nodeInfo.answer(request, cluster) {
     case .text where request == .welcome:
       let http = cluster.configuration.http
       let port = cluster.configuration.listen.first?.port
-      let text = answers.page.text(values: http.servesPage ? port.map { .atPort($0) } ?? .nowhere : .nowhere)
-      return AdminPage(status: 200, text: String(decoding: text, as: UTF8.self), fields: answers.page.fields)
+      let text = nodeInfo.page.text(values: http.servesPage ? port.map { .atPort($0) } ?? .nowhere : .nowhere)
+      return AdminPage(status: 200, text: String(decoding: text, as: UTF8.self), fields: nodeInfo.page.fields)
     case .json(let text):
       return AdminPage(status: 200, contentType: "application/json", text: "\(String(decoding: text, as: UTF8.self))\n")
     case .failure(let failure): return AdminPage(failure)
@@ -152,8 +152,8 @@ extension AdminConnection {
     async throws(HTTPSyntaxError) -> AdminPage
   {
     let path = String(decoding: head.target.path, as: UTF8.self)
-    guard AdminCommand.forms[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
-      return AdminPage(status: 405, text: "POST is for \(AdminCommand.forms.keys.sorted().listed) alone\n")
+    guard AdminCommand.syntaxes[path] != nil, let name = path.split(separator: "/").last.map(String.init) else {
+      return AdminPage(status: 405, text: "POST is for \(AdminCommand.syntaxes.keys.sorted().listed) alone\n")
     }
     guard isOwnHost, head.fields["Host"].map(CrossOrigin.isAddressOrLocalhost) ?? false else {
       return AdminPage(status: 403, text: "orders are taken from this host alone, by its address or as localhost\n")

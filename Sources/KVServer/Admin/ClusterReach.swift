@@ -16,17 +16,17 @@ final class ClusterReach: Sendable {
   private let layouts: LayoutStore
   private let health: Health
   /// The last result, cached because counting the slots takes milliseconds.
-  private let counted = Mutex<(Situation, Availability)?>(nil)
+  private let cachedAvailability = Mutex<(Situation, Availability)?>(nil)
 
   init(_ layouts: LayoutStore, _ health: Health) { (self.layouts, self.health) = (layouts, health) }
 
   /// Returns the reason why the host does not have the requested reach, or nil if it does.
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
     if let reason = layouts.status.reasonNotServing { return reason }
-    guard let layout = layouts.known else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
+    guard let layout = layouts.knownLayout else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
     let reached = layouts.status.reachedMembers(of: layout)
     // With a single copy, values are served without a vote, so restored members still count.
-    let restored = layout.hasCopies ? layouts.status.restoredMembers(of: layout) : []
+    let restored = layout.isReplicated ? layouts.status.restoredMembers(of: layout) : []
     let (answering, writable) = (reached.answering.subtracting(restored), reached.writable.subtracting(restored))
     let slots = await availability(layout, Situation(version: layout.version, answering: answering, writable: writable))
     switch reach {
@@ -41,9 +41,9 @@ final class ClusterReach: Sendable {
   }
 
   private func availability(_ layout: Layout, _ situation: Situation) async -> Availability {
-    if case (situation, let slots)? = counted.withLock({ $0 }) { return slots }
+    if case (situation, let slots)? = cachedAvailability.withLock({ $0 }) { return slots }
     let slots = await Availability(of: layout, answering: situation.answering, writable: situation.writable)
-    counted.withLock { $0 = (situation, slots) }
+    cachedAvailability.withLock { $0 = (situation, slots) }
     return slots
   }
 }

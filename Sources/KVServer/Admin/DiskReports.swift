@@ -31,11 +31,11 @@ struct DiskReports: Sendable {
   /// The disks, ordered by number. The data directory is included if it stores values.
   var disks: [Disk] = []
   /// A problem for each file system of `Disks=` that is not used as a disk, with the reason.
-  var unused: [Problem] = []
+  var unusedFileSystemProblems: [Problem] = []
   /// The ZFS pools that hold more than one of the disks.
   var sharedPools: [String] = []
 
-  var open: [OwnStatus] { disks.compactMap(\.store?.status) }
+  var openStoreStatuses: [OwnStatus] { disks.compactMap(\.store?.status) }
 
   /// Whether the figures of the data directory's file system are part of the host's.
   var countsDataDirectory: Bool { disks.first?.status.number ?? 0 == 0 }
@@ -51,7 +51,7 @@ struct DiskReports: Sendable {
       var (status, found) = (disk.status, [Problem]())
       if status.number == 0 { status.update(host, ownProblems, own.store) }
       if let (source, cluster) = disk.store {
-        let figures = source.now(cluster.value)
+        let figures = source.currentStatus(cluster.value)
         host.add(figures)
         status.update(figures, figures.problems, source.store)
         found = figures.problems.filter { $0.code != .copiesMissing }
@@ -67,7 +67,7 @@ struct DiskReports: Sendable {
     problems += sharedPools.map {
       Problem(.fileSystemUnfit, "several disks are datasets of the pool \($0), and fail together")
     }
-    problems += unused
+    problems += unusedFileSystemProblems
     return Array(
       Problem.Severity.allCases.flatMap { severity in problems.filter { $0.severity == severity } }.prefix(
         Self.problemsMax))
@@ -79,7 +79,7 @@ extension DiskStatus {
     (values, bytes, freeBytes, totalBytes) = (status.values, status.bytes, status.freeBytes, status.totalBytes)
     syncMicroseconds = store.syncs.usualMicroseconds
     errorCount += store.files.damagedCount
-    state = state.considering(problems.map(\.code))
+    state = state.adjustedForProblems(problems.map(\.code))
   }
 }
 

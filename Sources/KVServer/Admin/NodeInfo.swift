@@ -8,44 +8,44 @@ import KVReplica
 
 /// Serves the requests that concern this node or the cluster, rather than a value.
 struct NodeInfo: Sendable {
-  let own: OwnStatus
-  let all: ClusterStatus
+  let ownStatus: OwnStatus
+  let clusterStatus: ClusterStatus
   let reach: ClusterReach
   let history: RecentMetrics
   let page: Page
   /// The threads that may read the configuration's files.
-  let outside: IOExecutor
+  let configurationExecutor: IOExecutor
 
   /// Returns the response to a request about the node or the cluster.
   func answer(_ request: NodeRequest, _ cluster: Cluster) async -> Response {
     switch request {
-    case .status: return .json(own.now(cluster).json.bytes)
-    case .cluster: return .json(await all.json(cluster).bytes)
+    case .status: return .json(ownStatus.currentStatus(cluster).json.bytes)
+    case .cluster: return .json(await clusterStatus.json(cluster).bytes)
     case .history(let name): return await history(of: name, cluster)
     case .layout(let isBinary):
-      guard let report = own.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
+      guard let report = ownStatus.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
       return isBinary ? .message(report.bytes) : .json(report.json.bytes)
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
     case .pass(let key, _), .parts(let key):
       return .failure(Failure(.badRequest, "\(request.name) \(key): the port for clients gives them"))
     case .leftovers, .slots: return .failure(Failure(.badRequest, "\(request.name): the port for clients answers that"))
-    case .bundle: return await offer(at: cluster.configuration.offerFile)
+    case .bundle: return await fileResponse(at: cluster.configuration.offerFile)
     case .methods: return .methods
-    case .welcome: return .text(Self.welcome(own.version))
+    case .welcome: return .text(Self.welcomeText(ownStatus.version))
     case .page: return .document(page.text(values: .here), page.fields)
     case .reach(let wanted):
       guard let reason = await reach.shortfall(of: wanted) else { return .text("ok\n") }
       return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
     case .health, .methodsOfNode:
-      if let reason = own.health.verdict.reason {
+      if let reason = ownStatus.health.verdict.reason {
         return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
       }
       return request == .health ? .text("ok\n") : .methods
     }
   }
 
-  private func offer(at path: String?) async -> Response {
-    await withTaskExecutorPreference(outside) {
+  private func fileResponse(at path: String?) async -> Response {
+    await withTaskExecutorPreference(configurationExecutor) {
       guard let path, let bytes = try? File(path: path).contents(bytesMax: 2 << 20) else {
         return .failure(Failure(.notFound, "BUNDLE: kvctl has left none on this host"))
       }
@@ -63,7 +63,7 @@ struct NodeInfo: Sendable {
     let request = PeerTextRequest(
       subject: "HISTORY", head: StatusRequest.historyHead(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: RecentMetricsSeries.bytesMax)
-    do throws(ExchangeError) { return .json(try await all.peers.ask(request, of: peer, cluster.limits)) } catch {
+    do throws(ExchangeError) { return .json(try await clusterStatus.peers.ask(request, of: peer, cluster.limits)) } catch {
       switch error {
       case .refused(let failure), .staleLayout(let failure): return .failure(failure)
       case .broken(let reason): return .failure(Failure(.unavailable, "HISTORY: \(reason)"))
@@ -81,7 +81,7 @@ struct NodeInfo: Sendable {
     return object
   }
 
-  private static func welcome(_ version: String) -> String {
+  private static func welcomeText(_ version: String) -> String {
     """
     This is kvnode \(version), a key-value store. The path is the key:
 

@@ -26,12 +26,12 @@ struct OwnStatus: Sendable {
   /// The size of the smallest file system on which this host stores values.
   var smallestDiskBytes: Int {
     let disks = disks()
-    return (disks.open + (disks.countsDataDirectory ? [self] : [])).map(\.health.space.totalBytes).min()
+    return (disks.openStoreStatuses + (disks.countsDataDirectory ? [self] : [])).map(\.health.space.totalBytes).min()
       ?? health.space.totalBytes
   }
 
   /// Returns the current status.
-  func now(_ cluster: Cluster) -> NodeStatus {
+  func currentStatus(_ cluster: Cluster) -> NodeStatus {
     let (space, verdict) = (health.space, health.verdict)
     let usage = store.usage.total.count
     var status = NodeStatus(
@@ -46,12 +46,12 @@ struct OwnStatus: Sendable {
     let cache = store.cache.counts
     (status.cacheBytes, status.cacheHits, status.cacheSavedBytes) = (cache.bytes, cache.hits, cache.savedBytes)
     status.quarantined = store.quarantinedCount
-    status.stranded = notices.stranded.last?.total ?? 0
-    status.joining = notices.joining.waitingCount
-    status.refused = notices.joining.refusedCount
+    status.strandedValueCount = notices.stranded.last?.total ?? 0
+    status.joiningValueCount = notices.joining.waitingCount
+    status.refusedJoiningValueCount = notices.joining.refusedCount
     status.layout = Int(cluster.topology.layoutVersion ?? 0)
     status.progress = notices.progress()?.text
-    status.behind = repair.behindCount
+    status.staleKeyCount = repair.staleKeyCount
     status.repair = repair.text
     status.fullInDays = growth.value.days(untilUsed: store.reserve.availableBytes(in: space))
     if space.totalBytes > 0 {
@@ -61,8 +61,8 @@ struct OwnStatus: Sendable {
     (status.backupAgeSeconds, status.backupTarget) = (backups.ageSeconds, backups.target)
     status.isManaged = cluster.configuration.isManaged
     let sites = notices.rules?.secondSites ?? []
-    (status.follows, status.completeMilliseconds) = (sites.summary, sites.completeMilliseconds)
-    status.nearlyFull = notices.rules?.sizeUses.filter(\.isNearlyFull).summary
+    (status.followedPrefixesText, status.completeUpToMilliseconds) = (sites.summary, sites.completeUpToMilliseconds)
+    status.nearlyFullQuotasText = notices.rules?.quotaUsages.filter(\.isNearlyFull).summary
     status.access = cluster.configuration.access.rule
     if cluster.access.checksPermissions { status.publicAccess = cluster.settings.publicSummary }
     status.settings = AgreedSettings(cluster.configuration, digest: SHA256.digest)
@@ -72,7 +72,7 @@ struct OwnStatus: Sendable {
     let own = problems(of: verdict, space) + notices.problems
     let ofDisks = disks().add(to: &status, self, own)
     let isHost = MemberName.disk(of: status.node) == 0
-    status.report(own + ofDisks + (isHost ? backups.problems(disks: disks().open.map(\.backups)) : []))
+    status.report(own + ofDisks + (isHost ? backups.problems(disks: disks().openStoreStatuses.map(\.backups)) : []))
     return status
   }
 
@@ -81,7 +81,7 @@ struct OwnStatus: Sendable {
     let reserved = store.reserve.minimumFree.bytes(filesystemBytes: space.totalBytes)
     guard code == .diskFull else { return [Problem(code, reason)] }
     var figures = ["free": space.freeBytes, "reserved": reserved]
-    let count = repair.lackingRoomCount
+    let count = repair.lackingSpaceCount
     if count > 0 { figures["count"] = count }
     return [Problem(code, reason, figures: figures)]
   }
@@ -123,8 +123,8 @@ struct ClusterStatus: Sendable {
     var availability: Availability?
     if let layout = cluster.topology.layout { availability = await Self.availability(layout, statuses) }
     if let availability { object.add("availability", availability.json) }
-    if let list = cluster.topology.layout?.current { object.add("survives", list.survival) }
-    let problems = entries.flatMap(\.problems) + Problem.differences(of: statuses.map { ($0.node, $0) })
+    if let list = cluster.topology.layout?.current { object.add("survives", list.faultToleranceDescription) }
+    let problems = entries.flatMap(\.problems) + Problem.clusterWideProblems(of: statuses.map { ($0.node, $0) })
     object.add("problems", Alarm.all(problems, statuses, availability).map(\.json))
     return object
   }
@@ -133,7 +133,7 @@ struct ClusterStatus: Sendable {
   func statuses(_ cluster: Cluster) async -> [NodeStatus] { await entries(host?.value ?? cluster).compactMap(\.status) }
 
   private func entries(_ cluster: Cluster) async -> [Entry] {
-    let ownEntry = Entry(own.now(cluster))
+    let ownEntry = Entry(own.currentStatus(cluster))
     let entries = await cluster.configuration.peers.concurrentMap(on: network) { peer in
       peer.name == cluster.configuration.nodeName ? ownEntry : await entry(of: peer, cluster)
     }

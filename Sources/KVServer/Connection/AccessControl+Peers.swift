@@ -17,16 +17,16 @@ extension AccessControl {
     if configuration.tls.required == .all, !client.body.stream.isEncrypted { return .notEncrypted(request.subject) }
     let signature = client.credentials?.signature
     let denial =
-      Self.lackOfCertificate(mark, request, client.body.stream, cluster)
-      ?? Self.lackOfSecret(mark, signature, configuration)
+      Self.certificateRefusalReason(mark, request, client.body.stream, cluster)
+      ?? Self.secretRefusalReason(mark, signature, configuration)
     if let denial { return Failure(.forbidden, "\(request.subject): \(denial)", code: .peerDenied) }
-    let reason = Self.lackOfBodyDigest(mark, request, signature, configuration) ?? Self.lackOfProof(cluster)
+    let reason = Self.bodyDigestRefusalReason(mark, request, signature, configuration) ?? Self.reasonNoPeerIsTrusted(cluster)
     return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
   }
 
   /// Returns the reason why no peer can be trusted, or nil. The stored access keys contain secrets, and an address
   /// cannot distinguish a node from another program on its host.
-  private static func lackOfProof(_ cluster: Cluster) -> String? {
+  private static func reasonNoPeerIsTrusted(_ cluster: Cluster) -> String? {
     let configuration = cluster.configuration
     guard cluster.settings.tokens.count > 0, configuration.tls.betweenNodes != .required,
       configuration.cluster.secret?.acceptsUnsigned != false
@@ -37,14 +37,14 @@ extension AccessControl {
 
   /// Returns the reason why the connection's certificate does not identify a node. Returns nil if it does, or if none
   /// is required.
-  private static func lackOfCertificate(
+  private static func certificateRefusalReason(
     _ mark: RelayMark, _ request: Request, _ stream: borrowing Stream, _ cluster: Cluster
   ) -> String? {
     guard cluster.configuration.tls.betweenNodes == .required else { return nil }
     var hosts = [PeerAddress.Host.name(mark.node.lowercased())]
     let peer = cluster.topology.peer(named: mark.node)
     if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
-    guard stream.isFrom(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
+    guard stream.hasPeerCertificateFor(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
     if cluster.mayBeNode(mark.node) { return nil }
     // A removed node may still ask about its own status, and `PeerRequestHandler` reveals nothing else to it.
     if case .message = request { return nil }
@@ -52,7 +52,7 @@ extension AccessControl {
   }
 
   /// Returns the reason why the request fails authentication by the cluster's secret, or nil if it passes.
-  private static func lackOfSecret(
+  private static func secretRefusalReason(
     _ mark: RelayMark, _ signature: PeerSignature?, _ configuration: Configuration
   ) -> String? {
     let access = configuration.access
@@ -62,7 +62,7 @@ extension AccessControl {
       return isKnownOtherwise ? nil : "nothing says that \(mark.node) is a node (Secret=, AllowedPeers=)"
     }
     let isShown =
-      signature.map { secret.verifies($0.code, of: $0.text(for: configuration.nodeName)) }
+      signature.map { secret.verifies($0.authenticationCode, of: $0.text(for: configuration.nodeName)) }
       ?? (secret.acceptsUnsigned && isKnownOtherwise)
     guard isShown else {
       return "\(mark.node) does not show that it knows the secret of \(configuration.nodeName) (Secret=)"
@@ -71,7 +71,7 @@ extension AccessControl {
   }
 
   /// Returns why a signed message is refused whose signature does not cover its body, or nil if it does.
-  private static func lackOfBodyDigest(
+  private static func bodyDigestRefusalReason(
     _ mark: RelayMark, _ request: Request, _ signature: PeerSignature?, _ configuration: Configuration
   ) -> String? {
     // A node that is accepted without a signature need not sign its messages either.
@@ -87,7 +87,7 @@ func refusalOfAddress(
 ) -> Failure? {
   if cluster.configuration.servesThisHostOnly {
     return client.isOnOwnHost
-      ? nil : .otherHost(client.ipAddress, subject(), node: cluster.configuration.nodeName)
+      ? nil : .remoteClientRefused(client.ipAddress, subject(), node: cluster.configuration.nodeName)
   }
   guard !cluster.access.isUnrestricted, let address = client.ipAddress else { return nil }
   let access = cluster.access
@@ -108,7 +108,7 @@ extension Failure {
 
   /// The refusal that a node sends to other hosts before an operator has set it up. The message names the node, because
   /// it may be relayed by another node, which the reader would take for "this host".
-  fileprivate static func otherHost(_ address: IPAddress?, _ subject: String, node: String) -> Failure {
+  fileprivate static func remoteClientRefused(_ address: IPAddress?, _ subject: String, node: String) -> Failure {
     let who = address.map { "\($0) is not \(node)'s own host" } ?? "it is not known that \(node)'s own host asks"
     let remedy = "on \(node) list [Peers], or set AllowedClients=, Tokens= or Open=yes in [Access]"
     return Failure(.forbidden, "\(subject): \(who), and no other is allowed yet: \(remedy)")

@@ -31,7 +31,7 @@ final class AccessControl: Sendable {
   /// Identifies the holder of a pass. The caller may only read the pass's value, and only while the issuing access key
   /// may.
   private func caller(_ pass: ReadPass, _ cluster: Cluster) -> Caller {
-    guard let token = cluster.access.tokens.token(named: pass.holder) else {
+    guard let token = cluster.access.tokens.token(named: pass.accessKeyName) else {
       return .unknown(reason: ReadPass.invalidSignatureMessage)
     }
     let flaw = pass.rejectionReason(at: .now) { code, text in
@@ -39,13 +39,13 @@ final class AccessControl: Sendable {
     }
     if let flaw { return .unknown(reason: flaw) }
     let grants =
-      token.grants.permit(RequiredPermission(.read, keys: pass.key))
+      token.grants.permit(RequiredPermission(.read, keyOrPrefix: pass.key))
       ? Grants([Grant([.read], prefix: pass.key)]) : .none
     return Self.holder(of: Token(name: token.name, digest: token.digest, grants: grants, until: token.until))
   }
 
   /// Issues a pass to the value for a client that may read it. An anonymous client needs no pass and receives none.
-  func pass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster) -> Response {
+  func issueReadPass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster) -> Response {
     var object = JSONObject()
     if case .holder(let token) = caller {
       let pass = ReadPass(to: key, for: token.name, now: .now, seconds: seconds) {
@@ -99,16 +99,16 @@ final class AccessControl: Sendable {
   nonisolated(nonsending) func check(
     _ request: Request, from caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) async throws(ExchangeError) {
-    guard let need = request.need else {
+    guard let need = request.requiredPermission else {
       if case .settings = request { return try await check([], request.subject, from: caller, at: client, cluster) }
       let failure =
-        refusalOfAddress(request.subject, isPeer: false, client, cluster) ?? refusalOfName([], caller, client, cluster)
+        refusalOfAddress(request.subject, isPeer: false, client, cluster) ?? refusalOfUnknownHostName([], caller, client, cluster)
       if let failure { throw .refused(failure) }
       return
     }
-    var needs = if case .versions(let request) = request { request.needs } else { [need] }
+    var needs = if case .versions(let request) = request { request.requiredPermissions } else { [need] }
     // On a host without access keys, every client counts as having the follower's access key.
-    if request.isOfFollower { needs.append(RequiredPermission(.manage, keys: need.keys)) }
+    if request.isFromFollower { needs.append(RequiredPermission(.manage, keyOrPrefix: need.keyOrPrefix)) }
     // A public rule exposes values, but not their old versions or the uploads of other clients.
     switch request {
     case .node(.leftovers, _), .versions: try checkWithoutRules(needs, request.subject, caller, client, cluster)
@@ -128,7 +128,7 @@ final class AccessControl: Sendable {
   private func checkWithoutRules(
     _ needs: [RequiredPermission], _ subject: String, _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
   ) throws(ExchangeError) {
-    if let failure = refusalOfName([], caller, client, cluster) { throw .refused(failure) }
+    if let failure = refusalOfUnknownHostName([], caller, client, cluster) { throw .refused(failure) }
     let own = cluster.configuration.access
     let anonymous = own.anonymousGrants(isOwnHost: client.isOnOwnHost)
     for need in needs where own.checksPermissions && permits(need, to: caller, at: client, cluster.access) {
@@ -144,13 +144,13 @@ final class AccessControl: Sendable {
     _ cluster: Cluster
   ) async throws(ExchangeError) {
     if let failure = refusalOfAddress(subject(), isPeer: false, client, cluster) { throw .refused(failure) }
-    if let failure = refusalOfName(needs, caller, client, cluster) { throw .refused(failure) }
+    if let failure = refusalOfUnknownHostName(needs, caller, client, cluster) { throw .refused(failure) }
     let mustBeEncrypted = cluster.configuration.tls.required != .no
     guard cluster.access.checksPermissions || mustBeEncrypted else { return }
     if mustBeEncrypted, !client.body.stream.isEncrypted { throw .refused(.notEncrypted(subject())) }
     if case .unknown(let reason) = caller {
       await throttle(client.ipAddress)
-      if reason == Self.unknownToken, let failure = cluster.lackOfKeys(subject()) { throw .refused(failure) }
+      if reason == Self.unknownToken, let failure = cluster.failureIfNotJoined(subject()) { throw .refused(failure) }
       throw .refused(Failure(.unauthorized, "\(subject()): \(reason)", code: .accessKeyRejected))
     }
     let access = cluster.access
@@ -163,7 +163,7 @@ final class AccessControl: Sendable {
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     guard let settings, cluster.usesSettings, !settings.isConfirmed,
-      !AccessInDoubt(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(needs)
+      !StaleAccessPolicy(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(needs)
     else { return }
     let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether access keys and rules have changed"
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
@@ -172,7 +172,7 @@ final class AccessControl: Sendable {
   /// Returns the refusal for a request under an unknown host name, if any. A site that has pointed its own name at this
   /// node's address (DNS rebinding) has no access key, but has the rights of its visitor's machine. Under an unknown
   /// name, a client without an access key can therefore read only what is public.
-  func refusalOfName(_ needs: [RequiredPermission], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
+  func refusalOfUnknownHostName(_ needs: [RequiredPermission], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
     -> Failure?
   {
     guard let name = client.unknownName, caller.name == nil else { return nil }
@@ -188,7 +188,7 @@ final class AccessControl: Sendable {
   func grants(of caller: Caller, at client: borrowing Client, _ cluster: Cluster) -> Grants {
     let access = cluster.configuration.access
     guard case .holder(let token) = caller else { return access.anonymousGrants(isOwnHost: client.isOnOwnHost) }
-    return token.grants.adding(access.commonGrants)
+    return token.grants.adding(access.grantsForEveryClient)
   }
 
   /// Returns whether the client has the permission in `need`. Without access settings, every client has it.
@@ -208,13 +208,13 @@ final class AccessControl: Sendable {
   }
 
   /// Throws unless the client has the permission for at least some keys below the prefix in `need`.
-  func checkAny(
+  func checkPermitsAnyKey(
     _ need: RequiredPermission, _ subject: String, from caller: Caller, at client: borrowing Client, _ access: Access
   ) throws(ExchangeError) {
     guard access.checksPermissions else { return }
     let anonymous = access.anonymousGrants(isOwnHost: client.isOnOwnHost)
-    let held = if case .holder(let token) = caller { [token.grants, access.commonGrants] } else { [anonymous] }
-    if held.contains(where: { $0.permitAny(need.permission, below: need.keys) }) { return }
+    let held = if case .holder(let token) = caller { [token.grants, access.grantsForEveryClient] } else { [anonymous] }
+    if held.contains(where: { $0.permitAny(need.permission, below: need.keyOrPrefix) }) { return }
     if let failure = Self.refusal(of: need, subject, caller, anonymous, access) { throw .refused(failure) }
   }
 
@@ -223,7 +223,7 @@ final class AccessControl: Sendable {
     _ need: RequiredPermission, to caller: Caller, at client: borrowing Client, _ cluster: Cluster
   ) -> Bool {
     need.permission == .create
-      && !permits(RequiredPermission(.write, keys: need.keys), to: caller, at: client, cluster.access)
+      && !permits(RequiredPermission(.write, keyOrPrefix: need.keyOrPrefix), to: caller, at: client, cluster.access)
   }
 
   /// Returns the reason why the admin port refuses a request that requires `need`, or nil if the request is allowed.
@@ -254,7 +254,7 @@ final class AccessControl: Sendable {
     let permission = need.permission == .create ? .write : need.permission
     if case .holder(let token) = caller {
       // An access key needs no permission of its own for anything that every client may do.
-      if token.grants.permit(need) || access.commonGrants.permit(need) { return nil }
+      if token.grants.permit(need) || access.grantsForEveryClient.permit(need) { return nil }
       return Failure(
         .forbidden, "\(subject()): the token \(token.name) lacks \(permission) permission", code: .permissionDenied)
     }
@@ -276,7 +276,7 @@ final class AccessControl: Sendable {
 extension Cluster {
   /// Returns the failure for an unknown access key on a host that has not joined its cluster yet, and so cannot know
   /// whether the key is valid.
-  func lackOfKeys(_ subject: String) -> Failure? {
+  func failureIfNotJoined(_ subject: String) -> Failure? {
     guard access.usesClusterTokens, configuration.peers.count > 1, topology.layout == nil, settings.tokens.count == 0
     else { return nil }
     let reason = "\(topology.hostName) has not joined its cluster yet, and does not have the access keys"

@@ -26,13 +26,13 @@ final class Admission: Sendable {
   var servedCount: Int { table.withLock { $0[.client].count + $0[.peer].count } }
 
   /// Returns a place for a new connection, or nil if so many connections arrive at once that none is available.
-  func enter(_ limits: Limits) -> ConnectionPermit? {
+  func acquirePermit(_ limits: Limits) -> ConnectionPermit? {
     let interrupter = Interrupter()
-    return evicting { $0.enter(interrupter, limits) }.map { ConnectionPermit(self, limits, $0, interrupter) }
+    return updateTable { $0.enter(interrupter, limits) }.map { ConnectionPermit(self, limits, $0, interrupter) }
   }
 
   /// Changes the table, and then wakes the connection that the change evicted, if any.
-  fileprivate func evicting<Result: Sendable>(_ change: (inout ConnectionTable) -> Result) -> Result {
+  fileprivate func updateTable<Result: Sendable>(_ change: (inout ConnectionTable) -> Result) -> Result {
     let (result, evicted) = table.withLock { (change(&$0), $0.evicted.take()) }
     evicted?.interrupt()
     return result
@@ -94,7 +94,7 @@ private struct ConnectionTable {
 
   /// Assigns a connection the role that its request shows. Returns the connection's interrupter from now on, or nil if
   /// the limit for that role has been reached.
-  mutating func settle(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant) -> Interrupter? {
+  mutating func assignRole(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant) -> Interrupter? {
     guard resume(number) else { return nil }
     let entry = entries[number]
     if entry.pool == .peer || entry.role == .client && role == .client { return entry.interrupter }
@@ -171,8 +171,8 @@ struct ConnectionPermit: ~Copyable, Sendable {
   var isUndecided: Bool { admission.table.withLock { $0.entries[number].role == .undecided } }
 
   /// Records whether a request came from a peer or from a client. Returns false if there is no place for that role.
-  mutating func settle(asPeer isPeer: Bool, at now: @autoclosure () -> Instant = .now) -> Bool {
-    let settled = admission.evicting { $0.settle(number, as: isPeer ? .peer : .client, limits, now) }
+  mutating func assignRole(asPeer isPeer: Bool, at now: @autoclosure () -> Instant = .now) -> Bool {
+    let settled = admission.updateTable { $0.assignRole(number, as: isPeer ? .peer : .client, limits, now) }
     if let settled { interrupter = settled }
     return settled != nil
   }

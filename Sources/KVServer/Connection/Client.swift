@@ -70,9 +70,9 @@ struct Client: ~Copyable {
 
   /// The connection, and the current request's body on it.
   var body: RequestBody
-  private var life = ConnectionState()
+  private var connectionState = ConnectionState()
   private let peer: SocketAddress?
-  private var place: ConnectionPermit
+  private var permit: ConnectionPermit
   /// The cluster snapshot from when the connection was accepted.
   private let cluster: Cluster
   /// The live cluster, needed because CORS rules can change while a browser keeps its connection open.
@@ -88,7 +88,7 @@ struct Client: ~Copyable {
   init(_ stream: consuming Stream, _ place: consuming ConnectionPermit, _ current: CurrentCluster) {
     peer = stream.peer
     body = RequestBody(stream)
-    self.place = place
+    self.permit = place
     (self.current, cluster) = (current, current.value)
   }
 
@@ -104,7 +104,7 @@ struct Client: ~Copyable {
   var localAddress: IPAddress? { body.stream.local?.address }
 
   /// Whether another request may follow.
-  var isOpen: Bool { life.isOpen }
+  var isOpen: Bool { connectionState.isOpen }
 
   /// Whether the current request is for a path that tools made for MinIO use as a health probe.
   var probesHealth: Bool { responseOptions.isHealthProbe }
@@ -113,44 +113,44 @@ struct Client: ~Copyable {
   var unknownName: UnknownName? { responseOptions.unknownName }
 
   /// The client's dialect, once it is known.
-  var dialect: Dialect? { life.dialect }
+  var dialect: Dialect? { connectionState.dialect }
 
   /// Performs the TLS handshake if the client begins one.
   mutating func acceptTLS(_ context: TLSContext) async throws(StreamError) {
-    try await body.stream.acceptTLS(context, until: .after(limits.headerTimeout), by: place.interrupter)
+    try await body.stream.acceptTLS(context, until: .after(limits.headerTimeout), by: permit.interrupter)
   }
 
   /// Reads the next request's head. With `pauseMax`, waits no longer than that for its first byte.
   nonisolated(nonsending) mutating func nextRequest(pauseMax: Duration? = nil) async -> Arrival {
-    let messages = HeadReader(interrupter: place.interrupter)
-    let isFirst = life.dialect == nil
-    if !isFirst { place.markIdle() }
+    let messages = HeadReader(interrupter: permit.interrupter)
+    let isFirst = connectionState.dialect == nil
+    if !isFirst { permit.markIdle() }
     (responseOptions, credentials, s3) = (ResponseOptions(), nil, nil)
-    (body.isInvited, body.answerFields) = (false, nil)
+    (body.isBodyRequested, body.answerFields) = (false, nil)
     do throws(StreamError) {
       var arrival: Arrival?
       let patience: HeadReader.HeadTimeout =
         isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
       _ = try await messages.head(from: &body.stream, within: patience) { stream in
         arrival = parseRequestHead(
-          &stream, &life, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &responseOptions,
+          &stream, &connectionState, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &responseOptions,
           &credentials)
         return arrival != nil
       }
       if case .s3(let asked)? = arrival { s3 = asked }
-      body.awaitsContinue = life.awaitsContinue
+      body.awaitsContinue = connectionState.awaitsContinue
       // An S3 client expects a different kind of progress report, and a classic client expects none.
-      body.acceptsProgress = life.takesInterimAnswers && s3 == nil
-      if let arrival { return place.resume() ? arrival : .gone }
+      body.acceptsProgress = connectionState.takesInterimAnswers && s3 == nil
+      if let arrival { return permit.resume() ? arrival : .gone }
       guard body.stream.unread.isEmpty else {
         return refuse(Failure(.badRequest, "the connection ended inside the request"))
       }
-      return leave(inOrder: true)
+      return recordDisconnect(inOrder: true)
     } catch {
       if pauseMax != nil, error == .timedOut, body.stream.unread.isEmpty { return .paused }
       // If no byte has arrived, send no error: the client's next request may be in flight, and the client would take
       // the error for its response.
-      guard error == .timedOut, !body.stream.unread.isEmpty else { return leave(inOrder: isFirst) }
+      guard error == .timedOut, !body.stream.unread.isEmpty else { return recordDisconnect(inOrder: isFirst) }
       return refuse(Failure(.timedOut, "no complete request within \(limits.headerTimeout) (HeaderTimeout=)"))
     }
   }
@@ -158,9 +158,9 @@ struct Client: ~Copyable {
   /// Admits the request as a peer's or a client's. Returns false if the limit for that role has been reached, in which
   /// case the next response is the connection's last.
   mutating func isAdmitted(asPeer isPeer: Bool) -> Bool {
-    if !isPeer { body.memory = MemoryShare(of: place.memory) }
-    if place.settle(asPeer: isPeer) { return true }
-    life.closeAfterAnswer()
+    if !isPeer { body.memory = MemoryShare(of: permit.memory) }
+    if permit.assignRole(asPeer: isPeer) { return true }
+    connectionState.closeAfterAnswer()
     return false
   }
 
@@ -168,26 +168,26 @@ struct Client: ~Copyable {
   mutating func restrictResponseToPublic() { responseOptions.isOfPublic = true }
 
   /// Closes the connection after the response to the current request.
-  mutating func closeAfterAnswer() { life.closeAfterAnswer() }
+  mutating func closeAfterAnswer() { connectionState.closeAfterAnswer() }
 
   /// Notifies the client that its response will take a while. An S3 client receives the beginning of the response,
   /// followed by whitespace.
   nonisolated(nonsending) mutating func sendProgress() async throws(StreamError) {
     guard let s3 else { return try await body.sendProgress() }
-    if life.isAnswering { return try await body.stream.send(S3Arrival.blank) }
-    guard let beginning = s3.beginning else { return }
-    let exchange = life.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: true)
+    if connectionState.isAnswering { return try await body.stream.send(S3Arrival.keepAliveChunk) }
+    guard let beginning = s3.earlyResponse else { return }
+    let exchange = connectionState.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: true)
     try await body.stream.send(encode(beginning, exchange))
-    perform(life.sent())
+    perform(connectionState.responseSent())
   }
 
   /// Sends a response. The bytes of a value are either passed in `value`, or must be sent afterwards and followed by
   /// `endValue`.
   nonisolated(nonsending) mutating func send(_ response: Response, value: [UInt8]? = nil) async throws(StreamError) {
     let isFollowed = if case .value(let head) = response { value == nil && !head.offsets.isEmpty } else { false }
-    if let s3, life.isAnswering { return try await sendRest(of: response, s3) }
+    if let s3, connectionState.isAnswering { return try await sendRest(of: response, s3) }
     let response = s3?.answer(to: response, by: cluster.configuration.nodeName) ?? responseOptions.answer(to: response)
-    let exchange = life.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
+    let exchange = connectionState.beginResponse(isBodyRead: body.reader.isComplete, isFollowed: isFollowed)
     let bytes =
       switch exchange.dialect {
       case .classic: ClassicDialect.encode(response) + (value ?? [])
@@ -196,14 +196,14 @@ struct Client: ~Copyable {
     // A head is held back until the first bytes of its value. In a packet of its own it would wake the client
     // needlessly, which made a 128 MiB value from memory take a third longer. With encryption the head is sent at once,
     // because kernel TLS would hold it back for as long as no bytes follow.
-    try await body.stream.send(bytes, more: life.isAnswering && !body.stream.isEncrypted)
-    perform(life.sent())
+    try await body.stream.send(bytes, more: connectionState.isAnswering && !body.stream.isEncrypted)
+    perform(connectionState.responseSent())
   }
 
   nonisolated(nonsending) private mutating func sendRest(of response: Response, _ s3: S3Arrival)
     async throws(StreamError)
   {
-    try await body.stream.send(s3.rest(of: response, by: cluster.configuration.nodeName))
+    try await body.stream.send(s3.remainder(of: response, by: cluster.configuration.nodeName))
     endValue()
   }
 
@@ -217,29 +217,29 @@ struct Client: ~Copyable {
 
   /// Records that the whole value has been passed to the kernel, which will deliver it. Until this call, anything that
   /// ends the connection resets it: if the process dies, the client must not see a clean close after half a value.
-  mutating func endValue() { perform(life.sentValue()) }
+  mutating func endValue() { perform(connectionState.sentValue()) }
 
   /// Makes the connection end in a reset, because the response is incomplete.
-  mutating func abandon() { life.abandon() }
+  mutating func abandon() { connectionState.abandon() }
 
   /// Closes the connection in the way that its state requires.
   consuming func close() async {
-    switch life.ending {
+    switch connectionState.ending {
     case .byReset: body.stream.setResetOnClose(true)
     case .atOnce: await body.stream.trySendCloseNotify()
     case .inOrder:
       let announcedBytes = body.reader.announcedBytes
-      await body.stream.closeGracefully(announcedBytes: announcedBytes, by: place.interrupter)
+      await body.stream.closeGracefully(announcedBytes: announcedBytes, by: permit.interrupter)
     }
   }
 
-  private mutating func leave(inOrder: Bool) -> Arrival {
-    perform(life.left(inOrder: inOrder))
+  private mutating func recordDisconnect(inOrder: Bool) -> Arrival {
+    perform(connectionState.recordDisconnect(inOrder: inOrder))
     return .gone
   }
 
   private mutating func refuse(_ failure: Failure) -> Arrival {
-    life.receivedInvalidRequest()
+    connectionState.receivedInvalidRequest()
     return .refused(failure)
   }
 

@@ -4,9 +4,9 @@ import KVReplica
 /// Keeps other clients from writing below a prefix that follows another store, and a follower from writing anywhere else.
 extension Cluster {
   func checkFollowing(_ request: Request, from caller: Caller) throws(ExchangeError) {
-    let terms = if case .value(let request) = request { request.options.versionTerms } else { VersionTerms() }
+    let terms = if case .value(let request) = request { request.options.versionTerms } else { VersioningOptions() }
     guard let key = request.changedKey else { return }
-    try checkFollowing(key, from: caller, isFollower: request.isOfFollower, about: request.subject)
+    try checkFollowing(key, from: caller, isFollower: request.isFromFollower, about: request.subject)
     guard !terms.lock.isEmpty, VersionPolicy(of: key.bytes, versionRules).versioning?.hasLocks != true else { return }
     throw .refused(Failure(.badRequest, "\(request.subject): a lock needs a bucket with Object Lock; nothing was done"))
   }
@@ -15,7 +15,7 @@ extension Cluster {
     throws(ExchangeError)
   {
     guard
-      let failure = followed.refusal(ofChanging: key.bytes, by: caller.name, isFollower: isFollower, about: subject())
+      let failure = followedPrefixes.refusal(ofChanging: key.bytes, by: caller.name, isFollower: isFollower, about: subject())
     else { return }
     throw .refused(failure)
   }

@@ -62,7 +62,7 @@ struct ConnectionState: ~Copyable {
   var ending: Ending { if case .ending(let ending) = state { ending } else { .inOrder } }
 
   /// Records the dialect that the first line shows.
-  mutating func recognised(_ dialect: Dialect) -> Action? {
+  mutating func recordDialect(_ dialect: Dialect) -> Action? {
     guard self.dialect == nil else { return nil }
     self.dialect = dialect
     // An HTTP response marks its own end, so no reset is needed to signal that it is incomplete.
@@ -70,7 +70,7 @@ struct ConnectionState: ~Copyable {
   }
 
   /// Records an empty line where a request should begin. Returns false if the line cannot be tolerated.
-  mutating func forgivesEmptyLine() -> Bool {
+  mutating func tolerateEmptyLine() -> Bool {
     guard dialect != .classic, emptyLineCount < HTTPHeadLimits.emptyLinesMax else { return false }
     emptyLineCount += 1
     return true
@@ -88,7 +88,7 @@ struct ConnectionState: ~Copyable {
 
   /// Records that no request will arrive. A clean close is safe for a client that has sent no request, because it
   /// cannot mistake the close for a response.
-  mutating func left(inOrder: Bool) -> Action? {
+  mutating func recordDisconnect(inOrder: Bool) -> Action? {
     state = .ending(.atOnce)
     return inOrder ? .setResetOnClose(false) : nil
   }
@@ -121,7 +121,7 @@ struct ConnectionState: ~Copyable {
   var isAnswering: Bool { if case .sending = state { true } else { false } }
 
   /// Returns the action to take once the response, or the head of a value, has been passed to the kernel.
-  func sent() -> Action? {
+  func responseSent() -> Action? {
     if case .sending = state { return .setResetOnClose(true) }
     return dialect == .http ? nil : .setResetOnClose(false)
   }

@@ -8,9 +8,9 @@ struct DescriptorBudget: Equatable, Sendable {
   /// The descriptors that a peer's connection may hold at once. Its requests are never relayed.
   private static let perPeer = 3
   /// The process's other descriptors, including connections that are being refused and three for each lane.
-  private static let reserved = 128 + 3 * (3 * Executors.lanesMax + Executors.arrivalsMax)
+  private static let reserved = 128 + 3 * (3 * Executors.lanesMax + Executors.receiveLanesMax)
   /// If descriptors are scarce, peers get one in this many.
-  private static let peersPart = 5
+  private static let peerShareDivisor = 5
 
   /// How many descriptors connections may take.
   let descriptorsMax: Int
@@ -24,7 +24,7 @@ struct DescriptorBudget: Equatable, Sendable {
 
   /// Returns limits of `MaxConnections=` for clients and for peers each, reduced to fit the available descriptors.
   func limits(connectionsMax wanted: Int) -> Admission.Limits {
-    let peersMax = min(wanted, max(1, descriptorsMax / Self.peersPart / Self.perPeer))
+    let peersMax = min(wanted, max(1, descriptorsMax / Self.peerShareDivisor / Self.perPeer))
     let clientsMax = min(wanted, max(1, (descriptorsMax - peersMax * Self.perPeer) / Self.perClient))
     return Admission.Limits(clientsMax: clientsMax, peersMax: peersMax)
   }

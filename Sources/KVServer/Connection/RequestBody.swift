@@ -20,7 +20,7 @@ struct RequestBody: ~Copyable {
   /// Reports progress to a caller in this process.
   var reportProgress: (@Sendable () -> Void)?
   /// Whether the handler has asked for the bytes. Until then, another handler can take over the request.
-  var isInvited = false
+  var isBodyRequested = false
   /// The maximum size of a single file, if the body's length is unknown and the handler can store the value in parts.
   var splitAboveBytes: Int?
   /// Additional fields for the response, which are sent even with a failure.
@@ -39,7 +39,7 @@ struct RequestBody: ~Copyable {
 
   /// Sends `100 Continue` if the client is waiting for it (RFC 9110 section 10.1.1).
   nonisolated(nonsending) mutating func sendContinue() async throws(ExchangeError) {
-    isInvited = true
+    isBodyRequested = true
     guard awaitsContinue else { return }
     awaitsContinue = false
     try await sendInterim(HTTPDialect.continueHead)
@@ -69,11 +69,11 @@ struct RequestBody: ~Copyable {
     while !reader.isComplete {
       let moved: Int?
       do throws(BodyError) {
-        moved = try reader.pass(from: &stream) { byteCount += $0.byteCount }
+        moved = try reader.consumeAvailable(from: &stream) { byteCount += $0.byteCount }
       } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
-      guard byteCount == 0 else { throw .refused(.needlessBody(of: request)) }
+      guard byteCount == 0 else { throw .refused(.unexpectedBody(of: request)) }
       if moved == nil { try await waitForText(about: request.subject) }
     }
   }
@@ -95,7 +95,7 @@ struct RequestBody: ~Copyable {
     while !reader.isComplete {
       let moved: Int?
       do throws(BodyError) {
-        moved = try reader.pass(from: &stream) { text.append(copying: $0) }
+        moved = try reader.consumeAvailable(from: &stream) { text.append(copying: $0) }
       } catch {
         throw ExchangeError(error, receiving: subject)
       }
@@ -107,7 +107,7 @@ struct RequestBody: ~Copyable {
   }
 
   nonisolated(nonsending) private mutating func waitForText(about subject: String) async throws(ExchangeError) {
-    if reader.isSupplied { return try await reader.wait(in: &stream, about: subject) }
+    if reader.isSuppliedInProcess { return try await reader.wait(in: &stream, about: subject) }
     do throws(StreamError) { try await stream.wait(.readable) } catch {
       throw ExchangeError(.stream(error), receiving: subject)
     }
@@ -132,7 +132,7 @@ struct RequestBody: ~Copyable {
     while true {
       var piece: [UInt8] = []
       do throws(BodyError) {
-        if try reader.pass(from: &stream, bytesMax: bytesMax, to: { piece = [UInt8](copying: $0) }) != nil {
+        if try reader.consumeAvailable(from: &stream, bytesMax: bytesMax, to: { piece = [UInt8](copying: $0) }) != nil {
           return piece
         }
       } catch {
@@ -148,7 +148,7 @@ struct RequestBody: ~Copyable {
     try await sendContinue()
     while true {
       let step: BodyReader.Step
-      do throws(BodyError) { step = try reader.nextArrived(in: &stream) } catch {
+      do throws(BodyError) { step = try reader.nextConfirmingData(in: &stream) } catch {
         throw ExchangeError(error, receiving: request.subject)
       }
       guard step == .wouldBlock else { return step != .complete }

@@ -35,8 +35,8 @@ struct RequestLog: Sendable {
       operation: about.operation, dialect: client.dialect ?? .classic, outcome: outcome, peer: about.peer,
       traffic: traffic, seconds: Instant.now.seconds(since: started), isForeground: about.isForeground)
     metrics.end(record)
-    if let disk = about.loadedDisk { load.add(traffic, toDisk: disk) }
-    if current.value.configuration.logsAccess, !about.isMessage {
+    if let disk = about.contendedDisk { load.add(traffic, toDisk: disk) }
+    if current.value.configuration.logsAccess, !about.isPeerMessage {
       log(.info, "access", about.fields.merging(record.fields) { $1 }, client)
     }
   }
@@ -44,18 +44,18 @@ struct RequestLog: Sendable {
   /// Admits the client. If a connection limit has been reached, counts the refusal and throws.
   func admit(_ client: inout Client, asPeer isPeer: Bool, _ cluster: Cluster) throws(ExchangeError) {
     if client.isAdmitted(asPeer: isPeer) { return }
-    metrics.refuseConnection(.tooMany)
+    metrics.countRefusedConnection(.tooMany)
     throw .refused(.tooManyConnections(at: cluster.configuration.nodeName))
   }
 
   /// Counts the TLS handshake of a new connection, if it is encrypted.
-  func began(_ stream: borrowing Stream) {
+  func countHandshake(_ stream: borrowing Stream) {
     if let session = stream.session { metrics.countHandshake(isResumed: session.isResumed) }
   }
 
   /// Counts and logs a failed TLS handshake.
   func failedHandshake(_ error: TLSError, of client: borrowing Client) {
-    metrics.refuseConnection(.failedHandshake)
+    metrics.countRefusedConnection(.failedHandshake)
     logger.info("connection ended: \(error)", metadata: ["client": "\(client.address)"])
   }
 
@@ -65,7 +65,7 @@ struct RequestLog: Sendable {
     switch error {
     case .refused(let failure), .staleLayout(let failure):
       metrics.countRefusal(failure.kind)
-      if !failure.isLogged, !about.isMessage || refusedMessages.shouldLog(failure) {
+      if !failure.isLogged, !about.isPeerMessage || refusedMessages.shouldLog(failure) {
         log(failure.isServerError ? .warning : .info, "refused: \(Token.masked(failure.message))", about.fields, client)
       }
       do throws(StreamError) { try await client.send(.failure(failure)) } catch { client.abandon() }
@@ -89,7 +89,7 @@ struct RequestLog: Sendable {
 /// Limits the logging of refused peer messages to once an hour for each reason, because peers repeat them many times a
 /// second.
 private final class RefusedMessages: Sendable {
-  private let errors = Mutex(RepeatedError())
+  private let errors = Mutex(ErrorLogThrottle())
 
   func shouldLog(_ failure: Failure) -> Bool { errors.withLock { $0.note(failure.message, at: .now) } }
 }
@@ -123,7 +123,7 @@ struct RequestLabels: Sendable {
   }
 
   /// Whether the request is one of the routine messages between nodes.
-  var isMessage: Bool { if case .message = request { true } else { false } }
+  var isPeerMessage: Bool { if case .message = request { true } else { false } }
 
   /// Whether a client is waiting for the request, as opposed to another node's background work.
   var isForeground: Bool {
@@ -136,11 +136,11 @@ struct RequestLabels: Sendable {
 
   /// The disk on which the request competes with moves for time. Nil if the request is itself part of a move, or
   /// concerns no value.
-  var loadedDisk: Int? {
+  var contendedDisk: Int? {
     guard case .value(let request) = request, request.options.blob == nil || request.operation == .put else {
       return nil
     }
-    return request.relayed?.diskNumber ?? 0
+    return request.relayMark?.diskNumber ?? 0
   }
 
   /// The request's fields for log lines. They are built only when a line is logged.
@@ -149,10 +149,10 @@ struct RequestLabels: Sendable {
     var fields: Logger.Metadata = ["op": "\(operation)"]
     if case .value(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
     if case .upload(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
-    if case .versions(let request) = request { fields["key"] = "\(Token.masked(PrintableText.escape(request.keys)))" }
+    if case .versions(let request) = request { fields["key"] = "\(Token.masked(PrintableText.escape(request.keyOrPrefix)))" }
     if let peer { fields["peer"] = "\(peer)" }
     if let token { fields["token"] = "\(token)" }
-    if let mark = request.relayed { fields["relayed_by"] = "\(mark.node)" }
+    if let mark = request.relayMark { fields["relayed_by"] = "\(mark.node)" }
     return fields
   }
 }

@@ -37,7 +37,7 @@ func parseRequestHead(
 /// false while nothing else has arrived.
 private func skipEmptyLines(_ stream: inout Stream, _ life: inout ConnectionState) -> Bool {
   let emptyLine = [HTTPByte.carriageReturn, HTTPByte.lineFeed]
-  while stream.unread.starts(with: emptyLine), life.forgivesEmptyLine() { stream.dropUnread(emptyLine.count) }
+  while stream.unread.starts(with: emptyLine), life.tolerateEmptyLine() { stream.dropUnread(emptyLine.count) }
   return !stream.unread.isEmpty
 }
 
@@ -45,12 +45,12 @@ private func skipEmptyLines(_ stream: inout Stream, _ life: inout ConnectionStat
 /// send.
 private func takeHead(_ stream: inout Stream) -> Result<HTTPRequestHead, HTTPSyntaxError>? {
   let parsed = stream.takeRequestHead()
-  guard case .failure(.tooLarge) = parsed, PeerProtocol.isMarked(stream.unread) else { return parsed }
-  return stream.takeRequestHead(limits: .ofRelays)
+  guard case .failure(.tooLarge) = parsed, PeerProtocol.hasRelayMark(stream.unread) else { return parsed }
+  return stream.takeRequestHead(limits: .forRelayedRequests)
 }
 
 private func recognise(_ dialect: Dialect, _ stream: borrowing Stream, _ life: inout ConnectionState) {
-  if case .setResetOnClose(let resets) = life.recognised(dialect) { stream.setResetOnClose(resets) }
+  if case .setResetOnClose(let resets) = life.recordDialect(dialect) { stream.setResetOnClose(resets) }
 }
 
 /// Refuses an unterminated first line that is too long. Returns nil while the line may still become valid in either

@@ -14,7 +14,7 @@ final class S3Arrival: Sendable {
   let request: Result<S3Request, S3Error>
   /// The request ID, by which the request can be found in a log.
   let id: String
-  private let earliestBeginning = Mutex<Instant?>(nil)
+  private let earlyResponseNotBefore = Mutex<Instant?>(nil)
 
   private init(_ head: HTTPRequestHead, signed signedHead: HTTPRequestHead, _ request: Result<S3Request, S3Error>) {
     (self.head, self.signedHead, self.request) = (head, signedHead, request)
@@ -24,7 +24,7 @@ final class S3Arrival: Sendable {
   /// Parses an S3 request. Returns nil, without creating an instance, if the head is not an S3 request, which is the
   /// usual case.
   static func read(_ head: HTTPRequestHead, _ settings: S3Settings) -> S3Arrival? {
-    guard S3Request.isOfS3(head, domain: settings.domain), !isPlainProbe(head, settings) else { return nil }
+    guard S3Request.isS3Request(head, domain: settings.domain), !isPlainProbe(head, settings) else { return nil }
     do throws(S3Error) {
       let reported = try head.withFieldsOfURL()
       let request = try S3Request(reported, host: settings.domain.flatMap(head.bucketInHost))
@@ -44,26 +44,26 @@ final class S3Arrival: Sendable {
     for field in head.fields where !["user-agent", "x-amz-content-sha256"].contains(field.name.lowercased()) {
       rest.fields.append(field.name, field.value)
     }
-    return !S3Request.isOfS3(rest, domain: settings.domain)
+    return !S3Request.isS3Request(rest, domain: settings.domain)
   }
 
   /// Returns the request that this one turns into once its body is known.
-  func becoming(_ head: HTTPRequestHead) throws(S3Error) -> (S3Arrival, S3Request) {
+  func replacingHead(_ head: HTTPRequestHead) throws(S3Error) -> (S3Arrival, S3Request) {
     let request = try S3Request(head)
     return (S3Arrival(head, signed: head, .success(request)), request)
   }
 
   /// Delays the early start of the response for about as long as clients wait (30 seconds for Java's SDK), because a
   /// response that has begun can no longer name its version.
-  func delayBeginning() { earliestBeginning.withLock { $0 = .after(.seconds(20)) } }
+  func delayEarlyResponse() { earlyResponseNotBefore.withLock { $0 = .after(.seconds(20)) } }
 
   /// The beginning of the response to a slow request whose client expects that: status 200, whatever the outcome. Nil
   /// if the client simply has to wait.
-  var beginning: Response? {
+  var earlyResponse: Response? {
     guard case .success(let request) = request, request.profile.has(.mayTakeLong), head.version == .http11 else {
       return nil
     }
-    if let earliest = earliestBeginning.withLock({ $0 }), Instant.now < earliest { return nil }
+    if let earliest = earlyResponseNotBefore.withLock({ $0 }), Instant.now < earliest { return nil }
     let fields: HTTPFields = [
       "Content-Type": "application/xml", "x-amz-request-id": id, "Transfer-Encoding": "chunked",
     ]
@@ -71,10 +71,10 @@ final class S3Arrival: Sendable {
   }
 
   /// The whitespace chunk that keeps the client waiting after `beginning`.
-  static let blank = chunk([HTTPByte.lineFeed])
+  static let keepAliveChunk = chunk([HTTPByte.lineFeed])
 
   /// Returns the remainder of a response whose beginning has been sent.
-  func rest(of response: Response, by nodeName: String) -> [UInt8] {
+  func remainder(of response: Response, by nodeName: String) -> [UInt8] {
     guard case .written(_, let document) = answer(to: response, by: nodeName) else {
       preconditionFailure("a document was begun")
     }
@@ -87,6 +87,6 @@ final class S3Arrival: Sendable {
 
   /// Translates a response of the store into S3's format.
   func answer(to response: Response, by nodeName: String) -> Response {
-    S3Answer(to: head, try? request.get(), requestID: id, nodeName: nodeName).written(response, now: .now)
+    S3Answer(to: head, try? request.get(), requestID: id, nodeName: nodeName).httpResponse(response, now: .now)
   }
 }

@@ -18,7 +18,7 @@ struct ExpiredPage {
 
   static let retrySecondsMax = 60
 
-  var visit = ExpiryAgenda.Visit()
+  var visit = ExpiryScanSchedule.Visit()
   private(set) var deletedCount = 0
   private(set) var askedCount = 0
   private(set) var isUnfinished = false
@@ -28,10 +28,10 @@ struct ExpiredPage {
   /// postpone the retry for hours.
   private var retrySeconds: Int { now + min(periodSeconds, Self.retrySecondsMax) }
 
-  init(_ page: ListPage, _ agenda: ExpiryAgenda, at time: HTTPDate) {
+  init(_ page: ListPage, _ agenda: ExpiryScanSchedule, at time: HTTPDate) {
     now = time.secondsSince1970
     periodSeconds = agenda.periodSeconds
-    if !page.missing.isEmpty { visit.retry(nil, at: retrySeconds) }
+    if !page.missingNodes.isEmpty { visit.retry(nil, at: retrySeconds) }
   }
 
   mutating func add(_ results: [Result<Progress, ExchangeError>], of keys: [Key]) {

@@ -16,7 +16,7 @@ struct ExpiryWorker: Worker {
   private static let deletionPause = Duration.milliseconds(1)
   private static let listingPause = Duration.microseconds(10)
   /// The interval at which the stores' change feeds are read.
-  private static let restPause = Duration.seconds(1)
+  private static let feedPollInterval = Duration.seconds(1)
   /// The interval at which all keys are evaluated again, to catch files that other programs have changed.
   ///
   /// A prefix is listed in full only at this interval, after a start, and after a change of the rules or hosts. In
@@ -24,9 +24,9 @@ struct ExpiryWorker: Worker {
   /// due or its tags change.
   private static let renewalPause = Duration.seconds(7 * 86_400)
   /// The interval at which the old versions of all keys are scanned for versions that no rule keeps any more.
-  private static let allVersionsSeconds = 86_400
+  private static let fullVersionScanSeconds = 86_400
   /// If the clock is set back by more than this, the times in the agendas are wrong and the agendas are reset.
-  private static let setBackSecondsMax = 60
+  private static let clockRollbackSecondsMax = 60
 
   /// The expiry state of one rule, either for its current values or for their old versions.
   private struct Sweep {
@@ -41,7 +41,7 @@ struct ExpiryWorker: Worker {
     }
 
     let basis: Basis
-    var agenda: ExpiryAgenda
+    var agenda: ExpiryScanSchedule
     /// The number of deletions not yet logged. They are logged when nothing more is due, at most once per period.
     var deletedCount = 0
     var nextLogAt = Instant.now
@@ -50,10 +50,10 @@ struct ExpiryWorker: Worker {
   /// A scan of the old versions of all keys. Unlike a sweep, the scan visits each version once, so it can count the
   /// versions that have no rule.
   private struct Census {
-    var dueAt = Instant.after(.seconds(VersionExpiry.unruledSeconds + 2 * ExpirySchedule.marginSeconds))
+    var dueAt = Instant.after(.seconds(VersionExpiry.ruleRemovalGraceSeconds + 2 * ExpirySchedule.marginSeconds))
     var from: [UInt8] = []
     var needsRetry = false
-    var unruled = RuleNotices.Unruled()
+    var unruled = RuleNotices.VersionsWithoutRule()
     var deletedCount = 0
     var failure: String?
     /// The number of consecutive earlier scans that failed, and the reason for the last failure.
@@ -75,11 +75,11 @@ struct ExpiryWorker: Worker {
   private var sweeps: [Sweep] = []
   private var census: Census?
   /// The inputs from which `sweeps` was last built.
-  private var planned: (rules: [PrefixRule], released: [[UInt8]], hasVersions: Bool)?
+  private var planInputs: (rules: [PrefixRule], released: [[UInt8]], hasVersions: Bool)?
   private var renewed = (layoutVersion: UInt64?.none, at: Instant.now)
   private var lastSeconds = 0
   private var isBusy = false
-  private var standstill = Standstill()
+  private var standstill = StallDetector()
 
   init(
     values: LargeValues, feeds: @escaping @Sendable () -> [ChangeFeed], exchange: SettingsExchange,
@@ -95,7 +95,7 @@ struct ExpiryWorker: Worker {
 
   var pace: Duration {
     if isBusy { return .zero }
-    return sweeps.isEmpty ? census.map { max($0.dueAt.since(.now), Self.restPause) } ?? .seconds(3600) : Self.restPause
+    return sweeps.isEmpty ? census.map { max($0.dueAt.since(.now), Self.feedPollInterval) } ?? .seconds(3600) : Self.feedPollInterval
   }
 
   mutating func begin() async { followRules() }
@@ -121,12 +121,12 @@ struct ExpiryWorker: Worker {
     let isCensusDue = census.map { $0.dueAt <= .now } ?? false
     guard !sweeps.isEmpty || isCensusDue else { return nil }
     guard let now = await safeTime() else {
-      let isDue = isCensusDue || sweeps.contains { $0.agenda.dueStretch(at: HTTPDate.now.secondsSince1970) != nil }
+      let isDue = isCensusDue || sweeps.contains { $0.agenda.dueRangeStart(at: HTTPDate.now.secondsSince1970) != nil }
       return isDue ? "too few other hosts confirm the rules, the time and the values" : nil
     }
-    if Swift.exchange(&lastSeconds, with: now.secondsSince1970) > now.secondsSince1970 + Self.setBackSecondsMax {
+    if Swift.exchange(&lastSeconds, with: now.secondsSince1970) > now.secondsSince1970 + Self.clockRollbackSecondsMax {
       for index in sweeps.indices {
-        sweeps[index].agenda = ExpiryAgenda(periodSeconds: sweeps[index].agenda.periodSeconds)
+        sweeps[index].agenda = ExpiryScanSchedule(periodSeconds: sweeps[index].agenda.periodSeconds)
       }
     }
     var obstacle: String?
@@ -143,18 +143,18 @@ struct ExpiryWorker: Worker {
     let (rules, released) = (cluster.settings.rules, cluster.settings.releasedPrefixes)
     let hasVersions =
       exchange.copy.hasSeenVersions || values.local.store.features.mayHaveVersions || !cluster.versionRules.isEmpty
-    if let planned, planned == (rules, released, hasVersions) { return }
-    planned = (rules, released, hasVersions)
+    if let planInputs, planInputs == (rules, released, hasVersions) { return }
+    planInputs = (rules, released, hasVersions)
     census = hasVersions ? Census() : nil
     let earlier = Dictionary(grouping: sweeps, by: \.basis.rule.prefix)
     let timed = rules.filter { $0.expiry != nil }
     func sweep(_ rule: PrefixRule, _ schedule: ExpirySchedule?, among others: [PrefixRule], periodSeconds: Int) -> Sweep
     {
       let basis = Sweep.Basis(
-        rule: rule, schedule: schedule, others: (others + cluster.followed.rules).filter { $0.overlaps(rule.prefix) },
+        rule: rule, schedule: schedule, others: (others + cluster.followedPrefixes.rules).filter { $0.overlaps(rule.prefix) },
         released: released.filter(rule.overlaps))
       return earlier[rule.prefix]?.first { $0.basis == basis }
-        ?? Sweep(basis: basis, agenda: ExpiryAgenda(periodSeconds: periodSeconds))
+        ?? Sweep(basis: basis, agenda: ExpiryScanSchedule(periodSeconds: periodSeconds))
     }
     sweeps = []
     for rule in rules {
@@ -181,7 +181,7 @@ struct ExpiryWorker: Worker {
       return
     }
     for change in taken.compactMap(\.self).joined() {
-      let key = change.key.versionOf?.key ?? change.key
+      let key = change.key.clientKeyAndVersion?.key ?? change.key
       for index in sweeps.indices where key.bytes.starts(with: sweeps[index].basis.rule.prefix) {
         switch (sweeps[index].basis.schedule, change.kind) {
         case (nil, _): sweeps[index].agenda.noteChange(of: key.oldVersionsStem, in: key.slot)
@@ -197,7 +197,7 @@ struct ExpiryWorker: Worker {
   /// Processes one page of the key range that has been due for longest in the sweep at `index`.
   private mutating func advance(_ index: Int, at now: HTTPDate) async throws(ExchangeError) {
     let (basis, agenda) = (sweeps[index].basis, sweeps[index].agenda)
-    guard let from = agenda.dueStretch(at: now.secondsSince1970) else {
+    guard let from = agenda.dueRangeStart(at: now.secondsSince1970) else {
       guard sweeps[index].nextLogAt <= .now, sweeps[index].deletedCount > 0 else { return }
       sweeps[index].nextLogAt = .after(.seconds(agenda.periodSeconds))
       let count = Swift.exchange(&sweeps[index].deletedCount, with: 0)
@@ -211,7 +211,7 @@ struct ExpiryWorker: Worker {
       outcome = await ValueExpiry(
         values: values, schedule: schedule, tags: basis.rule.expiry?.tags ?? [], followed: followed, now: now,
         metrics: metrics,
-        checkRules: checking { rules in
+        checkRules: makeDeletionCheck { rules in
           rules.contains(basis.rule) && FollowedPrefixes(rules.filter { $0.overlaps(basis.rule.prefix) }) == followed
         }
       ).expire(page, by: agenda)
@@ -220,32 +220,32 @@ struct ExpiryWorker: Worker {
     }
     sweeps[index].agenda.record(outcome.visit, from: from, before: page.next, at: now.secondsSince1970)
     sweeps[index].deletedCount += outcome.deletedCount
-    await rest(after: page, outcome)
+    await throttle(after: page, outcome)
   }
 
   private mutating func advanceCensus(_ census: Census, at now: HTTPDate) async throws(ExchangeError) -> Census {
     var census = census
     let page = try await page(below: Key.oldVersionsPrefix, from: census.from)
     let expiry = oldVersions(at: now)
-    let outcome = await expiry.expire(page, by: ExpiryAgenda(periodSeconds: Self.allVersionsSeconds))
+    let outcome = await expiry.expire(page, by: ExpiryScanSchedule(periodSeconds: Self.fullVersionScanSeconds))
     census.deletedCount += outcome.deletedCount
-    await rest(after: page, outcome)
+    await throttle(after: page, outcome)
     guard !outcome.isUnfinished else { return census }
-    census.unruled.add(await expiry.unruled(in: page))
+    census.unruled.add(await expiry.versionsWithoutRule(in: page))
     census.from = page.next ?? []
     census.needsRetry = census.needsRetry || outcome.visit.needsRetry
     census.failure = outcome.visit.failure ?? census.failure
     guard page.next == nil else { return census }
     if census.deletedCount > 0 { log(Counted(census.deletedCount, "old version"), below: []) }
     notices.report(census.unruled)
-    let pauseSeconds = census.needsRetry ? ExpiredPage.retrySecondsMax : Self.allVersionsSeconds
+    let pauseSeconds = census.needsRetry ? ExpiredPage.retrySecondsMax : Self.fullVersionScanSeconds
     return Census(
       dueAt: .after(.seconds(pauseSeconds)),
       failed: (census.failure == nil ? 0 : census.failed.count + 1, census.failure))
   }
 
   /// Pauses in proportion to the work just done, to leave the disks to clients.
-  private mutating func rest(after page: ListPage, _ outcome: ExpiredPage) async {
+  private mutating func throttle(after page: ListPage, _ outcome: ExpiredPage) async {
     let pause =
       Self.deletionPause * max(outcome.askedCount, outcome.deletedCount) + Self.listingPause * page.entries.count
     _ = await IOExecutor.current.wait(until: .after(pause))
@@ -259,12 +259,12 @@ struct ExpiryWorker: Worker {
   private func oldVersions(at now: HTTPDate) -> OldVersionExpiry {
     let settings = values.current.value.settings
     return OldVersionExpiry(
-      versions: versions, settings: settings, now: now, checkRules: checking { $0 == settings.rules })
+      versions: versions, settings: settings, now: now, checkRules: makeDeletionCheck { $0 == settings.rules })
   }
 
   /// Returns the check that runs before each deletion. The check throws unless expiry is allowed and the current rules
   /// satisfy `holds`.
-  private func checking(_ holds: @escaping @Sendable ([PrefixRule]) -> Bool)
+  private func makeDeletionCheck(_ holds: @escaping @Sendable ([PrefixRule]) -> Bool)
     -> @Sendable () throws(ExchangeError) -> Void
   {
     { [exchange, current = values.current] () throws(ExchangeError) in
@@ -280,14 +280,14 @@ struct ExpiryWorker: Worker {
     if !exchange.isConfirmed { await exchange.confirm() }
     // After a restore, a majority may have an older state than the latest backup.
     guard exchange.allowsExpiry, !layoutStatus.needsComparison else { return nil }
-    return exchange.passedTime
+    return exchange.clusterTimeLowerBound
   }
 
   private func page(below prefix: [UInt8], from: [UInt8]) async throws(ExchangeError) -> ListPage {
     // A key that has versions cannot be this long.
     guard prefix.count <= Key.bytesMax else { return ListPage(entries: [], next: nil) }
     var request = ListRequest(prefix: prefix)
-    (request.from, request.limit, request.isOwnOnly, request.isPartial) = (from, Self.pageValuesMax, true, true)
+    (request.from, request.limit, request.listsLocalValuesOnly, request.isPartial) = (from, Self.pageValuesMax, true, true)
     return try await values.list(request, values.current.value).withWholeValues
   }
 }

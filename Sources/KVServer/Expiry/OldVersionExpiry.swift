@@ -17,7 +17,7 @@ struct OldVersionExpiry: Sendable {
   /// Throws unless the rules are still in force.
   let checkRules: @Sendable () throws(ExchangeError) -> Void
 
-  func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
+  func expire(_ page: ListPage, by agenda: ExpiryScanSchedule) async -> ExpiredPage {
     var outcome = ExpiredPage(page, agenda, at: now)
     let keys = await candidates(in: page, agenda, &outcome.visit)
     let share = max(Geometry.removalsPerVisit / max(keys.count, 1), Self.keyRemovalsMin)
@@ -28,10 +28,10 @@ struct OldVersionExpiry: Sendable {
 
   /// Returns the keys of a page that may have versions due for removal. Owners other than the first wait one extra
   /// period.
-  private func candidates(in page: ListPage, _ agenda: ExpiryAgenda, _ visit: inout ExpiryAgenda.Visit) async -> [Key] {
+  private func candidates(in page: ListPage, _ agenda: ExpiryScanSchedule, _ visit: inout ExpiryScanSchedule.Visit) async -> [Key] {
     var histories: [(key: Key, marker: VersionRecord?, olds: [ListedValue])] = []
     for case .value(let value) in page.entries {
-      guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
+      guard let (key, number) = (try? Key(value.key))?.clientKeyAndVersion else { continue }
       if histories.last?.key != key { histories.append((key, number == nil ? value.versionRecord : nil, [])) }
       if number != nil { histories[histories.count - 1].olds.append(value) }
     }
@@ -43,9 +43,9 @@ struct OldVersionExpiry: Sendable {
       for (name, record) in olds.map({ ($0.key, $0.versionRecord) })
         + (marker.map { [(key.oldVersionsStem, $0)] } ?? [])
       {
-        let moments = record.map(expiry.moments)?.map { $0 + delaySeconds } ?? []
-        visit.expect(moments, after: seconds)
-        needsJudging = needsJudging || agenda.needsJudging(name, in: key.slot, moments, at: seconds)
+        let moments = record.map(expiry.possibleDueTimes)?.map { $0 + delaySeconds } ?? []
+        visit.recordDueTimes(moments, after: seconds)
+        needsJudging = needsJudging || agenda.needsEvaluation(name, in: key.slot, moments, at: seconds)
       }
       let (isWhole, time) = (key != histories.first?.key, HTTPDate(secondsSince1970: seconds - delaySeconds))
       if needsJudging, await mayBeDue(key, expiry, marker, olds, isWhole: isWhole, at: time) { keys.append(key) }
@@ -54,10 +54,10 @@ struct OldVersionExpiry: Sendable {
   }
 
   /// Returns the key of each old version on the page that remains although no rule keeps it.
-  func unruled(in page: ListPage) async -> [Key] {
+  func versionsWithoutRule(in page: ListPage) async -> [Key] {
     var keys: [Key] = []
     for case .value(let value) in page.entries {
-      guard case (let key, _?)? = (try? Key(value.key))?.versionOf, let record = value.versionRecord else { continue }
+      guard case (let key, _?)? = (try? Key(value.key))?.clientKeyAndVersion, let record = value.versionRecord else { continue }
       let expiry = VersionExpiry(of: key.bytes, settings)
       guard expiry.lacksRule(record, current: nil) else { continue }
       if expiry.needsCurrent(for: record) {
@@ -78,7 +78,7 @@ struct OldVersionExpiry: Sendable {
     async -> Bool
   {
     let olds = olds.filter { $0.versionRecord?.number != marker?.number }
-    if let marker, olds.isEmpty { return expiry.removesLone(marker, at: time) }
+    if let marker, olds.isEmpty { return expiry.removesLoneMarker(marker, at: time) }
     var current = marker
     if current == nil, olds.contains(where: { $0.versionRecord.map(expiry.needsCurrent) == true }) {
       do throws(ExchangeError) { current = try await versions.find(nil, of: key)?.record } catch { return true }
@@ -89,13 +89,13 @@ struct OldVersionExpiry: Sendable {
     guard due.count == 1, marker == nil else { return !due.isEmpty }
     // A version that has become current again also remains stored as an old version. Without this check it would cost a
     // listing of the cluster on every visit.
-    return await ownNumber(of: key) != due[0].element.versionRecord?.number
+    return await localVersionID(of: key) != due[0].element.versionRecord?.number
   }
 
   /// Returns the ID of the key's current version according to this host's index.
-  private func ownNumber(of key: Key) async -> VersionID? {
+  private func localVersionID(of key: Key) async -> VersionID? {
     var request = ListRequest(prefix: key.bytes)
-    (request.limit, request.isOwnOnly, request.isPartial) = (1, true, true)
+    (request.limit, request.listsLocalValuesOnly, request.isPartial) = (1, true, true)
     let page = try? await versions.singleFiles.list(request, versions.values.current.value)
     guard case .value(let value)? = page?.entries.first, value.key == key.bytes else { return nil }
     return value.versionRecord?.number
@@ -103,7 +103,7 @@ struct OldVersionExpiry: Sendable {
 
   private func expire(_ key: Key, removalsMax: Int) async throws(ExchangeError) -> ExpiredPage.Progress {
     let expiry = VersionExpiry(of: key.bytes, settings)
-    var request = VersionListRequest(prefix: key.bytes, isOfOneKey: true)
+    var request = VersionListRequest(prefix: key.bytes, listsExactKeyOnly: true)
     var (current, newerCount, oldCount, triedCount) = (VersionRecord?.none, 0, 0, 0)
     var progress = ExpiredPage.Progress()
     while !Task.isCancelled {
@@ -113,7 +113,7 @@ struct OldVersionExpiry: Sendable {
         guard let record = old.record else { continue }
         let tagLists = expiry.tagLists(removing: old.value, current: current, newerCount: newerCount, at: now)
         oldCount += 1
-        if expiry.isShown(record, current: current) { newerCount += 1 }
+        if expiry.isVisibleInS3(record, current: current) { newerCount += 1 }
         guard try await has(oneOf: tagLists, key, record) else { continue }
         guard triedCount < removalsMax else {
           progress.isUnfinished = progress.deletedCount > 0
@@ -128,7 +128,7 @@ struct OldVersionExpiry: Sendable {
       request.from = next
     }
     guard !Task.isCancelled, oldCount == progress.deletedCount, let current, current.isMarker,
-      expiry.removesLone(current, at: now)
+      expiry.removesLoneMarker(current, at: now)
     else { return progress }
     _ = try await remove(VersionRemoval(current.number, .current(predecessor: nil)), key, &progress)
     return progress
@@ -149,7 +149,7 @@ struct OldVersionExpiry: Sendable {
   {
     try checkRules()
     do throws(ExchangeError) {
-      if try await versions.decide(.remove(removal), of: key, about: "DEL \(key)") == nil { return true }
+      if try await versions.voteOnChange(.remove(removal), of: key, about: "DEL \(key)") == nil { return true }
     } catch {
       guard error.kind == .forbidden else { throw error }
       progress.refusal = error.reason

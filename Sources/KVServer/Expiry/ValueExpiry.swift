@@ -17,18 +17,18 @@ struct ValueExpiry: Sendable {
   /// Throws unless the rule is still in force.
   let checkRules: @Sendable () throws(ExchangeError) -> Void
 
-  func expire(_ page: ListPage, by agenda: ExpiryAgenda) async -> ExpiredPage {
+  func expire(_ page: ListPage, by agenda: ExpiryScanSchedule) async -> ExpiredPage {
     let (topology, seconds) = (values.current.value.topology, now.secondsSince1970)
     var (outcome, due) = (ExpiredPage(page, agenda, at: now), [(key: Key, listed: ListedValue)]())
     for case .value(let value) in page.entries where value.checksum != nil {
       let moment = { schedule.dueSeconds(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: $0) }
       guard let first = moment(true) else { continue }
-      outcome.visit.expect([first], after: seconds)
+      outcome.visit.recordDueTimes([first], after: seconds)
       guard first <= seconds, let key = try? Key(value.key), !key.isReserved, !followed.contains(value.key),
         let own = moment(topology.isFirstOwner(of: key))
       else { continue }
-      outcome.visit.expect([own], after: seconds)
-      if own <= seconds, agenda.needsJudging(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
+      outcome.visit.recordDueTimes([own], after: seconds)
+      if own <= seconds, agenda.needsEvaluation(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
     }
     let results = await due.requestEach { found throws(ExchangeError) in
       ExpiredPage.Progress(deletedCount: try await expire(found.key, listedAs: found.listed) ? 1 : 0)
@@ -41,7 +41,7 @@ struct ValueExpiry: Sendable {
   /// may be written concurrently, so the value is read again and the deletion is conditional.
   private func expire(_ key: Key, listedAs listed: ListedValue) async throws(ExchangeError) -> Bool {
     guard let file = try await values.head(key, consistency: .majority), let checksum = file.checksum,
-      let value = file.isPartList ? file.whole : file, value.modifiedAt == listed.modifiedAt,
+      let value = file.isPartList ? file.wholeValueHead : file, value.modifiedAt == listed.modifiedAt,
       schedule.isDue(byteCount: value.byteCount, storedAt: value.modifiedAt, isFirstOwner: true, at: now),
       value.hasTags(tags)
     else { return false }

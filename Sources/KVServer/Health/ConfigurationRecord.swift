@@ -83,7 +83,7 @@ final class ConfigurationRecord: Sendable {
   var refusalCount: Int { state.withLock { $0.refusalCount } }
 
   /// Records that a new configuration is in force.
-  func loaded() {
+  func recordLoad() {
     state.withLock {
       ($0.loadedAtSeconds, $0.refusal, $0.change, $0.generation) = (Self.now, nil, nil, $0.generation + 1)
     }
@@ -96,12 +96,12 @@ final class ConfigurationRecord: Sendable {
   var change: Change? { state.withLock { $0.refusal == nil ? $0.change : nil } }
 
   /// Records the result of a comparison, unless a reload has succeeded since it began.
-  func note(_ change: Change?, since generation: Int) {
+  func recordChange(_ change: Change?, since generation: Int) {
     state.withLock { if $0.generation == generation { $0.change = change } }
   }
 
   /// Records that a configuration was refused.
-  func refused(_ reason: String) {
+  func recordRefusal(_ reason: String) {
     let written = PrintableText.escape(Array(reason.utf8))
     let shown = written.utf8.count > Self.reasonBytesMax ? written.prefix(Self.reasonBytesMax - 1) + "…" : written
     let refusal = Refusal(time: Timestamp.now, reason: String(shown))

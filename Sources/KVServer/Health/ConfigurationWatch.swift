@@ -20,8 +20,8 @@ struct ConfigurationWatch: Worker {
   private let record: ConfigurationRecord
   private let logger: Logger
   private let requestReload: @Sendable () -> Void
-  private var seen: Observation?
-  private var compared: Observation?
+  private var lastObservation: Observation?
+  private var lastComparedObservation: Observation?
   private var hasHadPeers = false
 
   init(
@@ -32,7 +32,7 @@ struct ConfigurationWatch: Worker {
     self.requestReload = requestReload
   }
 
-  var pace: Duration { seen != compared ? .milliseconds(250) : .seconds(hasHadPeers ? 5 : 1) }
+  var pace: Duration { lastObservation != lastComparedObservation ? .milliseconds(250) : .seconds(hasHadPeers ? 5 : 1) }
 
   mutating func begin() async { await step() }
 
@@ -42,9 +42,9 @@ struct ConfigurationWatch: Worker {
     hasHadPeers = hasHadPeers || Self.hasPeers(cluster)
     let observation = Observation(files: files.statuses(for: cluster.configuration), generation: generation)
     // A file that is still being written could be valid and yet lack hosts.
-    guard exchange(&seen, with: observation) == observation, observation != compared else { return }
-    compared = observation
-    record.note(compare(with: cluster.configuration), since: generation)
+    guard exchange(&lastObservation, with: observation) == observation, observation != lastComparedObservation else { return }
+    lastComparedObservation = observation
+    record.recordChange(compare(with: cluster.configuration), since: generation)
   }
 
   /// Returns the difference that remains to be reported, if any.
@@ -54,7 +54,7 @@ struct ConfigurationWatch: Worker {
       logger.warning("the configuration's files have changed, and cannot be used: \(error)")
       return .invalid
     }
-    guard found != loaded, found.listingItself != loaded else { return nil }
+    guard found != loaded, found.withSelfAsDefaultPeer != loaded else { return nil }
     guard found.dataDirectory == loaded.dataDirectory else { return .needsRestart }
     guard !hasHadPeers, found.peers.count > 1 else { return .needsReload }
     logger.notice("the configuration lists other hosts now, and is loaded")

@@ -65,7 +65,7 @@ final class IncompleteValues: Sendable {
   }
 
   /// Returns the given page of this host's values, with the incomplete values marked as damaged.
-  func marking(_ page: ListPage) -> ListPage {
+  func markingIncomplete(_ page: ListPage) -> ListPage {
     guard count > 0 else { return page }
     let entries = page.entries.map { entry -> ListEntry in
       // The index has no checksum for a list that arrived without attributes, even after one has been recorded.

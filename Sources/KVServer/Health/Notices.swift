@@ -10,7 +10,7 @@ struct Notices: Sendable {
   let store: Store
   let stranded: StrandedValues
   /// The state of the values that the host stored before it joined a cluster.
-  var joining = JoiningRecord()
+  var joining = PendingImports()
   var incomplete = IncompleteValues()
   /// Returns whether the store is healthy. In an unhealthy store, a failed index is only a consequence and is not
   /// reported.
@@ -18,7 +18,7 @@ struct Notices: Sendable {
   /// Returns the problems with the TLS certificate.
   var certificate: @Sendable () -> [Problem] = { [] }
   /// Returns the hosts that refuse this host, with their reasons.
-  var refusals: @Sendable () -> [(host: String, reason: String)] = { [] }
+  var peerRefusals: @Sendable () -> [(host: String, reason: String)] = { [] }
   /// Returns the progress of a layout change.
   var progress: @Sendable () -> LayoutProgress? = { nil }
   /// Returns the problems that show that this host is slow, or is waiting for a slow host.
@@ -35,10 +35,10 @@ struct Notices: Sendable {
 
   /// All current problems. Empty if there are none.
   var problems: [Problem] {
-    troubles + recovery() + (rules?.problems ?? []) + slowness() + store.fileSystemProblems + ignored
+    countedProblems + recovery() + (rules?.problems ?? []) + slowness() + store.fileSystemProblems + ignoredLineProblems
   }
 
-  private var ignored: [Problem] {
+  private var ignoredLineProblems: [Problem] {
     let all = ignoredLines()
     // A line about security must be among those shown. The first may be the error that causes the others.
     let ordered =
@@ -53,32 +53,32 @@ struct Notices: Sendable {
     return lines.map { Problem(.lineIgnored, $0, severity: severity) }
   }
 
-  private var troubles: [Problem] {
+  private var countedProblems: [Problem] {
     let lacking = incomplete.count
     let found: [Problem?] = [
       configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
       configuration.change?.problem,
-      refusal,
+      peerRefusalProblem,
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
-      (isHealthy() ? store.index.lastingFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
+      (isHealthy() ? store.index.persistentFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
       store.vanishedValues.problem,
-      Self.counting(.quarantined, store.quarantinedCount),
+      Self.problemIfNonzero(.quarantined, store.quarantinedCount),
       (store.index.unreadable.text ?? store.files.readFailures.text).map { Problem(.unreadableFiles, $0) },
     ]
-    let stranded = stranded.last.flatMap { Self.counting(.stranded, $0.total, $0.description) }
+    let stranded = stranded.last.flatMap { Self.problemIfNonzero(.stranded, $0.total, $0.description) }
     return certificate() + found.compactMap(\.self) + joining.problems + [stranded].compactMap(\.self)
   }
 
-  private var refusal: Problem? {
-    let refusals = refusals()
+  private var peerRefusalProblem: Problem? {
+    let refusals = peerRefusals()
     guard let (host, reason) = refusals.first else { return nil }
     let others = refusals.count > 1 ? " and \(Counted(refusals.count - 1, "other host")) refuse" : " refuses"
-    return Self.counting(.refusedByHosts, refusals.count, "\(host)\(others) this host: \(reason)")
+    return Self.problemIfNonzero(.refusedByHosts, refusals.count, "\(host)\(others) this host: \(reason)")
   }
 
-  private static func counting(_ code: Problem.Code, _ count: Int, _ reason: String = "") -> Problem? {
+  private static func problemIfNonzero(_ code: Problem.Code, _ count: Int, _ reason: String = "") -> Problem? {
     count > 0 ? Problem(code, reason, figures: ["count": count]) : nil
   }
 }

@@ -8,7 +8,7 @@ import Synchronization
 /// Collects this host's problems that concern rules: expiry, quotas, versions and followers.
 final class RuleNotices: Sendable {
   /// A count of the old versions that no rule keeps, and that were not released by the removal of a rule.
-  struct Unruled: Sendable {
+  struct VersionsWithoutRule: Sendable {
     private(set) var count = 0
     private(set) var firstKey: Key?
 
@@ -17,12 +17,12 @@ final class RuleNotices: Sendable {
 
   private static let shownCharactersMax = 300
 
-  let sizes = QuotaLedger()
+  let quotaLedger = QuotaLedger()
   private let current: CurrentCluster
   private let settings: SettingsCopy
   private let settingsGate: SettingsGate
   private let watch: PeerWatch
-  private let unruled = Mutex(Unruled())
+  private let versionsWithoutRule = Mutex(VersionsWithoutRule())
   private let expiryFailure = Mutex<String?>(nil)
   /// The followers' reports by prefix, with nil for a prefix that has no report. A prefix is absent until this host has
   /// tried to read its report.
@@ -32,7 +32,7 @@ final class RuleNotices: Sendable {
     (self.current, self.settings, self.settingsGate, self.watch) = (current, settings, settingsGate, watch)
   }
 
-  func report(_ found: Unruled) { unruled.withLock { $0 = found } }
+  func report(_ found: VersionsWithoutRule) { versionsWithoutRule.withLock { $0 = found } }
 
   /// Records the reason for a persistent failure of expiry. Nil clears it.
   func report(expiryFailure reason: String?) { expiryFailure.withLock { $0 = reason } }
@@ -40,7 +40,7 @@ final class RuleNotices: Sendable {
   /// Records the followers' reports that could be read. For the others, the previous report is kept and continues to
   /// age.
   func report(_ read: [[UInt8]: Result<FollowerReport?, ExchangeError>]) {
-    let followed = Set(current.value.followed.secondSites.map(\.prefix))
+    let followed = Set(current.value.followedPrefixes.secondSites.map(\.prefix))
     reports.withLock { known in
       for (prefix, outcome) in read {
         switch outcome {
@@ -54,13 +54,13 @@ final class RuleNotices: Sendable {
 
   var secondSites: [SecondSite] {
     let known = reports.withLock { $0 }
-    return current.value.followed.secondSites.map {
+    return current.value.followedPrefixes.secondSites.map {
       SecondSite(
         prefix: $0.prefix, source: $0.source, sinceMilliseconds: $0.sinceMilliseconds, report: known[$0.prefix] ?? nil)
     }
   }
 
-  var sizeUses: [QuotaUsage] { sizes.uses(of: current.value.sizes) }
+  var quotaUsages: [QuotaUsage] { quotaLedger.usages(of: current.value.prefixQuotas) }
 
   var problems: [Problem] {
     var problems: [Problem] = []
@@ -70,12 +70,12 @@ final class RuleNotices: Sendable {
       problems.append(Problem(.expiryPaused, heedless.map(\.name).listed))
     }
     if let reason = expiryFailure.withLock({ $0 }) { problems.append(Problem(.expiryFailing, Self.shortened(reason))) }
-    if let text = sizeUses.filter({ !$0.isComplete }).summary { problems.append(Problem(.sizeUncounted, text)) }
-    let unruled = unruled.withLock { $0 }
+    if let text = quotaUsages.filter({ !$0.isComplete }).summary { problems.append(Problem(.sizeUncounted, text)) }
+    let unruled = versionsWithoutRule.withLock { $0 }
     if let key = unruled.firstKey {
       problems.append(Problem(.versionsWithoutRule, Self.shortened(key.description), figures: ["count": unruled.count]))
     }
-    let imports = current.value.followed.rules.filter { $0.following?.sinceMilliseconds == nil }
+    let imports = current.value.followedPrefixes.rules.filter { $0.following?.sinceMilliseconds == nil }
     if let first = imports.first {
       let sources = imports.map { "\(PrintableText.escape($0.prefix)) from \($0.following?.source ?? "")" }
       let prefix = String(decoding: first.prefix, as: UTF8.self)

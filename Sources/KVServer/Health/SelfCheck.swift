@@ -11,7 +11,7 @@ protocol CheckedStore: Sendable {
   /// Returns the size and free space of the file system that holds the values.
   func space() throws(SystemError) -> Directory.Space
   /// A counter of the store's operations. While it increases, the store is making progress.
-  var progress: Int { get }
+  var progressCounter: Int { get }
 }
 
 extension Store: CheckedStore {
@@ -45,16 +45,16 @@ final class SelfCheck: Sendable {
   /// Reports to the service manager that the node is alive, together with its health.
   private let notifyServiceManager: @Sendable (Health.Verdict) -> Void
   /// Returns the number of values whose copy is missing on this host for lack of free space.
-  private let lackingSpaceCount: @Sendable () -> Int
-  private let takesValues: @Sendable () -> Bool
+  private let copiesLackingSpaceCount: @Sendable () -> Int
+  private let acceptsValues: @Sendable () -> Bool
   /// Called at each beat while a check is overdue.
   private let noteHang: @Sendable () -> Void
   private let liveness = Mutex(Liveness())
 
   init(
     store: any CheckedStore, health: Health, metrics: Metrics, lanes: [IOExecutor], disk: IOExecutor,
-    probe: IOExecutor, lackingSpaceCount: @escaping @Sendable () -> Int = { 0 },
-    takesValues: @escaping @Sendable () -> Bool = { true }, noteHang: @escaping @Sendable () -> Void = {},
+    probe: IOExecutor, copiesLackingSpaceCount: @escaping @Sendable () -> Int = { 0 },
+    acceptsValues: @escaping @Sendable () -> Bool = { true }, noteHang: @escaping @Sendable () -> Void = {},
     notifyServiceManager: @escaping @Sendable (Health.Verdict) -> Void
   ) {
     self.store = store
@@ -63,8 +63,8 @@ final class SelfCheck: Sendable {
     self.lanes = lanes
     self.disk = disk
     self.probe = probe
-    self.lackingSpaceCount = lackingSpaceCount
-    self.takesValues = takesValues
+    self.copiesLackingSpaceCount = copiesLackingSpaceCount
+    self.acceptsValues = acceptsValues
     self.noteHang = noteHang
     self.notifyServiceManager = notifyServiceManager
   }
@@ -88,7 +88,7 @@ final class SelfCheck: Sendable {
     }
   }
 
-  private func beat() -> Liveness.Beat { liveness.withLock { $0.beat(progress: store.progress) } }
+  private func beat() -> Liveness.Beat { liveness.withLock { $0.beat(progress: store.progressCounter) } }
 
   private func check() async {
     var longest = Duration.zero
@@ -98,7 +98,7 @@ final class SelfCheck: Sendable {
     let (verdict, space) = await withTaskExecutorPreference(probe) { () -> (Health.Verdict, Directory.Space) in
       let verdict: Health.Verdict
       do throws(StoreError) {
-        try store.probe(forValues: takesValues())
+        try store.probe(forValues: acceptsValues())
         verdict = verdictOfWritableDisk
       } catch {
         switch error {
@@ -116,8 +116,8 @@ final class SelfCheck: Sendable {
   /// The verdict after a successful probe. The disk still counts as full if copies are missing for lack of space,
   /// because the probe's few bytes may fit on a disk that refuses every value.
   private var verdictOfWritableDisk: Health.Verdict {
-    let count = lackingSpaceCount()
-    return count > 0 ? .unhealthy("no space: \(Problem.lackingCopies(count))", .diskFull) : .healthy
+    let count = copiesLackingSpaceCount()
+    return count > 0 ? .unhealthy("no space: \(Problem.missingCopiesText(count))", .diskFull) : .healthy
   }
 
   /// Measures how long a task waits for one of the executor's threads.

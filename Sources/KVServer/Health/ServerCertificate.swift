@@ -47,7 +47,7 @@ final class ServerCertificate: Worker {
   /// since 1970.
   var expiryTimes: (certificate: Int?, authority: Int?) {
     state.withLock { state in
-      let sites = state.contexts.accepting?.sites.map(\.endSeconds) ?? []
+      let sites = state.contexts.accepting?.siteCertificates.map(\.endSeconds) ?? []
       return (
         state.contexts.accepting?.expiresAtSeconds.map { sites.reduce($0, min) }, state.contexts.authorityEndSeconds
       )
@@ -110,7 +110,7 @@ final class ServerCertificate: Worker {
     if state.withLock({ $0.isInForce(settings, seen) }) { return true }
     do throws(TLSError) {
       let contexts = try TLSContexts(settings)
-      try checkEnd(of: contexts, settings)
+      try checkExpiry(of: contexts, settings)
       if let refusal = contexts.refusalByPeers { throw refusal }
       return state.withLock { state in
         guard isReload || state.settings == settings else { return false }
@@ -131,7 +131,7 @@ final class ServerCertificate: Worker {
   }
 
   /// Throws if an expired certificate would replace one that is still valid.
-  private func checkEnd(of contexts: TLSContexts, _ settings: TLSSettings) throws(TLSError) {
+  private func checkExpiry(of contexts: TLSContexts, _ settings: TLSSettings) throws(TLSError) {
     let now = Int(Instant.wallNanoseconds / 1_000_000_000)
     guard let file = settings.certificateFile, let end = contexts.accepting?.expiresAtSeconds, end < now,
       let present = expiresAtSeconds, present >= now

@@ -16,7 +16,7 @@ struct StrandedWatch: Worker {
   private let stranded: StrandedValues
   private let logger: Logger
   private var countedFor: String?
-  private var trouble = RepeatedError()
+  private var repeatedError = ErrorLogThrottle()
 
   init(
     store: Store, current: CurrentCluster, sweeps: SweepQueue, stranded: StrandedValues, logger: Logger, events: [Event]
@@ -37,22 +37,22 @@ struct StrandedWatch: Worker {
       (countedFor, stranded.last) = (nil, nil)
       return
     }
-    let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isAlone ? "alone" : topology.fingerprint)
+    let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isStandalone ? "alone" : topology.fingerprint)
     let list = "\(topology.nodeName) \(version) \(stranded.generation)"
     guard list != countedFor else { return }
     // A standalone node owns every key.
-    if current.value.configuration.peers.isEmpty || topology.isAlone {
+    if current.value.configuration.peers.isEmpty || topology.isStandalone {
       (countedFor, stranded.last) = (list, nil)
       return
     }
-    var count = Stranded()
+    var count = StrandedValueCounts()
     for shard in ValuePath.shards.indices {
       if Task.isCancelled { return }
       do throws(SystemError) {
         try await count.add(shard: shard, of: store.indexer, otherOwner: topology.otherOwner(of:))
       } catch {
         let text = "the stranded values cannot be counted: \(error)"
-        if trouble.note(text, at: .now) { logger.warning("\(text)") }
+        if repeatedError.note(text, at: .now) { logger.warning("\(text)") }
         return
       }
       await IOExecutor.pause()

@@ -44,7 +44,7 @@ package struct TLSContexts: Sendable {
     else { return }
     authorityEndSeconds = try? own.verify(by: authorities)
     guard let host = settings.expectedHosts.first else { return }
-    if !settings.expectedHosts.contains(where: own.isFor) {
+    if !settings.expectedHosts.contains(where: own.isValidForHost) {
       let refusal = TLSError(
         subject: file,
         reason: "the certificate is not for \(host), this host's address in [Peers], so the other hosts would refuse it"
@@ -66,7 +66,7 @@ package struct TLSContexts: Sendable {
   func problems(atSeconds now: Int) -> [Problem] {
     guard let accepting else { return [] }
     let daysMax = Self.noticeDays
-    let ending = accepting.sites.sorted { $0.endSeconds < $1.endSeconds }.compactMap { site in
+    let ending = accepting.siteCertificates.sorted { $0.endSeconds < $1.endSeconds }.compactMap { site in
       let names = site.hosts.compactMap { if case .name(let name) = $0 { name } else { nil } }
       return Self.expiry(site.endSeconds, since: site.startSeconds, daysMax: daysMax.certificate, now: now).map {
         Problem(

@@ -23,7 +23,7 @@ extension Intake {
   ) async throws(ExchangeError) -> Outcome {
     // The conditions are fetched first, so that they cannot match a newer value than the one that is compared below.
     let isLost = await values.singleFiles.conditionsIfLost(key)
-    guard let held = await recorded(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
+    guard let held = await recordedMetadata(key) else { return .obstructed("'\(key)' cannot be read in the cluster") }
     guard held.registerValue.checksum == checksum else { return .refused(.isOccupiedByDamage) }
     return try await replace(key, by: value, if: isLost)
   }
@@ -36,9 +36,9 @@ extension Intake {
 
   /// Returns the metadata that the key's owners have recorded for its value, which survives the loss of the value's
   /// bytes.
-  private func recorded(_ key: Key) async -> AcceptedValue? {
+  private func recordedMetadata(_ key: Key) async -> AcceptedValue? {
     let (cluster, coordinator) = (current.value, values.singleFiles.replicated.coordinator)
-    guard let layout = cluster.topology.layout else { return try? await coordinator.store.records.held(key) }
+    guard let layout = cluster.topology.layout else { return try? await coordinator.store.records.acceptedValue(key) }
     guard case .chosen(let held, _, _)? = try? await coordinator.read(key, layout, cluster) else { return nil }
     return held
   }

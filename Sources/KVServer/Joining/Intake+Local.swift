@@ -12,11 +12,11 @@ extension Intake {
     let (cluster, singleFiles, request) = (current.value, values.singleFiles, ValueRequest(.put, key))
     let byteCount = value.head.byteCount
     guard case .own(let ownership) = cluster.topology.route(key.slot, relayedBy: nil, about: "PUT \(key)"),
-      !ownership.isShared, value.adoptedWhole == nil,
+      !ownership.isShared, value.adoptedWholeHead == nil,
       await settingsGate.mayChange(key), !request.changesHistory(singleFiles.local.versionRules()),
       byteCount <= cluster.limits.valueBytesMax ?? .max,
       let isFree = try? Preconditions(["If-None-Match": "*"], now: .now),
-      ((try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
+      ((try? value.file.attribute(StoreName.replacedEntityTagAttribute, bytesMax: Self.tagBytesMax)) ?? nil) == nil
     else { return false }
     let condition = WriteCondition(isFree, for: .put)
     do throws(StoreError) {
@@ -37,8 +37,8 @@ extension Intake {
     _ value: borrowing StoredValue, of key: Key, to staged: inout StagedValue
   ) async throws(StoreError) -> Bool {
     let byteCount = value.head.byteCount
-    let sharedTo = try staged.share(value, 0..<byteCount, of: byteCount)
-    let reader = PlainReader(value.label)
+    let sharedTo = try staged.appendSharedBlocks(value, 0..<byteCount, of: byteCount)
+    let reader = DecompressingReader(value.compressionLabel)
     let checksum = Checksum()
     var turn = TimeSlice()
     while staged.byteCount < byteCount {
@@ -48,7 +48,7 @@ extension Intake {
       }
       guard count > 0 else { return false }
       await turn.moved(count)
-      if !isAwaited(key) { await pace.moved(count) }
+      if !hasWaitingClient(key) { await pace.recordAndThrottle(count) }
     }
     guard let attribute = value.attribute else { return true }
     return attribute.checksum == checksum.value

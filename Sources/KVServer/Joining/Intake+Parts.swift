@@ -10,14 +10,14 @@ extension Intake {
   func copyParts(listedIn value: borrowing StoredValue, as request: ValueRequest) async throws(ExchangeError)
     -> Outcome?
   {
-    guard value.head.byteCount <= PartList.writtenBytesMax, let bytes = try? value.bytes(value.head.offsets),
+    guard value.head.byteCount <= PartList.encodedBytesMax, let bytes = try? value.bytes(value.head.offsets),
       let list = PartList(parsing: bytes), list.byteCount == request.valueBytes
     else { return .refused(.isMalformed) }
     for part in list.parts {
       if let obstacle = try await restore(part.name.key) { return obstacle }
     }
     do throws(ExchangeError) { _ = try await values.copy(list.parts.map(SourceFile.init), as: request) } catch {
-      if error.isOfDamagedSource { return .refused(.isDamaged) }
+      if error.isCausedByDamagedSource { return .refused(.isDamaged) }
       guard error.kind == .preconditionFailed else { throw error }
       return nil
     }
@@ -31,7 +31,7 @@ extension Intake {
     // The directories are searched in the order in which a concurrent `kvctl adopt` moves the part.
     for shelf in [StoreName.refused, StoreName.joining] {
       let found: (place: Walk.Place, name: String)?
-      do throws(SystemError) { found = try await store.shelves.place(of: part, in: shelf) } catch {
+      do throws(SystemError) { found = try await store.holdingDirectories.place(of: part, in: shelf) } catch {
         return .obstructed("\(error)")
       }
       guard let (place, name) = found else { continue }
@@ -48,5 +48,5 @@ extension Intake {
 
 extension StoredValue {
   /// The head of the whole value, if this file is a part list that the administrator has submitted for adoption.
-  var adoptedWhole: ValueHead? { isAdopted ? head.whole : nil }
+  var adoptedWholeHead: ValueHead? { isAdopted ? head.wholeValueHead : nil }
 }

@@ -43,12 +43,12 @@ struct Intake: Sendable {
   let settingsGate: SettingsGate
   let pace: MovePace
   /// Returns whether a client is waiting for the key's value.
-  let isAwaited: @Sendable (Key) -> Bool
+  let hasWaitingClient: @Sendable (Key) -> Bool
 
   /// Stores the file's value under the key.
   func importValue(_ key: Key, _ name: String, in place: Walk.Place, of store: Store) async -> Outcome {
     do throws(StoreError) {
-      guard let value = try store.shelves.open(name, in: place) else { return .gone }
+      guard let value = try store.holdingDirectories.open(name, in: place) else { return .gone }
       // A host that belongs to no cluster is member 0.
       if let ballot = value.attribute?.ballot, ballot.member != Member(0), !value.isAdopted { return .outdated }
       // The access keys and rules of a standalone host do not apply to the cluster.
@@ -91,14 +91,14 @@ struct Intake: Sendable {
     -> Outcome?
   {
     let request = try request(key, value, if: condition)
-    if value.adoptedWhole != nil { return try await copyParts(listedIn: value, as: request) }
+    if value.adoptedWholeHead != nil { return try await copyParts(listedIn: value, as: request) }
     let file = try mappingStoreErrors(request) { () throws(StoreError) in try value.duplicate() }
     let bytes = VerifiedBytes(of: file, about: request.subject, values.singleFiles.local.store)
     do throws(ExchangeError) {
-      _ = try await bytes.closing { () async throws(ExchangeError) in
+      _ = try await bytes.closeAfter { () async throws(ExchangeError) in
         try await values.put(request) { () async throws(ExchangeError) in
           let piece = try await bytes.next()
-          if let piece, !isAwaited(key) { await pace.moved(piece.count) }
+          if let piece, !hasWaitingClient(key) { await pace.recordAndThrottle(piece.count) }
           return piece
         }
       }
@@ -119,7 +119,7 @@ struct Intake: Sendable {
     let isFree = [Preconditions(holding: nil)]
     let noted: [UInt8]?
     do throws(SystemError) {
-      noted = try value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
+      noted = try value.file.attribute(StoreName.replacedEntityTagAttribute, bytesMax: Self.tagBytesMax)
     } catch {
       throw .refused(Failure(.storeFailed, "\(error)"))
     }
@@ -156,19 +156,19 @@ struct Intake: Sendable {
     }
     guard let present = found else {
       // An earlier attempt may have replaced the value, which was then deleted.
-      let replaced = try? value.file.attribute(StoreName.replacedAttribute, bytesMax: Self.tagBytesMax)
+      let replaced = try? value.file.attribute(StoreName.replacedEntityTagAttribute, bytesMax: Self.tagBytesMax)
       return (replaced ?? nil) == nil ? .obstructed("'\(key)' was deleted just now") : .refused(.isLate)
     }
-    guard present.byteCount == (value.adoptedWhole ?? value.head).byteCount else { return .refused(.isOccupied) }
+    guard present.byteCount == (value.adoptedWholeHead ?? value.head).byteCount else { return .refused(.isOccupied) }
     guard let own = Self.checksum(of: value) else { return .refused(.isUnreadable) }
     return present.checksum == own ? try await complete(key, from: value, own) : .refused(.isOccupied)
   }
 
   /// Returns the recorded checksum, or else computes it from the bytes. Returns nil if the bytes cannot be read.
   private static func checksum(of value: borrowing StoredValue) -> ValueChecksum? {
-    if let whole = value.adoptedWhole { return whole.checksum }
+    if let whole = value.adoptedWholeHead { return whole.checksum }
     if let attribute = value.attribute { return attribute.checksum }
-    let reader = PlainReader(value.label)
+    let reader = DecompressingReader(value.compressionLabel)
     let checksum = Checksum()
     var offset = 0
     while offset < value.head.byteCount {
@@ -196,7 +196,7 @@ struct Intake: Sendable {
   private func request(_ key: Key, _ value: borrowing StoredValue, if condition: Preconditions) throws(ExchangeError)
     -> ValueRequest
   {
-    let head = value.adoptedWhole ?? value.head
+    let head = value.adoptedWholeHead ?? value.head
     var request = ValueRequest(.put, key)
     (request.body, request.valueBytes) = (.length(head.byteCount), head.byteCount)
     request.options.storedAtNanoseconds = max(value.storedAtNanoseconds, 0)
@@ -206,7 +206,7 @@ struct Intake: Sendable {
   }
 
   /// Returns the piece that starts at `offset`, or nil if it cannot be read.
-  private static func piece(of value: borrowing StoredValue, by reader: PlainReader, at offset: Int) -> [UInt8]? {
+  private static func piece(of value: borrowing StoredValue, by reader: DecompressingReader, at offset: Int) -> [UInt8]? {
     try? reader.bytes(value.file, offset..<min(offset + pieceBytes, value.head.byteCount))
   }
 }

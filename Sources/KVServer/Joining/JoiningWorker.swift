@@ -20,59 +20,59 @@ struct JoiningWorker: Worker {
   /// some.
   private static let countAgeMax = Duration.seconds(60)
   /// Two changes to a directory within this interval may have the same change time.
-  private static let settledNanoseconds: Int64 = 1_000_000_000
+  private static let changeTimeResolutionNanoseconds: Int64 = 1_000_000_000
 
   let store: Store
   let current: CurrentCluster
   let intake: Intake
-  let record: JoiningRecord
+  let record: PendingImports
   let logger: Logger
   /// Signalled by the first layout, which leaves values to be imported.
   let events: [Event]
-  private let restingPace: Duration
+  private let idlePace: Duration
   private let keyLocks = KeyLocks()
   private var notBefore = Instant.now
   private var countedAt: Instant?
-  private var refusedChangeSeen: Int64?
+  private var refusedDirectoryChangeTime: Int64?
 
   init(
-    store: Store, current: CurrentCluster, intake: Intake, record: JoiningRecord, logger: Logger,
-    events: [Event], restingPace: Duration = .seconds(2)
+    store: Store, current: CurrentCluster, intake: Intake, record: PendingImports, logger: Logger,
+    events: [Event], idlePace: Duration = .seconds(2)
   ) {
     (self.store, self.current, self.intake, self.record) = (store, current, intake, record)
-    (self.logger, self.events, self.restingPace) = (logger, events, restingPace)
+    (self.logger, self.events, self.idlePace) = (logger, events, idlePace)
   }
 
   /// The worker polls, because `kvctl adopt` adds files without notifying the node.
-  var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : restingPace }
+  var pace: Duration { record.waitingCount > 0 ? .milliseconds(500) : idlePace }
   var delay: Duration { .milliseconds(250) }
 
   mutating func step() async {
     do throws(SystemError) {
       try countRefused()
-      let beginnings = record.beginCount
-      let groups = try store.shelves.groups(in: StoreName.joining)
+      let beginnings = record.additionCount
+      let groups = try store.holdingDirectories.groups(in: StoreName.joining)
       guard !groups.isEmpty else {
         countedAt = nil
-        return record.end(since: beginnings)
+        return record.markAllImported(since: beginnings)
       }
       try await countWaiting(groups)
       guard isReady, Instant.now >= notBefore else { return }
       try await importValues(groups)
     } catch {
       notBefore = .after(Self.retryPause)
-      record.trouble = "\(error)"
+      record.lastImportFailure = "\(error)"
     }
   }
 
   /// Imports the key's value immediately if one is waiting. Returns false if the value may still be waiting afterwards.
   func importNow(_ key: Key) async -> Bool {
     do throws(SystemError) {
-      guard isReady, let found = try await store.shelves.place(of: key, in: StoreName.joining) else { return true }
-      return await store.receiving(from: .cluster) { await importValues(key, found.name, in: found.place) }
+      guard isReady, let found = try await store.holdingDirectories.place(of: key, in: StoreName.joining) else { return true }
+      return await store.runIncomingTransfer(from: .cluster) { await importValues(key, found.name, in: found.place) }
     } catch {
       // A value may still be waiting.
-      record.trouble = "\(error)"
+      record.lastImportFailure = "\(error)"
       return false
     }
   }
@@ -86,16 +86,16 @@ struct JoiningWorker: Worker {
 
   private mutating func importValues(_ groups: [Int]) async throws(SystemError) {
     let before = record.refusedCount
-    record.trouble = nil
+    record.lastImportFailure = nil
     var isWhole = true
     for group in groups where !Task.isCancelled {
       let isDone = try await importValues(group)
       isWhole = isWhole && isDone
     }
-    try store.shelves.pruneJoining()
+    try store.holdingDirectories.pruneJoining()
     guard isWhole, !Task.isCancelled else { return notBefore = .after(Self.retryPause) }
     // The change time of a group's directory does not show that a long key was added or removed.
-    (countedAt, refusedChangeSeen) = (nil, nil)
+    (countedAt, refusedDirectoryChangeTime) = (nil, nil)
     try countRefused()
     let refusedCount = record.refusedCount - before
     logger.notice(
@@ -105,7 +105,7 @@ struct JoiningWorker: Worker {
 
   /// Imports the values of one group. Returns false if some of them must be retried.
   private func importValues(_ group: Int) async throws(SystemError) -> Bool {
-    guard var walk = try store.shelves.walk(group, in: StoreName.joining) else { return true }
+    guard var walk = try store.holdingDirectories.walk(group, in: StoreName.joining) else { return true }
     return await withTaskGroup(of: Bool.self) { tasks in
       var (running, obstructed, isWhole) = (0, 0, true)
       while !Task.isCancelled, obstructed < Self.obstructedMax, let entry = walk.next() {
@@ -132,9 +132,9 @@ struct JoiningWorker: Worker {
     switch entry {
     case .value(let key, let place, let name): return (key, place, name)
     case .stray(let place, let name):
-      do throws(SystemError) { try store.shelves.putAside(name, in: place) } catch { record.trouble = "\(error)" }
+      do throws(SystemError) { try store.holdingDirectories.putAside(name, in: place) } catch { record.lastImportFailure = "\(error)" }
     case .unreadable(let path, let error):
-      record.trouble = "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))): \(error)"
+      record.lastImportFailure = "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))): \(error)"
     }
     return nil
   }
@@ -142,23 +142,23 @@ struct JoiningWorker: Worker {
   /// Imports one value. Returns false if it must be retried.
   private func importValues(_ key: Key, _ name: String, in place: Walk.Place) async -> Bool {
     let isDone = await keyLocks.withLock(of: key) { () async -> Bool in
-      let outcome = await JoiningRecord.$isImporting.withValue(true) {
+      let outcome = await PendingImports.$isImporting.withValue(true) {
         await intake.importValue(key, name, in: place, of: store)
       }
       do throws(SystemError) {
         switch outcome {
-        case .imported, .gone: try await store.shelves.removeStored(name, in: place)
-        case .outdated: try store.shelves.putAside(name, of: key, in: place)
-        case .refused(let reason): try store.shelves.refuse(key, name, in: place, because: reason.rawValue)
+        case .imported, .gone: try await store.holdingDirectories.removeStored(name, in: place)
+        case .outdated: try store.holdingDirectories.putAside(name, of: key, in: place)
+        case .refused(let reason): try store.holdingDirectories.refuse(key, name, in: place, because: reason.rawValue)
         case .obstructed(let reason):
-          record.trouble = reason
+          record.lastImportFailure = reason
           return false
         }
       } catch {
-        record.trouble = "\(error)"
+        record.lastImportFailure = "\(error)"
         return false
       }
-      record.countDone()
+      record.decrementWaitingCount()
       return true
     }
     return isDone ?? false
@@ -168,19 +168,19 @@ struct JoiningWorker: Worker {
     if let countedAt, Instant.now.since(countedAt) < Self.countAgeMax { return }
     var count = 0
     for group in groups {
-      count += try store.shelves.joiningCount(of: group)
+      count += try store.holdingDirectories.joiningCount(of: group)
       await IOExecutor.pause()
     }
-    record.counted(count)
+    record.updateWaitingCount(count)
     countedAt = .now
   }
 
   private mutating func countRefused() throws(SystemError) {
-    let changedAt = try store.shelves.lastChange(in: StoreName.refused)
-    guard changedAt != refusedChangeSeen else { return }
-    record.refusedCounts = try changedAt == nil ? [:] : store.shelves.refusals()
+    let changedAt = try store.holdingDirectories.lastChange(in: StoreName.refused)
+    guard changedAt != refusedDirectoryChangeTime else { return }
+    record.refusedCounts = try changedAt == nil ? [:] : store.holdingDirectories.refusalCountsByReason()
     // A further change with the same timestamp would go unnoticed, so a very recent timestamp is not remembered.
-    let isSettled = changedAt.map { Instant.wallNanoseconds - $0 > Self.settledNanoseconds } ?? true
-    refusedChangeSeen = isSettled ? changedAt : nil
+    let isSettled = changedAt.map { Instant.wallNanoseconds - $0 > Self.changeTimeResolutionNanoseconds } ?? true
+    refusedDirectoryChangeTime = isSettled ? changedAt : nil
   }
 }

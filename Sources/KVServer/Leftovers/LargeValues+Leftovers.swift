@@ -7,7 +7,7 @@ import KVReplica
 extension LargeValues {
   /// Counts the leftovers of uploads. If the request asks to free them, counts only those that were freed.
   func leftovers(_ request: LeftoversRequest) async throws(ExchangeError) -> Leftovers {
-    let survey = UploadSurvey(values: self, isOwnOnly: false)
+    let survey = UploadSurvey(values: self, isLocalOnly: false)
     var (sum, failure) = (Leftovers(), ExchangeError?.none)
     try await survey.forEachGroup(below: request.prefix) { group in
       do throws(ExchangeError) {
@@ -26,7 +26,7 @@ extension LargeValues {
     _ group: UploadSurvey.Group, _ request: LeftoversRequest, _ sum: inout Leftovers
   ) async throws(ExchangeError) {
     let parts = group.parts.filter { $0.use == .retained || $0.use == .none }
-    if request.frees { try await singleFiles.deleteEach(parts.map(\.key)) }
+    if request.freesSpace { try await singleFiles.deleteEach(parts.map(\.key)) }
     sum.retainedParts += parts.count
     sum.retainedBytes += parts.reduce(0) { $0 + $1.listed.byteCount }
   }
@@ -38,12 +38,12 @@ extension LargeValues {
     guard let addedAt = parts.map(\.listed.modifiedAt).max() else { return }
     let idleTime = max(addedAt, group.upload?.changedAt ?? addedAt).age
     guard request.idleSeconds == 0 || idleTime >= .seconds(request.idleSeconds) else { return }
-    if request.frees, let upload = group.upload {
+    if request.freesSpace, let upload = group.upload {
       // If the upload's part list was being stored, its parts become retained parts. A request that is still storing
       // the list keeps them.
-      let isListing = upload.record.mayBeListed()
-      guard !isListing || idleTime >= UploadLease.duration, try await giveUp(upload), !isListing else { return }
-    } else if request.frees {
+      let isListing = upload.record.mayHaveReferencedParts()
+      guard !isListing || idleTime >= UploadLease.duration, try await abort(upload), !isListing else { return }
+    } else if request.freesSpace {
       try await singleFiles.deleteEach(parts.map(\.key))
     }
     sum.unfinishedUploads += 1

@@ -15,7 +15,7 @@ struct ListedParts {
     let part: PartName
   }
 
-  private var old: Set<Entry> = []
+  private var oldVersionEntries: Set<Entry> = []
 
   /// Returns the parts that some version of the key lists. A part maps to true if only old versions list it.
   mutating func find(_ parts: [PartName], in key: Key, _ values: LargeValues) async throws(ExchangeError)
@@ -23,7 +23,7 @@ struct ListedParts {
   {
     var (found, missing) = ([PartName: Bool](), Set<PartName>())
     for part in parts {
-      if old.contains(Entry(key: key, part: part)) { found[part] = true } else { missing.insert(part) }
+      if oldVersionEntries.contains(Entry(key: key, part: part)) { found[part] = true } else { missing.insert(part) }
     }
     if missing.isEmpty { return found }
     var current: Set<PartName> = []
@@ -32,8 +32,8 @@ struct ListedParts {
       for part in list.parts.map(\.name) {
         if missing.remove(part) != nil { found[part] = isOldVersion }
         // The current version may already have been saved as an old version too.
-        guard isOldVersion, old.count < Self.countMax, !current.contains(part) else { continue }
-        old.insert(Entry(key: key, part: part))
+        guard isOldVersion, oldVersionEntries.count < Self.countMax, !current.contains(part) else { continue }
+        oldVersionEntries.insert(Entry(key: key, part: part))
       }
       return missing.isEmpty
     }

@@ -40,7 +40,7 @@ struct LostParts: Worker {
     let start = Instant.now
     (quarantinedCount, isUnfinished) = (store.quarantinedCount, false)
     // Upload records, like S3's parts, are stored among the keys that name their own slot.
-    for prefix in [PartName.prefix, S3UploadName.allParts] {
+    for prefix in [PartName.prefix, S3UploadName.allPartsPrefix] {
       try? await values.forEach(below: prefix, isOwnOnly: true) { value in
         guard let key = try? Key(value.key), await store.verifier.isQuarantined(key) else { return }
         if await !remove(key) { isUnfinished = true }

@@ -28,7 +28,7 @@ struct UploadCollector: Worker {
 
   init(values: LargeValues, exchange: SettingsExchange, layoutStatus: LayoutStatus, metrics: Metrics, logger: Logger) {
     (self.exchange, self.layoutStatus) = (exchange, layoutStatus)
-    (survey, self.metrics, self.logger) = (UploadSurvey(values: values, isOwnOnly: true), metrics, logger)
+    (survey, self.metrics, self.logger) = (UploadSurvey(values: values, isLocalOnly: true), metrics, logger)
   }
 
   var pace: Duration { min(partPause, Self.recordPause) }
@@ -37,7 +37,7 @@ struct UploadCollector: Worker {
   private var configuration: Configuration { values.current.value.configuration }
   private var partPause: Duration { min(max(configuration.cluster.partRetention / 24, .seconds(1)), Self.partPauseMax) }
 
-  private var longestByRules: Duration {
+  private var longestRuleUploadLifetime: Duration {
     .seconds(exchange.copy.current.value.settings.rules.compactMap { $0.expiry?.uploadSeconds }.max() ?? 0)
   }
 
@@ -61,7 +61,7 @@ struct UploadCollector: Worker {
   private mutating func sweepRecords() async {
     let (watched, singleFiles) = (leases, values.singleFiles)
     leases = [:]
-    for prefix in [S3UploadName.all, S3UploadName.allParts] {
+    for prefix in [S3UploadName.recordsPrefix, S3UploadName.allPartsPrefix] {
       try? await singleFiles.forEach(below: prefix, isOwnOnly: true) { value in
         let name = S3UploadName(parsing: value.key)
         let address = name?.address
@@ -75,7 +75,7 @@ struct UploadCollector: Worker {
           let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
           upload.changedAt == value.modifiedAt
         else { return }
-        await giveUp(upload, isAbandoned: isAbandoned, hasExpired: hasExpired)
+        await abort(upload, isAbandoned: isAbandoned, hasExpired: hasExpired)
       }
     }
   }
@@ -97,17 +97,17 @@ struct UploadCollector: Worker {
 
   /// Returns whether a rule may apply to the upload. A rule overrides `UploadExpiry=`, even if it allows more time.
   private func mayHaveRule(_ name: S3UploadName) -> Bool {
-    exchange.copy.isUnknown || exchange.copy.current.value.settings.uploadSeconds(of: name.object) != nil
+    exchange.copy.isUnknown || exchange.copy.current.value.settings.uploadLifetimeSeconds(of: name.object) != nil
   }
 
   private func isAbortedByRule(_ name: S3UploadName) -> Bool {
-    guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.passedTime else { return false }
+    guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.clusterTimeLowerBound else { return false }
     return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
   }
 
-  private func giveUp(_ upload: PartUpload, isAbandoned: Bool, hasExpired: Bool) async {
+  private func abort(_ upload: PartUpload, isAbandoned: Bool, hasExpired: Bool) async {
     let key = upload.record.key
-    guard (try? await values.giveUp(upload)) == true else { return }
+    guard (try? await values.abort(upload)) == true else { return }
     guard hasExpired || !isAbandoned else {
       return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])
     }
@@ -125,7 +125,7 @@ struct UploadCollector: Worker {
         case .none: true
         case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
         // An S3 upload is older than its parts, so it has expired too, whichever rule applies to its key.
-        case .unfinished: group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestByRules
+        case .unfinished: group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestRuleUploadLifetime
         case .needed, .kept: false
         }
       if isDue, (try? await values.singleFiles.delete(key)) == true { removedCount += 1 }

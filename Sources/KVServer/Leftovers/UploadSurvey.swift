@@ -34,7 +34,7 @@ struct UploadSurvey: Sendable {
 
   let values: LargeValues
   /// Whether to survey only the parts on this host, rather than all parts in the cluster.
-  let isOwnOnly: Bool
+  let isLocalOnly: Bool
 
   /// Calls `visit` for each upload whose key begins with the prefix. Throws if the parts cannot be listed.
   func forEachGroup(below keyPrefix: [UInt8] = [], _ visit: (Group) async -> Void) async throws(ExchangeError) {
@@ -43,8 +43,8 @@ struct UploadSurvey: Sendable {
       if !parts.isEmpty, let group = await group(of: parts, below: keyPrefix, &listed) { await visit(group) }
       parts = []
     }
-    for prefix in [PartName.prefix, S3UploadName.allParts] {
-      try await values.singleFiles.forEach(below: prefix, isOwnOnly: isOwnOnly) { value in
+    for prefix in [PartName.prefix, S3UploadName.allPartsPrefix] {
+      try await values.singleFiles.forEach(below: prefix, isOwnOnly: isLocalOnly) { value in
         guard let key = try? Key(value.key), !UploadRecord.isStored(under: key) else { return }
         // The parts of an upload are adjacent in the listing.
         if key.folder != parts.last?.key.folder || parts.count >= PartList.partsMax { await flush() }
@@ -88,7 +88,7 @@ struct UploadSurvey: Sendable {
       let name = PartName(key: part.bytes)
       if inquiry.needs(name) { return (part, listed, name.flatMap { isOld[$0] } == true ? .kept : .needed) }
       // Clients cannot read an S3 part, even if it is itself a part list.
-      return (part, listed, inquiry.mayHaveReaders && key.namedSlot == nil ? .retained : .none)
+      return (part, listed, inquiry.mayHaveReaders && key.explicitSlot == nil ? .retained : .none)
     }
     return Group(parts: judged, key: key, upload: upload)
   }

@@ -25,16 +25,16 @@ struct Listing: Sendable {
 
   /// Returns the requested page: this node's part for a peer, or the merged page for a client.
   func page(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
-    if let mark = request.relayed {
+    if let mark = request.relayMark {
       if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
       return try await part(request, cluster)
     }
-    if request.isOfOneDisk || request.isOwnOnly && cluster.topology.layout?.lists.contains(where: \.hasDisks) != true {
+    if request.listsOneDiskOnly || request.listsLocalValuesOnly && cluster.topology.layout?.lists.contains(where: \.hasDisks) != true {
       return try await ownPage(request, cluster)
     }
     let list = cluster.topology.layout?.current
-    let share = request.share(
-      copies: list?.copies ?? 1, hostCount: request.isOwnOnly ? 1 : list?.members.count(where: \.storesValues) ?? 1)
+    let share = request.perHostRequest(
+      copies: list?.copies ?? 1, hostCount: request.listsLocalValuesOnly ? 1 : list?.members.count(where: \.storesValues) ?? 1)
     let page = try await page(request, askingEachFor: share, cluster)
     guard share.limit < request.limit, let rest = request.rest(after: page) else { return page }
     return page.followed(by: try await self.page(rest, askingEachFor: rest, cluster), limit: request.limit)
@@ -44,7 +44,7 @@ struct Listing: Sendable {
   private func page(
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
-    if let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded, !request.isOwnOnly {
+    if let layout = cluster.topology.layout, layout.isReplicated, !request.listsStrandedValues, !request.listsLocalValuesOnly {
       return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout, slot: request.slot).page(
         request, askingEachFor: share)
     }
@@ -53,7 +53,7 @@ struct Listing: Sendable {
     for (name, part) in await parts(share, cluster) {
       do throws(ExchangeError) {
         let page = try part.get()
-        missing += page.missing
+        missing += page.missingNodes
         page.entries.forEach { gathering.insert($0) }
         if let next = page.next { gathering.end(before: next) }
       } catch {
@@ -62,7 +62,7 @@ struct Listing: Sendable {
       }
     }
     var page = gathering.page()
-    page.missing = Set(missing).sorted()
+    page.missingNodes = Set(missing).sorted()
     return page
   }
 
@@ -71,8 +71,8 @@ struct Listing: Sendable {
   ) async -> [(name: String, Result<ListPage, ExchangeError>)] {
     // A host that serves on its own stores all the values that it is responsible for.
     let others =
-      cluster.topology.isAlone
-      ? [] : cluster.topology.otherStores.filter { !request.isOwnOnly || $0.host == cluster.topology.hostName }
+      cluster.topology.isStandalone
+      ? [] : cluster.topology.otherStoringHostsAndDisks.filter { !request.listsLocalValuesOnly || $0.host == cluster.topology.hostName }
     var asked: [Peer?] = [nil] + others
     if let slot = request.slot, cluster.topology.layout != nil, let owner = cluster.topology.owner(of: slot) {
       asked.removeAll { $0?.name ?? cluster.configuration.nodeName != owner.name }
@@ -80,7 +80,7 @@ struct Listing: Sendable {
     return await asked.concurrentMap(on: network) { peer in
       let part = await Result(of: { () async throws(ExchangeError) in
         guard let peer else {
-          return request.isOwnOnly ? try await ownPage(request, cluster) : try await self.part(request, cluster)
+          return request.listsLocalValuesOnly ? try await ownPage(request, cluster) : try await self.part(request, cluster)
         }
         return try await page(request, of: peer, cluster)
       })
@@ -91,8 +91,8 @@ struct Listing: Sendable {
   /// Returns this node's part of a listing. With several copies, only a disk that may vote provides a part: the
   /// contents of a disk that has lost data or was restored from a backup say nothing about the chosen values.
   func part(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
-    guard let layout = cluster.topology.layout, layout.hasCopies, !request.isStranded else {
-      guard request.isStranded || !cluster.topology.standsForAbsentDisk else {
+    guard let layout = cluster.topology.layout, layout.isReplicated, !request.listsStrandedValues else {
+      guard request.listsStrandedValues || !cluster.topology.hasNameOfAbsentDisk else {
         throw .refused(Failure(.unavailable, "LIST: \(cluster.configuration.nodeName) has another disk than before"))
       }
       return try await ownPage(request, cluster)
@@ -104,7 +104,7 @@ struct Listing: Sendable {
     var page = try await ownPage(request, cluster)
     // The other owners have the keys that this disk cannot list. An incomplete part would imply that these keys do not
     // exist.
-    guard page.missing.isEmpty else {
+    guard page.missingNodes.isEmpty else {
       let reason = store.index.unreadable.text ?? "not all values can be read"
       throw .refused(Failure(.storeFailed, "LIST: \(cluster.configuration.nodeName): \(reason)"))
     }
@@ -122,9 +122,9 @@ struct Listing: Sendable {
     let deadline = Instant.after(Self.indexWait)
     while true {
       do throws(ValueIndex.Unusable) {
-        var page = incomplete.marking(
-          try await store.page(request) { cluster.topology.owns($0.slot) != request.isStranded })
-        if store.index.unreadable.hidesKeys { page.missing = [cluster.configuration.nodeName] }
+        var page = incomplete.markingIncomplete(
+          try await store.page(request) { cluster.topology.owns($0.slot) != request.listsStrandedValues })
+        if store.index.unreadable.hidesKeys { page.missingNodes = [cluster.configuration.nodeName] }
         return page
       } catch {
         switch error {
@@ -150,7 +150,7 @@ struct Listing: Sendable {
     if let local, peer.host == cluster.topology.hostName { return try await local.page(request, of: peer, cluster) }
     let message = PeerTextRequest(
       subject: "LIST", head: request.head(to: peer, mark: cluster.topology.relayMark),
-      answerBytesMax: ListPage.writtenBytesMax)
+      answerBytesMax: ListPage.encodedBytesMax)
     let text = try await peers.ask(message, of: peer, cluster.limits)
     do throws(HTTPSyntaxError) {
       let page = try ListPage(parsing: text)

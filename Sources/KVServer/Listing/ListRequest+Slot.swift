@@ -5,7 +5,7 @@ extension ListRequest {
   /// The slot that contains all keys with the prefix, if the prefix determines one, as it does for the parts of an
   /// upload and the versions of a key. Nil for stranded values, which are not stored at their slot's owners.
   var slot: Slot? {
-    guard isOfReserved, !isStranded, !isOwnOnly, let key = try? Key(prefix) else { return nil }
-    return key.namedSlot ?? key.versionOf?.key.slot
+    guard listsReservedKeys, !listsStrandedValues, !listsLocalValuesOnly, let key = try? Key(prefix) else { return nil }
+    return key.explicitSlot ?? key.clientKeyAndVersion?.key.slot
   }
 }

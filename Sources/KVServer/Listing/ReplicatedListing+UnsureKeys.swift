@@ -31,7 +31,7 @@ extension ReplicatedListing {
   /// result.
   private func entry(of key: Key, _ listed: [ListedValue]) async -> Result<ListEntry?, ExchangeError> {
     do throws(ExchangeError) {
-      return .success(try await decided(key, listed).map { .value($0) })
+      return .success(try await resolvedEntry(key, listed).map { .value($0) })
     } catch {
       return .failure(error)
     }
@@ -39,12 +39,12 @@ extension ReplicatedListing {
 
   /// Returns the listing entry for the key's chosen value. If that cannot be determined, returns the newest entry that
   /// the owners listed, marked as undecided.
-  private func decided(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
+  private func resolvedEntry(_ key: Key, _ listed: [ListedValue]) async throws(ExchangeError) -> ListedValue? {
     // A current delete marker is listed under a different name than the key of its register.
-    let markedKey = key.versionOf.flatMap { $0.number == nil ? $0.key : nil }
+    let markedKey = key.clientKeyAndVersion.flatMap { $0.number == nil ? $0.key : nil }
     switch try await decision(markedKey ?? key) {
     case .chosen(let held, _) where markedKey != nil:
-      let marker = try await marker(of: markedKey ?? key, current: held?.registerValue.versionRecord, listed)
+      let marker = try await deleteMarker(of: markedKey ?? key, current: held?.registerValue.versionRecord, listed)
       return marker.map { ListedValue(marker: $0, named: key.bytes) }
     case .chosen(let held?, let holders) where held.registerValue.kind == .value:
       if let value = listed.first(where: { held.registerValue.isDescribed(by: $0) }) { return value }
@@ -76,7 +76,7 @@ extension ReplicatedListing {
 
   /// Returns a listed delete marker that has since become an old version, which the owners' pages may lack, or else the
   /// current delete marker.
-  private func marker(of key: Key, current: VersionRecord?, _ listed: [ListedValue]) async throws(ExchangeError)
+  private func deleteMarker(of key: Key, current: VersionRecord?, _ listed: [ListedValue]) async throws(ExchangeError)
     -> VersionRecord?
   {
     let numbers = Set(listed.compactMap(\.versionRecord?.number)).filter { $0 != current?.number }

@@ -36,7 +36,7 @@ struct ReplicatedListing: Sendable {
   /// Returns the requested page, by requesting `share` from each disk and merging the results.
   func page(_ request: ListRequest, askingEachFor share: ListRequest) async throws(ExchangeError) -> ListPage {
     let parts = await parts(share)
-    let isWhole = isWhole(parts)
+    let isWhole = hasEnoughParts(parts)
     guard isWhole || request.isPartial else { throw failure(parts) }
     var merged = MergedListing(pages(parts), layout) { $0.slot }
     var gathering = ListPageBuilder(limit: request.limit)
@@ -50,9 +50,9 @@ struct ReplicatedListing: Sendable {
         if let entry = try entry.get() { gathering.insert(entry) }
       }
     }
-    if let place = merged.place { gathering.end(before: place) }
+    if let place = merged.resumePosition { gathering.end(before: place) }
     var page = gathering.page()
-    if !isWhole { page.missing = missingDisksAndHosts(parts) }
+    if !isWhole { page.missingNodes = missingDisksAndHosts(parts) }
     return page
   }
 
@@ -72,7 +72,7 @@ struct ReplicatedListing: Sendable {
     ) {
       await part(request, of: $0)
     }
-    return await gathering.parts(of: hosts, isWhole: isWhole)
+    return await gathering.parts(of: hosts, isWhole: hasEnoughParts)
   }
 
   func part(_ request: ListRequest, of host: String) async -> Part {
@@ -117,7 +117,7 @@ struct ReplicatedListing: Sendable {
     return Set(missingNames(parts)).union(hosts.keys).sorted()
   }
 
-  private func isWhole(_ parts: [String: Part]) -> Bool {
+  private func hasEnoughParts(_ parts: [String: Part]) -> Bool {
     let missing = missing(parts)
     guard let view, !missing.isEmpty else { return layout.hasMajorities(without: missing) }
     return view.isQuorum(view.voters.filter { !missing.contains($0) })

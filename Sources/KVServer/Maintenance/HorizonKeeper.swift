@@ -21,7 +21,7 @@ struct HorizonKeeper: Worker {
     var file = "the data directory's file 'node'"
     do throws(SystemError) {
       try votes.raiseHorizonIfNear()
-      try votes.noteVotes()
+      try votes.advanceBootCountIfVoted()
       file = "the state directory's file 'progress'"
       try votes.rememberProgress()
       hasFailed = false

@@ -19,17 +19,17 @@ struct IndexKeeper: Worker {
   let logger: Logger
   let pace: Duration
   /// Called for each key whose file has vanished, because other owners may still have a copy.
-  private let vanished: @Sendable (Key) -> Void
+  private let onFileVanished: @Sendable (Key) -> Void
   private var nextAudit = Instant.now
   private var notBefore = Instant.now
   /// The time at which the directories and the unreadable files are next checked.
   private var nextDirectoryCheck = Instant.after(Self.retryPause)
   private var nextSaving = Instant.after(Self.retryPause)
-  private var unreadable = RepeatedError()
+  private var unreadable = ErrorLogThrottle()
   private var unreadableKeys = UnreadableKeysFile()
 
-  init(store: Store, logger: Logger, pace: Duration, vanished: @escaping @Sendable (Key) -> Void = { _ in }) {
-    self.vanished = vanished
+  init(store: Store, logger: Logger, pace: Duration, onFileVanished: @escaping @Sendable (Key) -> Void = { _ in }) {
+    self.onFileVanished = onFileVanished
     self.store = store
     self.logger = logger
     self.pace = pace
@@ -39,7 +39,7 @@ struct IndexKeeper: Worker {
 
   mutating func step() async {
     for _ in ValuePath.shards where !Task.isCancelled {
-      await keepUp()
+      await updateIndexAndKeyLog()
       guard let group = store.indexer.groupDueForComparison() else { break }
       await store.indexer.compareIndex(of: group, restFactor: Self.restFactor)
     }
@@ -51,7 +51,7 @@ struct IndexKeeper: Worker {
     for group in store.keyLogWriter.takeGroupsWithIncompleteKeyLogs() where !Task.isCancelled {
       let began = Instant.now
       store.keyLogWriter.completeKeyLog(of: group)
-      await rest(since: began)
+      await throttle(since: began)
     }
     await saveListings()
     store.indexer.syncAtRest()
@@ -65,9 +65,9 @@ struct IndexKeeper: Worker {
     for group in ValuePath.shards.indices {
       let began = Instant.now
       do throws(SystemError) { report(vanished: try store.audit.run(of: group)) } catch {
-        store.index.suspect([group])
+        store.index.markForComparison([group])
       }
-      guard await rest(since: began) else { return }
+      guard await throttle(since: began) else { return }
     }
     if !isBegun || (try? store.audit.end()) == nil { nextAudit = .after(Self.unrecordedAuditPause) }
   }
@@ -75,7 +75,7 @@ struct IndexKeeper: Worker {
   private func report(vanished keys: [Key]) {
     for key in keys {
       logger.warning("the file of a value has vanished from this disk", metadata: ["key": "\(key)"])
-      vanished(key)
+      onFileVanished(key)
     }
   }
 
@@ -83,7 +83,7 @@ struct IndexKeeper: Worker {
     for group in ValuePath.shards.indices where !Task.isCancelled && store.indexer.isDueForSaving(group) {
       let began = Instant.now
       await store.indexer.saveListing(of: group)
-      await rest(since: began)
+      await throttle(since: began)
     }
     nextSaving = .after(Self.retryPause)
   }
@@ -91,19 +91,19 @@ struct IndexKeeper: Worker {
   /// Pauses in proportion to the work done since `began`, to leave the disk to others. Returns false if the node is
   /// stopping.
   @discardableResult
-  private mutating func rest(since began: Instant) async -> Bool {
+  private mutating func throttle(since began: Instant) async -> Bool {
     let end = Instant.after(Instant.now.since(began) * Self.restFactor)
     guard await IOExecutor.current.wait(until: end) == .timedOut else { return false }
-    await keepUp()
+    await updateIndexAndKeyLog()
     return true
   }
 
-  private mutating func keepUp() async {
+  private mutating func updateIndexAndKeyLog() async {
     store.indexer.update()
     store.keyLogWriter.logNewKeys()
     if Instant.now >= nextDirectoryCheck {
       store.indexer.retryUnreadable()
-      unreadableKeys.pass(to: store.files, from: store.index)
+      unreadableKeys.submitReadRetries(to: store.files, from: store.index)
       store.indexer.detectExternalChanges()
       nextDirectoryCheck = .after(Self.retryPause)
     }

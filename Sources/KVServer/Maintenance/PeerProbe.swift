@@ -60,7 +60,7 @@ extension PeerLink {
       let head = HTTPRequestHead(
         method: "HEAD", target: HTTPTarget(key: []), fields: PeerProtocol.fields(to: peer, mark: mark))
       _ = try await ask(head, &connection)
-      peers.metrics.recordAnswer(of: peer.name, true)
+      peers.metrics.recordReachability(of: peer.name, true)
     } catch {
       // The failure has already been recorded.
     }

@@ -23,22 +23,22 @@ struct QuarantineWatch: Worker {
   let logger: Logger
   let pace: Duration
   /// Called for each damaged value, because other owners may have an intact copy.
-  let damaged: @Sendable (Key) -> Void
-  private var known: Files?
-  private var trouble = RepeatedError()
+  let onValueDamaged: @Sendable (Key) -> Void
+  private var knownFiles: Files?
+  private var repeatedError = ErrorLogThrottle()
   /// The time of the next recount, if one is pending.
   private var recount: Instant?
   private var nextCorrection = Instant.now
-  private var countTrouble = RepeatedError()
+  private var countTrouble = ErrorLogThrottle()
   private var exchangeTimes: [Int64?] = []
   /// Limits counting to a tenth of the time, because a running compression changes files continuously.
   private var earliestRecount = Instant.now
 
   init(
     store: Store, lastCheck: LastCheck, incomplete: IncompleteValues, logger: Logger, pace: Duration,
-    damaged: @escaping @Sendable (Key) -> Void
+    onValueDamaged: @escaping @Sendable (Key) -> Void
   ) {
-    self.damaged = damaged
+    self.onValueDamaged = onValueDamaged
     self.store = store
     self.lastCheck = lastCheck
     self.incomplete = incomplete
@@ -48,24 +48,24 @@ struct QuarantineWatch: Worker {
 
   /// Performs the first scan and count, which waits for the groups that are missing from the index.
   mutating func begin() async {
-    known = scan(knowing: [:])
+    knownFiles = scan(knowing: [:])
     lastCheck.refresh()
-    if let known, !known.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": known.count]).line)") }
-    for name in (known ?? [:]).keys { _ = note(name) }
+    if let knownFiles, !knownFiles.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": knownFiles.count]).line)") }
+    for name in (knownFiles ?? [:]).keys { _ = markForRepair(name) }
     await countValues()
   }
 
   mutating func step() async {
     lastCheck.refresh()
-    correctGuess()
-    guard let files = scan(knowing: known ?? [:]), files != known else {
+    recountFailedShard()
+    guard let files = scan(knowing: knownFiles ?? [:]), files != knownFiles else {
       // A damaged value that was repaired immediately may have entered and left quarantine since the last scan.
-      if store.exchangeTimes != exchangeTimes { recount = earliestRecount }
+      if store.lastFileExchangeTimes != exchangeTimes { recount = earliestRecount }
       if let recount, .now >= recount { await countValues() }
       return
     }
-    if let known { reportDamaged(files.filter { known[$0.key] != $0.value }.keys.sorted()) }
-    known = files
+    if let knownFiles { reportDamaged(files.filter { knownFiles[$0.key] != $0.value }.keys.sorted()) }
+    knownFiles = files
     // An operator who empties quarantine/ may remove the marks too.
     store.indexer.detectExternalChanges()
     await countValues()
@@ -76,7 +76,7 @@ struct QuarantineWatch: Worker {
   private mutating func scan(knowing known: Files) -> Files? {
     do throws(SystemError) {
       var found = Files()
-      for name in try store.dataDirectory.quarantine.names() where !MovedKey.isSidecarFile(name) {
+      for name in try store.dataDirectory.quarantine.names() where !MovedFileKeyRecord.isSidecarFile(name) {
         let changedAt = (try? store.dataDirectory.quarantine.status(of: name))?.changedAtNanoseconds ?? known[name] ?? 0
         // A mark is stored in quarantine/ briefly, before it is exchanged with its value.
         if known[name] == changedAt || !isUnusedMark(name) { found[name] = changedAt }
@@ -85,7 +85,7 @@ struct QuarantineWatch: Worker {
       return found
     } catch {
       let text = "quarantine/ cannot be read: \(error)"
-      if trouble.note(text, at: .now) { logger.warning("\(text)") }
+      if repeatedError.note(text, at: .now) { logger.warning("\(text)") }
       return nil
     }
   }
@@ -96,16 +96,16 @@ struct QuarantineWatch: Worker {
   }
 
   /// Marks the key of a quarantined file for reindexing and repair. Returns false if the key is unknown.
-  private func note(_ name: String) -> Bool {
+  private func markForRepair(_ name: String) -> Bool {
     guard let key = key(of: name) else { return false }
     store.indexer.noteChange(of: key)
-    damaged(key)
+    onValueDamaged(key)
     if let valueKey = store.verifier.noteQuarantined(name) { incomplete.suspect(valueKey) }
     return true
   }
 
   private func reportDamaged(_ names: [String]) {
-    if names.map(note).contains(false) { store.index.suspect(Array(ValuePath.shards.indices)) }
+    if names.map(markForRepair).contains(false) { store.index.markForComparison(Array(ValuePath.shards.indices)) }
     for name in names.prefix(Self.namedMax) {
       let key = key(of: name)?.description ?? "unknown"
       logger.error(
@@ -120,11 +120,11 @@ struct QuarantineWatch: Worker {
   }
 
   private func key(of name: String) -> Key? {
-    (try? MovedKey.read(of: name, in: store.dataDirectory.quarantine)) ?? nil
+    (try? MovedFileKeyRecord.read(of: name, in: store.dataDirectory.quarantine)) ?? nil
   }
 
   /// Recounts one shard in which a read has failed. The error may persist, so this is done rarely.
-  private mutating func correctGuess() {
+  private mutating func recountFailedShard() {
     guard .now >= nextCorrection, let shard = store.usage.popInexactShard() else { return }
     if (try? store.indexer.count(shard: shard)) == nil { store.usage.markInexact(shard: shard) }
     nextCorrection = .after(Self.recountPause)
@@ -133,10 +133,10 @@ struct QuarantineWatch: Worker {
   private mutating func countValues() async {
     let start = Instant.now
     defer { earliestRecount = .after(Instant.now.since(start) * 9) }
-    exchangeTimes = store.exchangeTimes
+    exchangeTimes = store.lastFileExchangeTimes
     var failure: SystemError?
     for number in ValuePath.shards.indices where !Task.isCancelled {
-      await store.indexer.prepare(of: number)
+      await store.indexer.refreshIndex(of: number)
       if Task.isCancelled { return }
       do throws(SystemError) { try store.indexer.count(shard: number) } catch { failure = failure ?? error }
       await IOExecutor.pause()

@@ -14,10 +14,10 @@ extension Client.Arrival {
   }
 
   /// Returns whether the receiving host serves the request using its own copy of the access keys or rules.
-  func isAnsweredBySettings(_ cluster: Cluster) -> Bool {
+  func isServedFromLocalSettings(_ cluster: Cluster) -> Bool {
     switch self {
     case .s3, .request(.settings), .request(.versions): true
-    case .request(let request): cluster.access.usesClusterTokens && request.relayed == nil && isAboutValues
+    case .request(let request): cluster.access.usesClusterTokens && request.relayMark == nil && isAboutValues
     case .refused, .gone, .paused: false
     }
   }
@@ -26,13 +26,13 @@ extension Client.Arrival {
   /// confirms them at most once after a start.
   func dependsOnSettings(_ exchange: SettingsExchange, _ cluster: Cluster) -> Bool {
     // A new or emptied host has no rules yet, and must not write until it has the rules that keep versions.
-    let isFetching = exchange.isStarting && exchange.hasNews
+    let isFetching = exchange.isStarting && exchange.hasUnfetchedSettings
     guard cluster.usesSettings || cluster.access.checksPermissions && exchange.isStarting || isFetching else {
       return false
     }
     switch self {
     case .s3, .request(.settings): return true
-    case .request(let request) where request.relayed == nil: return request.need != nil
+    case .request(let request) where request.relayMark == nil: return request.requiredPermission != nil
     // A value must not be timestamped with this host's clock until that clock has been compared with the other hosts'
     // clocks.
     case .request(.value(let request)):

@@ -16,7 +16,7 @@ final class ConnectionServer: Sendable {
   private let disks: DiskSet
   /// Whether this server serves the `LocalPort`, which receives requests only from this process.
   private let isLocal: Bool
-  let record: RequestLog
+  let requestLog: RequestLog
   private let access: AccessControl
   private let certificate: ServerCertificate
   private let s3: S3Gateway
@@ -27,11 +27,11 @@ final class ConnectionServer: Sendable {
   private let backgroundTasks: BackgroundTasks
 
   init(
-    requests: RequestHandler, disks: DiskSet, isLocal: Bool, record: RequestLog, access: AccessControl,
+    requests: RequestHandler, disks: DiskSet, isLocal: Bool, requestLog: RequestLog, access: AccessControl,
     certificate: ServerCertificate, s3: S3Gateway, exchange: SettingsExchange, settingsRecord: SettingsRecord,
     settingsGate: SettingsGate, founding: Founding, backgroundTasks: BackgroundTasks
   ) {
-    (self.requests, self.disks, self.isLocal, self.record) = (requests, disks, isLocal, record)
+    (self.requests, self.disks, self.isLocal, self.requestLog) = (requests, disks, isLocal, requestLog)
     (self.access, self.certificate, self.s3, self.backgroundTasks) = (access, certificate, s3, backgroundTasks)
     (self.exchange, self.settingsRecord) = (exchange, settingsRecord)
     (self.settingsGate, self.founding) = (settingsGate, founding)
@@ -57,12 +57,12 @@ final class ConnectionServer: Sendable {
   func serve(_ port: LocalPort, on lanes: Lanes, _ budget: DescriptorBudget) async {
     let admission = Admission()
     await withDiscardingTaskGroup { connections in
-      for await socket in port.arrivals {
+      for await socket in port.incomingConnections {
         let configuration = requests.current.value.configuration
         // One client may need a local connection for each copy.
         let limits = budget.limits(
           connectionsMax: max(configuration.limits.connectionsMax, 256) * configuration.cluster.copies)
-        guard let entered = admission.enter(limits) else { continue }
+        guard let entered = admission.acquirePermit(limits) else { continue }
         let (place, lane, idleTimeout) = (Handoff(entered), lanes.enter(), configuration.limits.idleTimeout)
         connections.addTask(executorPreference: lane.executor) {
           defer { lane.leave() }
@@ -97,12 +97,12 @@ final class ConnectionServer: Sendable {
     guard !isLocal, let context = certificate.context else { return true }
     do throws(StreamError) {
       try await client.acceptTLS(context)
-      record.began(client.body.stream)
+      requestLog.countHandshake(client.body.stream)
       return true
     } catch {
       // Close without a reset, so that OpenSSL's alert with the reason reaches the client.
       client.body.stream.setResetOnClose(false)
-      if case .tls(let reason) = error { record.failedHandshake(reason, of: client) }
+      if case .tls(let reason) = error { requestLog.failedHandshake(reason, of: client) }
       return false
     }
   }
@@ -112,8 +112,8 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func serve(_ arrival: Client.Arrival, of client: inout Client) async {
     let first = requests.current.value
     let mustFound = first.topology.layoutVersion == nil && first.configuration.isListImplied && arrival.isAboutValues
-    var cluster = mustFound ? await founding.foundAlone() : first
-    if arrival.isAnsweredBySettings(cluster), settingsGate.lacksSettings {
+    var cluster = mustFound ? await founding.foundSingleHostCluster() : first
+    if arrival.isServedFromLocalSettings(cluster), settingsGate.lacksSettings {
       _ = await settingsGate.awaitSettings()
       cluster = requests.current.value
     }
@@ -122,22 +122,22 @@ final class ConnectionServer: Sendable {
       cluster = requests.current.value
     }
     if case .s3(let asked) = arrival { return await s3.serve(asked, cluster, of: &client) }
-    if case .request(let request) = arrival, let number = request.relayed?.diskNumber, number > 0 {
+    if case .request(let request) = arrival, let number = request.relayMark?.diskNumber, number > 0 {
       return await serve(request, atDisk: number, cluster, of: &client)
     }
     let route = RequestHandler.route(arrival, cluster.topology)
     let caller = access.caller(client, cluster)
-    await record.exchange(RequestLabels(arrival, route, caller), of: &client) { client throws(ExchangeError) in
+    await requestLog.exchange(RequestLabels(arrival, route, caller), of: &client) { client throws(ExchangeError) in
       switch arrival {
       case .gone, .paused, .s3: return Traffic()
       case .refused(let failure): throw .refused(failure)
       case .request(.value(let request))
-      where client.probesHealth && request.relayed == nil:
+      where client.probesHealth && request.relayMark == nil:
         let answer = try await valueOrHealth(request, route, from: caller, cluster, &client)
         return try await requests.sender.send(answer, to: &client)
       case .request(var request):
         if try await admit(request, from: caller, cluster, &client) == .onlyCreating { request.requireAbsence() }
-        if let writer = cluster.writer(caller.name), request.relayed == nil { request.attribute(to: writer) }
+        if let writer = cluster.writer(caller.name), request.relayMark == nil { request.attribute(to: writer) }
         if case .upload(var upload) = request {
           upload.tokenName = caller.name
           request = .upload(upload)
@@ -155,17 +155,17 @@ final class ConnectionServer: Sendable {
   ) async throws(ExchangeError) -> Answer {
     switch request {
     case .node(.pass(let key, let seconds), _):
-      return Answer(access.pass(to: key, for: caller, seconds: seconds, cluster))
+      return Answer(access.issueReadPass(to: key, for: caller, seconds: seconds, cluster))
     case .settings(let asked):
       if !request.hasBody { try await client.body.receiveNothing(for: request) }
       let allowed = access.grants(of: caller, at: client, cluster)
       let record = settingsRecord.attributed(to: caller.author(at: client.ipAddress, cluster))
       let service = SettingsService(
-        record: record, settingsGate: settingsGate, notices: requests.node.own.notices.rules)
+        record: record, settingsGate: settingsGate, notices: requests.node.ownStatus.notices.rules)
       return Answer(
         try await service.answer(asked, from: caller, allowed: allowed, cluster, &client.body))
     case .versions(.remove(let key, let name, _)):
-      return try await record.logger.recording(by: caller.author(at: client.ipAddress, cluster)) { _ in
+      return try await requestLog.logger.recording(by: caller.author(at: client.ipAddress, cluster)) { _ in
         .removal(of: name, key)
       } _: { () async throws(ExchangeError) in
         try await requests.answer(request, route, cluster, nil, &client.body)
@@ -179,9 +179,9 @@ final class ConnectionServer: Sendable {
     _ request: Request, atDisk number: Int, _ host: Cluster, of client: inout Client
   ) async {
     let arrival = Client.Arrival.request(request)
-    await record.exchange(RequestLabels(arrival, .own(.alone), .nobody), of: &client) { client throws(ExchangeError) in
+    await requestLog.exchange(RequestLabels(arrival, .own(.standalone), .nobody), of: &client) { client throws(ExchangeError) in
       _ = try await admit(request, from: .nobody, host, &client)
-      let visit = try DiskVisit(to: disks[number], number: number, host, about: request.subject)
+      let visit = try DiskRequestGuard(to: disks[number], number: number, host, about: request.subject)
       defer { withExtendedLifetime(visit) {} }
       let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.credentials?.signature)
       do throws(ExchangeError) {
@@ -189,7 +189,7 @@ final class ConnectionServer: Sendable {
           request, RequestHandler.route(arrival, cluster.topology), cluster, signature, &client.body)
         return try await disk.files.sender.send(answer, to: &client)
       } catch {
-        throw visit.naming(error)
+        throw visit.addingDiskName(error)
       }
     }
   }
@@ -231,10 +231,10 @@ final class ConnectionServer: Sendable {
   nonisolated(nonsending) private func admit(
     _ request: Request, from caller: Caller, _ cluster: Cluster, _ client: inout Client
   ) async throws(ExchangeError) -> Admitted {
-    let mark = request.relayed
+    let mark = request.relayMark
     let doubt = isLocal ? nil : mark.flatMap { access.peerRefusal(about: $0, request, at: client, cluster) }
     let isNode = doubt == nil && mark.map { cluster.mayBeNode($0.node) } ?? false
-    try record.admit(&client, asPeer: isNode, cluster)
+    try requestLog.admit(&client, asPeer: isNode, cluster)
     if let doubt {
       // A node that connected before a reload retries on a new connection, and then presents its current certificate.
       throw certificate.isOutdated(client.body.stream) ? .broken(reason: doubt.message) : .refused(doubt)
@@ -244,7 +244,7 @@ final class ConnectionServer: Sendable {
     if let failure = request.nodeOnlyRefusal { throw .refused(failure) }
     try await access.check(request, from: caller, at: client, cluster)
     try cluster.checkFollowing(request, from: caller)
-    guard let need = request.need else { return .fully }
+    guard let need = request.requiredPermission else { return .fully }
     if access.dependsOnRules([need], caller, at: client, cluster) { client.restrictResponseToPublic() }
     return access.allowsOnlyCreating(need, to: caller, at: client, cluster) ? .onlyCreating : .fully
   }

@@ -75,11 +75,11 @@ struct Listener: Sendable {
       !cluster.configuration.access.permitsConnection(from: address)
     {
       logger.info("connection refused: \(address) is not allowed (AllowedClients=)")
-      metrics.refuseConnection(.notAllowed)
+      metrics.countRefusedConnection(.notAllowed)
       return
     }
-    guard let entered = admission.enter(limits(cluster)) else {
-      metrics.refuseConnection(.tooMany)
+    guard let entered = admission.acquirePermit(limits(cluster)) else {
+      metrics.countRefusedConnection(.tooMany)
       return Self.drop(socket, cluster.configuration.nodeName)
     }
     let place = Handoff(entered)

@@ -53,14 +53,14 @@ package final class Node: Sendable {
     let disks = parts.disks
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
     let info = parts.makeInfo(notices)
-    let values = LargeValues(singleFiles: files, hosts: info.all, sizes: parts.ruleNotices.sizes)
+    let values = LargeValues(singleFiles: files, hosts: info.clusterStatus, quotaLedger: parts.ruleNotices.quotaLedger)
     let requests = RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests)
     disks.setDataDirectory(requests)
     (server, localServer) = (
       parts.makeServer(requests, isLocal: false), parts.makeServer(requests, isLocal: true)
     )
     admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
-    let statusLine = StatusLine(current: parts.current, status: info.own)
+    let statusLine = StatusLine(current: parts.current, status: info.ownStatus)
     self.statusLine = statusLine
     selfCheck = parts.makeSelfCheck(lanes: parts.executors.lanes, metrics: parts.metrics) {
       ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))")
@@ -86,7 +86,7 @@ package final class Node: Sendable {
     let watch = ConfigurationWatch(files, current, parts.configurationRecord, logger) { signals.requestReload() }
     executors.network.runToEnd {
       // This is not a child task, because a hanging file system must not keep the node from stopping.
-      let watching = Task(executorPreference: self.executors.outside) {
+      let watching = Task(executorPreference: self.executors.externalCalls) {
         var watch = watch
         await watch.run()
       }
@@ -139,7 +139,7 @@ package final class Node: Sendable {
             continue
           }
           events.addTask(executorPreference: executors.network) { [parts] in
-            await parts.replica.reloaded()
+            await parts.replica.applyReloadedConfiguration()
             return .upkeepEnded
           }
           ServiceManager.notify("READY=1", "STATUS=\(statusLine.text(parts.health.verdict))")
@@ -153,7 +153,7 @@ package final class Node: Sendable {
           fallthrough
         case .served:
           events.cancelAll()
-          disks.exitIfHeldUp(on: executors.network, logger, forceExit)
+          disks.exitIfShutdownHangs(on: executors.network, logger, forceExit)
         case .signal(nil), .drainEnded, .upkeepEnded: break
         }
         if case .signal(.some) = event {
@@ -168,7 +168,7 @@ package final class Node: Sendable {
   }
 
   private func addReload(to events: inout TaskGroup<Event>, _ reload: @escaping @Sendable () -> Reload) {
-    events.addTask(executorPreference: executors.outside) { [parts] in .reloaded(parts.certificate.adopt(reload())) }
+    events.addTask(executorPreference: executors.externalCalls) { [parts] in .reloaded(parts.certificate.adopt(reload())) }
   }
 
   /// The store of the node's data directory.
@@ -229,7 +229,7 @@ package final class Node: Sendable {
   /// Serves a connection that was accepted elsewhere, to its end.
   package func serve(_ socket: consuming Socket) async {
     let cluster = current.value
-    guard let place = parts.admission.enter(parts.budget.limits(connectionsMax: cluster.limits.connectionsMax)) else {
+    guard let place = parts.admission.acquirePermit(parts.budget.limits(connectionsMax: cluster.limits.connectionsMax)) else {
       return
     }
     await server.connection(Stream(socket, idleTimeout: cluster.limits.idleTimeout), place)
@@ -238,7 +238,7 @@ package final class Node: Sendable {
   /// Adopts another configuration, as a reload does.
   package func apply(_ configuration: Configuration) async {
     adopt(configuration)
-    await parts.replica.reloaded()
+    await parts.replica.applyReloadedConfiguration()
   }
 
   private func beginDrain() {
@@ -252,14 +252,14 @@ package final class Node: Sendable {
     while Instant.now < deadline {
       ServiceManager.notify(
         "STOPPING=1", "EXTEND_TIMEOUT_USEC=5000000",
-        "STATUS=Stopping: \(Self.finishing(parts.admission.servedCount))")
+        "STATUS=Stopping: \(Self.drainingMessage(parts.admission.servedCount))")
       let wakeup = await IOExecutor.current.wait(until: min(deadline, .after(step)))
       guard wakeup == .timedOut else { return wakeup }
     }
     return .timedOut
   }
 
-  private static func finishing(_ connectionCount: Int) -> String {
+  private static func drainingMessage(_ connectionCount: Int) -> String {
     "\(Counted(connectionCount, "connection is", "connections are")) finishing"
   }
 
@@ -267,15 +267,15 @@ package final class Node: Sendable {
     switch result {
     case .loaded(let configuration):
       adopt(configuration)
-      parts.configurationRecord.loaded()
-    case .refused(let reason): parts.configurationRecord.refused(reason)
+      parts.configurationRecord.recordLoad()
+    case .refused(let reason): parts.configurationRecord.recordRefusal(reason)
     }
   }
 
   private func adopt(_ configuration: Configuration) {
     let hasDisks = !configuration.diskPatterns.isEmpty || !disks.reports.disks.isEmpty
     let old = current.replace(
-      by: hasDisks || parts.store.features.mayHaveVersions ? configuration.listingItself : configuration)
+      by: hasDisks || parts.store.features.mayHaveVersions ? configuration.withSelfAsDefaultPeer : configuration)
     disks.noteReload()
     let cluster = current.value
     parts.peers.clear()

@@ -14,10 +14,10 @@ extension NodeParts {
     // The imported bytes are counted as moved only by the host that receives them.
     let intake = Intake(
       current: current, values: values, settingsGate: replica.settingsGate, pace: MovePace(current, metrics) { _ in },
-      isAwaited: { [joining] in joining.isAwaited($0) })
+      hasWaitingClient: { [joining] in joining.hasWaitingClient($0) })
     return JoiningWorker(
       store: store, current: current, intake: intake, record: joining, logger: logger,
-      events: [replica.layouts.changes], restingPace: pollingPace * 2)
+      events: [replica.layouts.changes], idlePace: pollingPace * 2)
   }
 
   func makeSelfCheck(lanes: [IOExecutor], metrics: Metrics, tell: @escaping @Sendable (Health.Verdict) -> Void)
@@ -25,8 +25,8 @@ extension NodeParts {
   {
     SelfCheck(
       store: store, health: health, metrics: metrics, lanes: lanes, disk: executors.disk,
-      probe: executors.probe, lackingSpaceCount: { [record = replica.repair.record] in record.lackingRoomCount },
-      takesValues: { [current] in !current.value.topology.leavesValuesToDisks },
+      probe: executors.probe, copiesLackingSpaceCount: { [record = replica.repair.record] in record.lackingSpaceCount },
+      acceptsValues: { [current] in !current.value.topology.storesOnlyOnOtherDisks },
       noteHang: { [layouts = replica.layouts] in layouts.state.withLock { $0.isFailing = true } },
       notifyServiceManager: { [health, store, layouts = replica.layouts] verdict in
         let (space, usage) = (health.space, store.usage.total.count)
@@ -71,11 +71,11 @@ extension NodeParts {
   func hostWorkers(_ values: LargeValues) -> [PlacedWorker] {
     let (network, pace) = (executors.network, SelfCheck.interval)
     let feeds: @Sendable () -> [ChangeFeed] = { [store, disks] in
-      ([store] + disks.serving.map(\.parts.store)).map(\.index.feed)
+      ([store] + disks.servingDisks.map(\.parts.store)).map(\.index.feed)
     }
     return [
       (executors.disk, CacheKeeper(store: store, current: current, pace: pace)),
-      (executors.outside, certificate),
+      (executors.externalCalls, certificate),
       (network, IdleConnections(pool: peers.pool, pace: pace)),
       (network, IdleConnections(pool: peers.local.pool, pace: pace)),
       (network, PeerProbe(peers: peers, current: current, network: network)),
@@ -89,7 +89,7 @@ extension NodeParts {
       (
         network,
         QuotaCounter(
-          values.sizes, own: PrefixSums(store.indexer), replica.settings.copy, peers, network: network)
+          values.quotaLedger, localSums: PrefixSums(store.indexer), replica.settings.copy, peers, network: network)
       ),
       (network, FollowerReports(values: values.singleFiles, notices: ruleNotices, settings: replica.settings.copy)),
       (
@@ -103,20 +103,20 @@ extension NodeParts {
 
   private func storeWorkers(_ joiningWorker: JoiningWorker, _ values: LargeValues) -> [PlacedWorker] {
     let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
-    let (missed, status, layoutChanges) = (replica.coordinator.missed, replica.layouts.status, replica.layouts.changes)
+    let (missed, status, layoutChanges) = (replica.coordinator.repairQueue, replica.layouts.status, replica.layouts.changes)
     return [
       (
         disk,
         QuarantineWatch(
           store: store, lastCheck: lastCheck, incomplete: incomplete, logger: logger, pace: pace,
-          damaged: { missed.note($0) })
+          onValueDamaged: { missed.scheduleRepair($0) })
       ),
       (
         disk,
         // The first layout waits for the count.
         StrandedWatch(
           store: store, current: current, sweeps: replica.layouts.sweeps, stranded: stranded, logger: logger,
-          events: [layoutChanges, replica.reports.news])
+          events: [layoutChanges, replica.reports.reportsChanged])
       ),
       (disk, joiningWorker),
       (disk, ReadRetries(store: store, health: health)),
@@ -125,7 +125,7 @@ extension NodeParts {
       (disk, GrowthKeeper(store: store, record: growth)),
       (disk, BackupWatch(store: store, path: dataPath, record: backups, pace: pace)),
       // Listings wait for this worker.
-      (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace) { missed.note($0) }),
+      (disk, IndexKeeper(store: store, logger: logger, pace: pollingPace) { missed.scheduleRepair($0) }),
       (
         network,
         PartListCheck(

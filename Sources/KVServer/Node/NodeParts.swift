@@ -29,7 +29,7 @@ struct NodeParts: Sendable {
   let access: AccessControl
   let pipes: PipePool
   let configurationRecord = ConfigurationRecord()
-  let joining = JoiningRecord()
+  let joining = PendingImports()
   private let startedAt = Instant.now
   let stranded = StrandedValues()
   let incomplete: IncompleteValues
@@ -49,14 +49,14 @@ struct NodeParts: Sendable {
     (dataPath, self.stateDirectory, metrics, pipes) = (
       configuration.dataDirectory, stateDirectory, Metrics(), PipePool()
     )
-    store = try Self.store(configuration, stateDirectory, executors, StampClock(), keptOpenMax: budget.keptOpenMax)
+    store = try Self.store(configuration, stateDirectory, executors, TimestampClock(), keptOpenMax: budget.keptOpenMax)
     let needsLayout = !configuration.diskPatterns.isEmpty || store.features.mayHaveVersions
-    let current = CurrentCluster(Cluster(needsLayout ? configuration.listingItself : configuration))
+    let current = CurrentCluster(Cluster(needsLayout ? configuration.withSelfAsDefaultPeer : configuration))
     let certificate = try ServerCertificate(configuration.tls, logger)
     let disks = DiskSet()
     (self.current, self.certificate, self.disks) = (current, certificate, disks)
     peers = PeerClient(
-      watch: PeerWatch(logger: logger), names: PeerNames(threads: executors.outside), metrics: metrics,
+      watch: PeerWatch(logger: logger), names: PeerAddressResolver(threads: executors.externalCalls), metrics: metrics,
       backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
       ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests })
@@ -82,7 +82,7 @@ struct NodeParts: Sendable {
       configuration, stateDirectory, executors, host.store.clock, keptOpenMax: budget.keptOpenMax / 8,
       readOnlyIndexPath: host.replica.layouts.status.dependsOnDisk(named: configuration.nodeName)
         ? stateDirectory ?? "\(host.dataPath)/disk-\(diskID)" : nil)
-    if store.dataDirectory.mayBeUnmarkedBackup, host.replica.layouts.known?.current.copies != 1 {
+    if store.dataDirectory.mayBeUnmarkedBackup, host.replica.layouts.knownLayout?.current.copies != 1 {
       throw StoreRefusal(description: "it is read-only, and may be older than this host left it: mount it for writing")
     }
     let current = CurrentCluster(Cluster(configuration))
@@ -97,13 +97,13 @@ struct NodeParts: Sendable {
   }
 
   private static func store(
-    _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, _ clock: StampClock,
+    _ configuration: Configuration, _ stateDirectory: String?, _ executors: Executors, _ clock: TimestampClock,
     keptOpenMax: Int, readOnlyIndexPath: String? = nil
   ) throws -> Store {
     do throws(StoreOpenError) {
       return try Store(
         path: configuration.dataDirectory, durability: configuration.durability,
-        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.ofStore,
+        minimumFree: configuration.minimumFree, stateDirectory: stateDirectory, threads: executors.storeThreads,
         closer: executors.closer, keptOpenMax: keptOpenMax, clock: clock, readOnlyIndexPath: readOnlyIndexPath)
     } catch {
       throw error.needsAdministrator ? StoreRefusal(description: "\(error)") : error
@@ -143,7 +143,7 @@ struct NodeParts: Sendable {
     let log = RequestLog(metrics: isLocal ? Metrics() : metrics, current: current, logger: logger, load: metrics.load)
     let settingsRecord = makeSettingsRecord(requests.files)
     return ConnectionServer(
-      requests: requests, disks: disks, isLocal: isLocal, record: log, access: access, certificate: certificate,
+      requests: requests, disks: disks, isLocal: isLocal, requestLog: log, access: access, certificate: certificate,
       s3: S3Gateway(
         values: requests.values, sender: requests.sender, access: access, record: log, settingsRecord: settingsRecord,
         settingsGate: replica.settingsGate),
@@ -156,7 +156,7 @@ struct NodeParts: Sendable {
       configuration: configurationRecord, store: store, stranded: stranded, joining: joining, incomplete: incomplete,
       isHealthy: { [health] in health.verdict == .healthy },
       certificate: { [certificate] in certificate.problems },
-      refusals: { [current, peers] in
+      peerRefusals: { [current, peers] in
         current.value.topology.otherPeers.compactMap { peer in
           peers.watch.refusal(by: peer).map { (host: peer.name, reason: $0) }
         }
@@ -164,7 +164,7 @@ struct NodeParts: Sendable {
       progress: { [layouts = replica.layouts] in layouts.status.progress },
       slowness: { [peers] in peers.slow.problems },
       recovery: { [layouts = replica.layouts] in
-        layouts.moves.stalls + [layouts.status.spreadProblem].compactMap(\.self)
+        layouts.moves.stalls + [layouts.status.colocatedCopiesProblem].compactMap(\.self)
       },
       rules: ruleNotices, ignoredLines: { [current] in current.value.configuration.ignoredLines })
   }
@@ -191,9 +191,9 @@ struct NodeParts: Sendable {
     status.disks = { [disks] in disks.reports }
     status.outage = { [peers] in peers.watch.outage(of: $0) }
     return NodeInfo(
-      own: status, all: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
+      ownStatus: status, clusterStatus: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
       reach: ClusterReach(replica.layouts, health), history: history,
-      page: Page(digest: SHA256.digest), outside: executors.outside)
+      page: Page(digest: SHA256.digest), configurationExecutor: executors.externalCalls)
   }
 
   func makeAdmin(
@@ -204,20 +204,20 @@ struct NodeParts: Sendable {
       version: version, startedAt: startedAt, openFilesMax: openFilesMax, current: current,
       configuration: configurationRecord, metrics: metrics, admission: admission, pipes: pipes, store: store,
       health: health,
-      lastCheck: lastCheck, notices: notices, status: info.own,
+      lastCheck: lastCheck, notices: notices, status: info.ownStatus,
       droppedLogLines: droppedLogLines, certificate: certificate)
     let take: @Sendable (AdminCommand) async throws(Failure) -> String = {
       [current, replica, disks] order throws(Failure) in
       switch order {
       case .disk(let order): return try await disks.submit(order)
       case .layout(let name, let lost):
-        let candidates = [(current, replica)] + disks.serving.map { ($0.parts.current, $0.parts.replica) }
+        let candidates = [(current, replica)] + disks.servingDisks.map { ($0.parts.current, $0.parts.replica) }
         let member = candidates.first { current, _ in current.value.topology.ownMember != nil }?.1
         return try await (member ?? replica).commands.execute(name, lost: lost)
       }
     }
     return AdminConnection(
-      health: health, notices: notices, metrics: page, answers: info, execute: take, current: current,
+      health: health, notices: notices, metrics: page, nodeInfo: info, execute: take, current: current,
       access: access, certificate: certificate, logger: logger)
   }
 }

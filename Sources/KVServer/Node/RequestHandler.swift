@@ -25,8 +25,8 @@ final class RequestHandler: DiskService {
 
   /// Returns the route of a request about a value. All other requests are served by this node.
   static func route(_ arrival: Client.Arrival, _ topology: Topology) -> Topology.Route {
-    guard case .request(.value(let request)) = arrival, request.options.blob == nil else { return .own(.alone) }
-    return topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
+    guard case .request(.value(let request)) = arrival, request.options.blob == nil else { return .own(.standalone) }
+    return topology.route(request.key.slot, relayedBy: request.relayMark, about: request.subject)
   }
 
   /// Executes a request. `signature` is the signature that another node sent with it, if any.
@@ -49,7 +49,7 @@ final class RequestHandler: DiskService {
       return Answer(.json(leftovers.json.bytes))
     case .node(.slots(let request), let mark?): return Answer(.message(try await files.slots(request, for: mark).bytes))
     case .list(let request):
-      let page = readable(try await values.list(request, cluster), by: request.relayed, cluster).written(
+      let page = compatiblePage(try await values.list(request, cluster), by: request.relayMark, cluster).serialized(
         as: request.format)
       return Answer(request.format == .lines ? .text(String(decoding: page, as: UTF8.self)) : .json(page))
     case .node(let request, _):
@@ -74,7 +74,7 @@ final class RequestHandler: DiskService {
 
   /// Returns the page in a form that a client, or the node identified by `mark`, can read. A host may have been
   /// downgraded to an earlier release after an import.
-  private func readable(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
+  private func compatiblePage(_ page: ListPage, by mark: RelayMark?, _ cluster: Cluster) -> ListPage {
     guard let mark else { return page.forClients }
     let isEarlier = cluster.topology.peer(named: mark.node).map { files.relay.peers.watch.lacks(.following, $0) }
     return isEarlier == true ? page.withoutMilliseconds() : page
@@ -82,6 +82,6 @@ final class RequestHandler: DiskService {
 
   /// Returns the list of a value's parts. The response is empty if the value is a single file or does not exist.
   private func parts(of key: Key) async throws(ExchangeError) -> Answer {
-    Answer(.text(String(decoding: try await values.partList(of: key)?.list.written ?? [], as: UTF8.self)))
+    Answer(.text(String(decoding: try await values.partList(of: key)?.list.encoded ?? [], as: UTF8.self)))
   }
 }

@@ -10,13 +10,13 @@ struct StatusLine: Sendable {
   /// Returns the current status line.
   func text(_ verdict: Health.Verdict) -> String {
     let impairment = verdict.reason.map { "Impaired: \($0). " } ?? ""
-    let now = status.now(current.value)
+    let now = status.currentStatus(current.value)
     let notice = now.attention.map { ". Attention: \($0)" } ?? ""
     let progress = status.notices.progress().flatMap { $0.isWaiting ? nil : ". Layout: \($0.text)" } ?? ""
-    return "\(impairment)Serving \(place): \(Self.facts(now))\(progress)\(notice)"
+    return "\(impairment)Serving \(membershipSummary): \(Self.statusSummary(now))\(progress)\(notice)"
   }
 
-  private var place: String {
+  private var membershipSummary: String {
     let configuration = current.value.configuration
     let count = configuration.peers.count
     if configuration.servesThisHostOnly { return "this host alone, as single node" }
@@ -24,8 +24,8 @@ struct StatusLine: Sendable {
     return "as \(configuration.nodeName) of \(Counted(count, "node"))"
   }
 
-  private static func facts(_ status: NodeStatus) -> String {
-    let values = status.isCounting ? "counting values" : "\(Counted(status.values, "value"))"
+  private static func statusSummary(_ status: NodeStatus) -> String {
+    let values = status.isCountingValues ? "counting values" : "\(Counted(status.values, "value"))"
     let disks = status.disks.isEmpty ? "" : " on \(Counted(status.disks.count(where: \.state.serves), "disk"))"
     return "\(values)\(disks), \(Counted(status.connections, "connection")), \(status.freeBytes >> 30) GiB free"
   }

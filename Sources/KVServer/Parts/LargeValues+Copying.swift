@@ -12,8 +12,8 @@ extension LargeValues {
   func compose(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    guard request.relayed == nil else { return try await singleFiles.answer(request, &body) }
-    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
+    guard request.relayMark == nil else { return try await singleFiles.answer(request, &body) }
+    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.encodedBytesMax)
     guard let composition = try? Composition(parsing: text) else {
       return try await singleFiles.write(request, bytes: text)
     }
@@ -23,9 +23,9 @@ extension LargeValues {
       return try await stream(composition, request)
     }
     do throws(ExchangeError) { return try await singleFiles.write(request, bytes: text) } catch {
-      if let itself, error.kind == .conflict, let answer = try await relabel(itself, request) { return answer }
+      if let itself, error.kind == .conflict, let answer = try await replaceFields(itself, request) { return answer }
       let lacksRoom = error.kind == .diskFull && maySplit && composition.byteCount > PartSize.splitBytesMin
-      guard lacksRoom || error.isOfDamagedSource || error.kind == .conflict && itself == nil else { throw error }
+      guard lacksRoom || error.isCausedByDamagedSource || error.kind == .conflict && itself == nil else { throw error }
       return try await stream(composition, request)
     }
   }
@@ -37,8 +37,8 @@ extension LargeValues {
   ) async throws(ExchangeError) -> [SourceFile] {
     var head = try await singleFiles.head(key, consistency: .majority)
     var all = head.map { [(file: SourceFile(key, $0.checksum, byteCount: $0.byteCount), start: 0)] } ?? []
-    if head?.whole != nil, let (list, listHead) = try await partList(of: key) {
-      (head, all) = (listHead.whole, list.parts.map { (SourceFile($0), $0.offsets.lowerBound) })
+    if head?.wholeValueHead != nil, let (list, listHead) = try await partList(of: key) {
+      (head, all) = (listHead.wholeValueHead, list.parts.map { (SourceFile($0), $0.offsets.lowerBound) })
     }
     guard let head, head.checksum == checksum, offsets.upperBound <= head.byteCount else {
       throw .refused(Failure(.conflict, "\(request.subject): its source '\(key)' is not there, or has been replaced"))
@@ -53,7 +53,7 @@ extension LargeValues {
   /// Stores the concatenated bytes of `sources` as a value.
   func copy(_ sources: [SourceFile], as request: ValueRequest) async throws(ExchangeError) -> Response {
     let isAdmitted = request.options.isComposed
-    let request = request.streaming(sources.reduce(0) { $0 + $1.offsets.count })
+    let request = request.withStreamedBody(sources.reduce(0) { $0 + $1.offsets.count })
     return try await singleFiles.withBody(of: sources, about: request.subject) { body throws(ExchangeError) in
       try await (isAdmitted ? answerAdmitted(request, &body) : answer(request, &body)).response
     }
@@ -69,9 +69,9 @@ extension LargeValues {
 
   /// Replaces the fields of a value in parts by storing the same part list again. Returns nil if the key does not hold
   /// the value in parts that `whole` describes.
-  private func relabel(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
+  private func replaceFields(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
     // Only the response to a HEAD always includes the blob ID.
-    guard let head = try await singleFiles.head(request.key, consistency: .majority), let present = head.whole,
+    guard let head = try await singleFiles.head(request.key, consistency: .majority), let present = head.wholeValueHead,
       let (list, listHead) = try await partList(of: request.key), listHead.checksum == head.checksum,
       present.checksum == whole.checksum, whole.offsets == 0..<present.byteCount
     else { return nil }
@@ -85,7 +85,7 @@ extension LargeValues {
     put.options.storedAtNanoseconds = request.options.storedAtNanoseconds
     put.options.versionTerms = request.options.versionTerms
     put.options.fields = try request.listFields(byteCount: present.byteCount, sums)
-    let version = try await singleFiles.answer(put, bytes: list.written).response.writtenVersion
+    let version = try await singleFiles.answer(put, bytes: list.encoded).response.writtenVersion
     return Answer(
       .stored(request.key, checksum: sums.checksum, created: false, digests: sums.digests, version: version))
   }

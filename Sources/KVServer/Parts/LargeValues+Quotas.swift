@@ -9,7 +9,7 @@ extension LargeValues {
     let credit = QuotaClaim.Credit(name: request.key.bytes) { () async throws(ExchangeError) in
       try await self.allowance(for: request)
     }
-    return QuotaClaim(of: key, in: sizes, current, credit: credit)
+    return QuotaClaim(of: key, in: quotaLedger, current, credit: credit)
   }
 
   /// Stores a value if its quotas allow it.
@@ -21,7 +21,7 @@ extension LargeValues {
     var request = Self.limitingRequestedSpace(of: request, to: claim)
     // A retry is recognised despite this failing precondition, which prevents any other request from storing a value.
     let isRetry = claim.allowance?.isOfRetry == true
-    if isRetry { request.preconditions = .never }
+    if isRetry { request.preconditions = .alwaysFailing }
     let isSettled = request.valueBytes != nil && (isRetry || claim.allowance == nil)
     return isSettled ? try await answerAdmitted(request, &body) : try await putMetered(request, within: claim, &body)
   }
@@ -31,7 +31,7 @@ extension LargeValues {
   private static func limitingRequestedSpace(of request: ValueRequest, to claim: QuotaClaim) -> ValueRequest {
     var request = request
     if !request.key.isReserved { request.options.requiredFreeBytes = nil }
-    request.options.requiredFreeBytes = request.options.requiredFreeBytes.map { min($0, claim.smallestSizeBytes) }
+    request.options.requiredFreeBytes = request.options.requiredFreeBytes.map { min($0, claim.smallestQuotaBytes) }
     return request
   }
 
@@ -63,9 +63,9 @@ extension LargeValues {
     let key = request.key
     guard let head = try await singleFiles.state(of: key).value else { return .nothing }
     let byteCount = Charge(key: key.bytes, bytes: head.byteCount).bytes
-    if VersionPolicy(of: key.bytes, current.value.versionRules).keeps(head.versionRecord) {
+    if VersionPolicy(of: key.bytes, current.value.versionRules).keepsWhenReplaced(head.versionRecord) {
       guard let token = request.token, request.valueBytes != nil,
-        try await singleFiles.chosen(key, about: request.subject)?.request == token
+        try await singleFiles.chosenValue(key, about: request.subject)?.request == token
       else { return .nothing }
       return QuotaClaim.Allowance(bytes: byteCount, isOfRetry: true)
     }

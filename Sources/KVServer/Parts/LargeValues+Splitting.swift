@@ -14,11 +14,11 @@ extension LargeValues {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     guard request.operation == .put else { return try await singleFiles.write(request, &body) }
-    if request.relayed == nil { try request.checkType() }
+    if request.relayMark == nil { try request.checkType() }
     if request.options.isComposed { return try await compose(request, cluster, &body) }
     var request = request
     guard PartSpread.isPossible(in: cluster) else {
-      if request.relayed == nil { request.options.requiredFreeBytes = nil }
+      if request.relayMark == nil { request.options.requiredFreeBytes = nil }
       return try await singleFiles.write(request, &body)
     }
     guard let valueBytes = request.valueBytes else { return try await putOfUnknownLength(request, cluster, &body) }
@@ -26,14 +26,14 @@ extension LargeValues {
     if neededBytes > cluster.configuration.cluster.splitAboveBytes {
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
         // Until all hosts support parts, the value is stored as one file.
-        guard error.kind == .notImplemented, !body.isInvited else { throw error }
+        guard error.kind == .notImplemented, !body.isBodyRequested else { throw error }
       }
     }
     if neededBytes <= PartSize.splitBytesMin { request.options.requiredFreeBytes = nil }
     do throws(ExchangeError) { return try await singleFiles.write(request, &body) } catch let refusal {
-      guard refusal.kind == .diskFull, !body.isInvited, neededBytes > PartSize.splitBytesMin else { throw refusal }
+      guard refusal.kind == .diskFull, !body.isBodyRequested, neededBytes > PartSize.splitBytesMin else { throw refusal }
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
-        throw body.isInvited ? error : refusal
+        throw body.isBodyRequested ? error : refusal
       }
     }
   }
@@ -41,7 +41,7 @@ extension LargeValues {
   private func putInParts(
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
-    try await singleFiles.checkEarly(request)
+    try await singleFiles.checkPreconditionsEarly(request)
     var upload = try await begin(request, partBytes: partBytes(of: request, cluster), cluster)
     let digests = WholeDigests(request)
     var source = PartSource(request: request, offset: 0, digests: digests)
@@ -81,7 +81,7 @@ extension LargeValues {
     func put(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> FileOutcome {
       try await singleFiles.putFirstFile(request, splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, &body)
     }
-    switch request.relayed == nil ? try await singleFiles.write(request, &body, by: put) : try await put(request, &body)
+    switch request.relayMark == nil ? try await singleFiles.write(request, &body, by: put) : try await put(request, &body)
     {
     case .done(let answer): return answer
     case .outgrown(let first): return try await putRest(of: request, after: first, &body)
@@ -100,7 +100,7 @@ extension LargeValues {
       return try await upload.run(self) { upload throws(ExchangeError) in
         try await upload.append(&body, &source)
         unread = nil
-        let committed = try await body.keepInformed(if: request.relayed != nil) { [upload] in
+        let committed = try await body.keepInformed(if: request.relayMark != nil) { [upload] in
           await self.commit(upload, request, beginningWith: first.file)
         }
         upload = committed.upload
@@ -134,7 +134,7 @@ extension PartUpload {
     _ values: LargeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
   ) async throws(ExchangeError) -> Response {
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await UploadLease.holding(address, values) { () async throws(ExchangeError) in try await work(&self) }
+      try await UploadLease.withRenewal(address, values) { () async throws(ExchangeError) in try await work(&self) }
     })
     guard case .failure(let error) = outcome else {
       _ = try? await end()
@@ -155,6 +155,6 @@ extension ValueRequest {
     let isBrought = options.storedAtNanoseconds != nil
     guard isBrought ? options.fields.isPartList : options.fields.hasReservedType else { return }
     throw .refused(
-      Failure(.badRequest, "\(subject): the Content-Type \(PartListLabel.mediaType) is the nodes' own: use another"))
+      Failure(.badRequest, "\(subject): the Content-Type \(PartListMetadata.mediaType) is the nodes' own: use another"))
   }
 }

@@ -12,7 +12,7 @@ enum UploadLease {
   private static let renewalPause = Duration.seconds(10)
 
   /// Runs the work, and renews the record meanwhile.
-  static func holding<Outcome>(
+  static func withRenewal<Outcome>(
     _ address: UploadAddress, _ values: LargeValues, _ work: () async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
     let end = Mailbox<Void>()
@@ -39,7 +39,7 @@ extension LargeValues {
   /// The record alone does not prove that no part list names the parts: it may come from an older backup than the list,
   /// and an earlier release did not record each attempt in it.
   @discardableResult
-  func giveUp(_ upload: PartUpload, isRefused: Bool = false) async throws(ExchangeError) -> Bool {
+  func abort(_ upload: PartUpload, isRefused: Bool = false) async throws(ExchangeError) -> Bool {
     var upload = upload
     let (key, isUnfinished) = (upload.record.key, upload.record.isUnfinished)
     if isUnfinished, !upload.address.isMultipart {
@@ -63,7 +63,7 @@ extension LargeValues {
   /// parts that it names are deleted too, because no reader needs them.
   func deleteMultipartParts(below prefix: [UInt8]) async throws(ExchangeError) {
     try await singleFiles.forEachPage(below: prefix, isOwnOnly: false) { page throws(ExchangeError) in
-      let isList = { (listed: ListedValue) in PartListLabel(parsing: listed.contentType) != nil }
+      let isList = { (listed: ListedValue) in PartListMetadata(parsing: listed.contentType) != nil }
       try await singleFiles.deleteListed(page.filter { !isList($0) })
       let lists = page.filter(isList).compactMap { try? Key($0.key) }
       for outcome in await lists.requestEach(deleteWithParts) { try outcome.get() }
@@ -86,12 +86,12 @@ extension LargeValues {
     // An earlier release mistakes a list whose file was copied without attributes for a client's value. The parts are
     // then all that is left of the real value.
     guard let head = try await singleFiles.head(key, consistency: .majority),
-      (1...PartList.writtenBytesMax).contains(head.byteCount)
+      (1...PartList.encodedBytesMax).contains(head.byteCount)
     else { return nil }
     var get = ValueRequest(.get, key)
     (get.consistency, get.options.isInternal) = (.majority, true)
     guard let answer = try await singleFiles.answerIfPresent(get) else { return nil }
-    return try await singleFiles.bytes(of: answer, to: get, max: PartList.writtenBytesMax)
+    return try await singleFiles.bytes(of: answer, to: get, max: PartList.encodedBytesMax)
       .flatMap(PartList.init(parsing:))
   }
 
@@ -103,7 +103,7 @@ extension LargeValues {
   func hasList(_ key: Key, where isEnough: (PartList, _ isOld: Bool) -> Bool) async throws(ExchangeError) -> Bool {
     if let list = try await anyList(of: key), isEnough(list, false) { return true }
     return try await singleFiles.firstOldVersion(of: key) { old, listed throws(ExchangeError) in
-      guard listed.checksum == nil || PartListLabel(parsing: listed.contentType) != nil else { return nil }
+      guard listed.checksum == nil || PartListMetadata(parsing: listed.contentType) != nil else { return nil }
       return try await anyList(of: old).flatMap { isEnough($0, true) ? true : nil }
     } ?? false
   }
@@ -115,7 +115,7 @@ extension PartUpload {
   /// `isRefused` means that every attempt to store the value is known to have failed.
   @discardableResult
   mutating func end(isRefused: Bool = false) async throws(ExchangeError) -> Bool {
-    guard !address.isMultipart, record.phase != .complete, isRefused || !record.mayBeListed() else {
+    guard !address.isMultipart, record.phase != .complete, isRefused || !record.mayHaveReferencedParts() else {
       return try await endAtOnce()
     }
     // Without a record, the parts would be kept for possible readers of a list. The record therefore stays, marked as

@@ -11,10 +11,10 @@ import KVReplica
 final class LargeValues: ValueAnswering {
   let singleFiles: ValueService
   let hosts: ClusterStatus
-  let sizes: QuotaLedger
+  let quotaLedger: QuotaLedger
 
-  init(singleFiles: ValueService, hosts: ClusterStatus, sizes: QuotaLedger) {
-    (self.singleFiles, self.hosts, self.sizes) = (singleFiles, hosts, sizes)
+  init(singleFiles: ValueService, hosts: ClusterStatus, quotaLedger: QuotaLedger) {
+    (self.singleFiles, self.hosts, self.quotaLedger) = (singleFiles, hosts, quotaLedger)
   }
 
   var current: CurrentCluster { singleFiles.current }
@@ -25,12 +25,12 @@ final class LargeValues: ValueAnswering {
     isAdmitted: Bool = false
   ) async throws(ExchangeError) -> Answer {
     // The parts of a composed value have already been charged to the quota.
-    if !cluster.sizes.isEmpty, !isAdmitted, !request.options.isComposed, let claim = claim(for: request) {
+    if !cluster.prefixQuotas.isEmpty, !isAdmitted, !request.options.isComposed, let claim = claim(for: request) {
       return try await put(request, within: claim, &body)
     }
     if Self.mayInvolveParts(request, cluster) { return try await write(request, cluster, &body) }
     let answer = try await singleFiles.answer(request, route, cluster, &body)
-    guard request.relayed == nil, answer.isPartList else { return answer }
+    guard request.relayMark == nil, answer.isPartList else { return answer }
     return try await read(request, listedIn: answer)
   }
 
@@ -48,17 +48,17 @@ final class LargeValues: ValueAnswering {
   /// Returns a page of a listing. For a client, a value in parts is listed as the whole value, not as its part list.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     let page = try await singleFiles.list(request, cluster)
-    return request.relayed == nil ? page.withWholeValues : page
+    return request.relayMark == nil ? page.withWholeValues : page
   }
 
   /// Returns whether a write may involve parts and so needs the slow path. A relayed write needs it only if its length
   /// is unknown.
   private static func mayInvolveParts(_ request: ValueRequest, _ cluster: Cluster) -> Bool {
     guard request.operation == .put else {
-      return request.operation == .delete && request.relayed == nil && !request.preconditions.isEmpty
+      return request.operation == .delete && request.relayMark == nil && !request.preconditions.isEmpty
     }
     let options = request.options
-    guard request.relayed == nil else { return request.valueBytes == nil && options.blob == nil }
+    guard request.relayMark == nil else { return request.valueBytes == nil && options.blob == nil }
     let isSmall =
       request.valueBytes ?? .max <= min(cluster.configuration.cluster.splitAboveBytes, PartSize.splitBytesMin)
     return !isSmall || !request.preconditions.isEmpty || options.isComposed || options.requiredFreeBytes != nil
@@ -67,7 +67,7 @@ final class LargeValues: ValueAnswering {
 
   /// Serves a GET or HEAD of a key whose value is labelled as a part list.
   private func read(_ request: ValueRequest, listedIn answer: Answer) async throws(ExchangeError) -> Answer {
-    guard case .value(let head) = answer.response, let whole = head.whole else { throw Self.damaged(request) }
+    guard case .value(let head) = answer.response, let whole = head.wholeValueHead else { throw Self.damaged(request) }
     let content =
       request.operation == .get ? try await content(of: answer, request) : try? await content(of: head, request)
     if case .plain(let bytes) = content {
@@ -93,7 +93,7 @@ final class LargeValues: ValueAnswering {
       return nil
     }
     if answer.isPartList, case .list(let list) = try await content(of: answer, request) { return (list, head) }
-    guard head.checksum == nil, head.byteCount <= PartList.writtenBytesMax else { return nil }
+    guard head.checksum == nil, head.byteCount <= PartList.encodedBytesMax else { return nil }
     throw .refused(Failure(.storeFailed, "\(request.subject): its file has no attributes, and may be a list of parts"))
   }
 
@@ -116,10 +116,10 @@ final class LargeValues: ValueAnswering {
 
   private func content(of answer: Answer, _ request: ValueRequest) async throws(ExchangeError) -> Content {
     guard case .value(let head) = answer.response,
-      let bytes = try await singleFiles.bytes(of: answer, to: request, max: PartList.writtenBytesMax)
+      let bytes = try await singleFiles.bytes(of: answer, to: request, max: PartList.encodedBytesMax)
     else { throw Self.damaged(request) }
-    guard PartList.begins(bytes) else { return .plain(bytes) }
-    guard let list = PartList(parsing: bytes), list.byteCount == head.whole?.byteCount
+    guard PartList.hasMagicPrefix(bytes) else { return .plain(bytes) }
+    guard let list = PartList(parsing: bytes), list.byteCount == head.wholeValueHead?.byteCount
     else { throw Self.damaged(request) }
     return .list(list)
   }

@@ -19,7 +19,7 @@ struct PartListCheck: Worker {
   private static let reviewedMax = 256
 
   /// The state whose change may mean that parts were lost: the layout and the running node processes.
-  private struct Circumstances: Equatable {
+  private struct ClusterState: Equatable {
     let layoutVersion: UInt64?
     let processes: Set<UInt64>
   }
@@ -31,7 +31,7 @@ struct PartListCheck: Worker {
   let peers: any PeerTextClient
   let logger: Logger
   let pace: Duration
-  private var checkedIn: Circumstances?
+  private var lastCheckedState: ClusterState?
   private var retryAt: Instant?
   private var retryPause = Self.retryPauses.lowerBound
   /// The earliest start of the next pass. Limits passes that `kvctl check` did not request to a tenth of the time.
@@ -39,7 +39,7 @@ struct PartListCheck: Worker {
   /// Suspected keys whose other owners could not be notified.
   private var unnotifiedKeys: Set<Key> = []
   private var unreviewed: [Key] = []
-  private var trouble = RepeatedError()
+  private var repeatedError = ErrorLogThrottle()
 
   init(
     values: LargeValues, store: Store, layoutStatus: LayoutStatus, reports: PeerReports, peers: any PeerTextClient,
@@ -58,17 +58,17 @@ struct PartListCheck: Worker {
     let quarantined = isRequested ? await store.verifier.noteAllQuarantined() : []
     for key in incomplete.takeSuspects().union(quarantined) { await examine(key) }
     let layout = values.current.value.topology.layout
-    let now = Circumstances(layoutVersion: layout?.version, processes: reports.processes)
+    let now = ClusterState(layoutVersion: layout?.version, processes: reports.processes)
     // While values move, the layout changes all the time.
-    let hasChanged = now != checkedIn && (layout?.next == nil || checkedIn == nil)
+    let hasChanged = now != lastCheckedState && (layout?.next == nil || lastCheckedState == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
     // After a restore, a read may confirm an older list than the one in the latest backup.
     guard isRequested || isDue && Instant.now >= earliestPass && !layoutStatus.needsComparison else { return }
-    if hasChanged { (checkedIn, retryPause) = (now, Self.retryPauses.lowerBound) }
+    if hasChanged { (lastCheckedState, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }
     do throws(SystemError) { try await store.publish(report) } catch {
       let text = "kvctl check cannot be told which values lack a part: \(error)"
-      if trouble.note(text, at: .now) { logger.warning("\(text)") }
+      if repeatedError.note(text, at: .now) { logger.warning("\(text)") }
     }
   }
 
@@ -91,13 +91,13 @@ struct PartListCheck: Worker {
   private func checkLists(_ empty: PartsReport) async throws(ExchangeError) -> PartsReport {
     var report = empty
     try await values.singleFiles.forEachPartList { value in
-      guard value.isDamaged || PartListLabel(parsing: value.contentType) != nil, let key = try? Key(value.key),
+      guard value.isDamaged || PartListMetadata(parsing: value.contentType) != nil, let key = try? Key(value.key),
         !value.isDamaged || incomplete.finding(of: key) != nil
       else { return }
       let wasKnown = incomplete.finding(of: key) != nil
       switch await values.examine(key) {
       case .complete: break
-      case .incomplete where incomplete.finding(of: key) == nil: report.furtherCount += 1
+      case .incomplete where incomplete.finding(of: key) == nil: report.omittedGapCount += 1
       // A listing shows what most owners report, so all owners are notified. A later step retries a failed
       // notification.
       case .incomplete: if !wasKnown, await !notifyOwners(of: key) { incomplete.suspect(key) }
@@ -134,7 +134,7 @@ struct PartListCheck: Worker {
       let head = HTTPRequestHead(
         method: "GET", target: HTTPTarget(key: key.bytes, query: Array("parts".utf8)),
         fields: PeerProtocol.fields(to: peer, mark: topology.relayMark))
-      let request = PeerTextRequest(subject: "PARTS", head: head, answerBytesMax: PartList.writtenBytesMax)
+      let request = PeerTextRequest(subject: "PARTS", head: head, answerBytesMax: PartList.encodedBytesMax)
       do throws(ExchangeError) { _ = try await peers.ask(request, of: peer, cluster.limits) } catch {
         if error.kind == nil || error.kind == .unavailable { isTold = false }
       }

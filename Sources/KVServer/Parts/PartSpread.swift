@@ -11,7 +11,7 @@ struct PartSpread: Sendable {
   /// The free space of each store whose host has responded.
   private let freeBytes: [String: Int]
   private var assignedCounts: [String: Int] = [:]
-  private var refusers: Set<[String]> = []
+  private var refusingOwnerSets: Set<[String]> = []
 
   init(freeBytes: [String: Int]) { self.freeBytes = freeBytes }
 
@@ -41,7 +41,7 @@ struct PartSpread: Sendable {
     for upload: UploadHandle, near: String?, _ owners: (Slot) -> [String]
   ) -> (name: PartName, owners: [String])? {
     var drawn = (0..<Self.drawCount).map { _ in PartName(upload, number: .random(in: .min ... .max)) }
-      .map { (name: $0, owners: owners($0.key.slot)) }.filter { !refusers.contains($0.owners) }
+      .map { (name: $0, owners: owners($0.key.slot)) }.filter { !refusingOwnerSets.contains($0.owners) }
     let nearby = drawn.filter { $0.owners.contains { MemberName.host(of: $0) == near && hasFairFreeSpace($0) } }
     if !nearby.isEmpty { drawn = nearby }
     guard let best = drawn.min(by: { load(of: $0.owners) < load(of: $1.owners) }) else { return nil }
@@ -50,7 +50,7 @@ struct PartSpread: Sendable {
   }
 
   /// Excludes this set of owners from further draws.
-  mutating func refused(by owners: [String]) { refusers.insert(owners) }
+  mutating func recordRefusal(by owners: [String]) { refusingOwnerSets.insert(owners) }
 
   private func load(of owners: [String]) -> Double {
     owners.reduce(0) { $0 + Double(assignedCounts[$1, default: 0] + 1) / Double(max(freeBytes[$1] ?? 0, 1)) }

@@ -72,14 +72,14 @@ extension PartUpload {
     try await change { $0.phase = .listing }
     var (created, version) = (Bool?.none, VersionRecord?.none)
     do throws(ExchangeError) {
-      if case .stored(_, _, let isNew, _, let made) = try await values.write(put, bytes: list.written).response {
+      if case .stored(_, _, let isNew, _, let made) = try await values.write(put, bytes: list.encoded).response {
         (created, version) = (isNew, made)
       }
     } catch {
       // A client's retried PUT has the same bytes in different parts, and so a different list.
       guard error.kind == .idempotencyConflict else { throw error }
       let present = try await values.head(record.key, consistency: .majority)
-      guard (present?.whole ?? present)?.checksum == sums.checksum else { throw error }
+      guard (present?.wholeValueHead ?? present)?.checksum == sums.checksum else { throw error }
       version = present?.versionRecord
     }
     return .stored(record.key, checksum: sums.checksum, created: created, digests: sums.digests, version: version)
@@ -90,11 +90,11 @@ extension PartUpload {
     var composed = request
     composed.options.peerOperation = .compose
     do throws(ExchangeError) {
-      return try await values.write(composed, bytes: Composition(of: record.parts).written).response
+      return try await values.write(composed, bytes: Composition(of: record.parts).encoded).response
     } catch {
-      guard error.isOfDamagedSource else { throw error }
+      guard error.isCausedByDamagedSource else { throw error }
     }
-    let streamed = request.streaming(record.offset)
+    let streamed = request.withStreamedBody(record.offset)
     return try await values.withBody(of: record.parts.map(SourceFile.init), about: subject) {
       body throws(ExchangeError) in try await values.write(streamed, &body).response
     }
@@ -105,7 +105,7 @@ extension ValueRequest {
   /// Returns the fields of the part list that represents this PUT's value.
   func listFields(byteCount: Int, _ sums: WholeDigests.Sums) throws(ExchangeError) -> ValueFields {
     do throws(HTTPSyntaxError) {
-      return try options.fields.ofList(byteCount: byteCount, checksum: sums.checksum, digests: sums.digests)
+      return try options.fields.partListFields(byteCount: byteCount, checksum: sums.checksum, digests: sums.digests)
     } catch {
       throw .refused(Failure(.badRequest, "\(subject): with what a value in parts adds, \(error.reason)"))
     }

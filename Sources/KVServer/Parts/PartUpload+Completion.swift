@@ -43,7 +43,7 @@ extension ValueService {
     do throws(ExchangeError) {
       let head = try await head(key, consistency: .majority)
       return CurrentValue(
-        value: head?.whole ?? head, damage: nil, listChecksum: head?.whole == nil ? nil : head?.checksum)
+        value: head?.wholeValueHead ?? head, damage: nil, listChecksum: head?.wholeValueHead == nil ? nil : head?.checksum)
     } catch {
       guard case .refused(let failure) = error else { throw error }
       if failure.kind == .storeFailed { return CurrentValue(value: nil, damage: failure) }
@@ -61,24 +61,24 @@ extension PartUpload {
     async throws(ExchangeError)
   {
     var completion = Completion(
-      name: .random(in: 1 ... .max), after: earlier ?? record.attempts, restates: kind.restatesConditions)
-    var failure = ExchangeError.refused(overtaken)
+      attemptID: .random(in: 1 ... .max), after: earlier ?? record.attempts, hasOwnConditions: kind.restatesConditions)
+    var failure = ExchangeError.refused(conflictFailure)
     while true {
       switch completion.step {
-      case .readKey: completion.found(try kind.finding(try await values.state(of: record.key)))
-      case .save(let attempts): completion.saved(try await save(attempts))
+      case .readKey: completion.handleFinding(try kind.finding(try await values.state(of: record.key)))
+      case .save(let attempts): completion.handleSaveResult(try await save(attempts))
       case .write(let conditions):
         do throws(ExchangeError) {
           try await kind.store(&self, if: conditions, as: IdempotencyKey(record.handle))
-          completion.wrote(.stored)
+          completion.handleWriteResult(.stored)
         } catch {
           failure = error
-          completion.wrote(Completion.Written(error))
+          completion.handleWriteResult(Completion.Written(error))
         }
       case .end(.stored): return
       case .end(.failed): throw failure
       case .end(.inDoubt): throw kind.inDoubtError
-      case .end(.overtaken): throw .refused(overtaken)
+      case .end(.overtaken): throw .refused(conflictFailure)
       }
     }
   }

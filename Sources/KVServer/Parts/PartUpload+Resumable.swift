@@ -44,13 +44,13 @@ extension PartUpload {
       return .stored(record.key, checksum: record.checksum, created: nil, digests: record.digests)
     }
     // The value is already stored, so a failure to update the record is ignored.
-    if case .stored(_, let checksum, _, let digests, _) = response { try? await noteComplete(checksum, digests) }
+    if case .stored(_, let checksum, _, let digests, _) = response { try? await markComplete(checksum, digests) }
     return response
   }
 
   /// Marks the record as complete, as proof for a client that has missed the response, and removes the parts if they
   /// were composed into a file.
-  private mutating func noteComplete(_ checksum: ValueChecksum?, _ digests: String?) async throws(ExchangeError) {
+  private mutating func markComplete(_ checksum: ValueChecksum?, _ digests: String?) async throws(ExchangeError) {
     for _ in 0..<Self.completeSavesMax where record.phase != .complete {
       do throws(ExchangeError) { try await save(record.completed(checksum, digests)) } catch {
         guard error.kind == .conflict, try await reload() else { throw error }

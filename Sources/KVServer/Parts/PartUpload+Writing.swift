@@ -52,7 +52,7 @@ extension PartUpload {
       throw error
     }
     source.offset = part.offsets.upperBound
-    if source.keepsFragments, isToBeJoined(at: start) { try await join(at: start) }
+    if source.keepsFragments, shouldJoinFragments(at: start) { try await join(at: start) }
     if let interruption = passage.interruption { throw interruption }
   }
 
@@ -66,7 +66,7 @@ extension PartUpload {
       // A retried save can conflict with its own first attempt.
       if record.parts.contains(part) { return }
     }
-    throw .refused(overtaken)
+    throw .refused(conflictFailure)
   }
 
   // MARK: Where a part goes
@@ -103,7 +103,7 @@ extension PartUpload {
     if let (slot, roomBytes) = wantedPlace(of: passage.offsets, source) {
       let name = await PartName.search(at: slot, for: record.handle)
       do throws(ExchangeError) { return try await store(name, roomBytes, &passage, &body, source) } catch {
-        guard passage.mayGoElsewhere(after: error), PartSpread.isPossible(in: values.current.value),
+        guard passage.canRetryInOtherSlot(after: error), PartSpread.isPossible(in: values.current.value),
           record.byteCount ?? .max > PartSize.splitBytesMin
         else { throw error }
         refusal = error
@@ -120,8 +120,8 @@ extension PartUpload {
     let handle = record.handle
     while let (name, owners) = spread?.draw(for: handle, near: near, cluster.topology.ownerNames) {
       do throws(ExchangeError) { return try await store(name, passage.offsets.count, &passage, &body, source) } catch {
-        guard passage.mayGoElsewhere(after: error) else { throw error }
-        spread?.refused(by: owners)
+        guard passage.canRetryInOtherSlot(after: error) else { throw error }
+        spread?.recordRefusal(by: owners)
         refusal = error
       }
     }
@@ -141,7 +141,7 @@ extension PartUpload {
     /// The error that ended the client's body early, if the part is kept nevertheless.
     var interruption: ExchangeError?
 
-    func mayGoElsewhere(after error: ExchangeError) -> Bool {
+    func canRetryInOtherSlot(after error: ExchangeError) -> Bool {
       begunAt == nil && (error.kind == .diskFull || error.kind == .unavailable)
     }
   }
@@ -213,7 +213,7 @@ extension PartUpload {
 
   /// Returns whether the fragments at `offset` should be joined now. If the value will be one file, they are joined
   /// only if there are too many, because all its bytes are copied at the end anyway.
-  private func isToBeJoined(at offset: Int) -> Bool {
+  private func shouldJoinFragments(at offset: Int) -> Bool {
     let fragments = record.fragments(at: offset)
     if fragments.count >= UploadRecord.fragmentsMax { return true }
     guard fragments.last?.offsets.upperBound == record.partRange(at: offset).upperBound else { return false }
@@ -230,7 +230,7 @@ extension PartUpload {
     let name = await PartName.search(at: first.name.key.slot, for: record.handle)
     var request = try partRequest(name)
     request.options.peerOperation = .compose
-    let answer = try? await values.answer(request, bytes: Composition(of: fragments).written)
+    let answer = try? await values.answer(request, bytes: Composition(of: fragments).encoded)
     guard case .stored(_, let checksum?, _, _, _)? = answer?.response else { return }
     let joined = ValuePart(name, offsets: first.offsets.lowerBound..<last.offsets.upperBound, checksum: checksum)
     try await change { $0.add(joined) }

@@ -18,7 +18,7 @@ struct PartUpload: Sendable {
   /// The fields that are stored with the record.
   let fields: ValueFields
   /// The checksum of the stored record; nil until the record has been saved.
-  private var stored: ValueChecksum?
+  private var storedChecksum: ValueChecksum?
   /// When the record was last written, as far as this request knows.
   private(set) var changedAt = HTTPDate.now
   /// Nil until a part has to be stored outside the key's slot.
@@ -51,7 +51,7 @@ struct PartUpload: Sendable {
     guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
       return nil
     }
-    let bytes = try await values.bytes(of: answer, to: request, max: UploadRecord.writtenBytesMax)
+    let bytes = try await values.bytes(of: answer, to: request, max: UploadRecord.encodedBytesMax)
     var found = try? UploadRecord(parsing: bytes ?? [])
     if let address, address.isMultipart, bytes == [] {
       found = UploadRecord(address.handle, of: address.key, partBytes: 1, byteCount: nil)
@@ -59,7 +59,7 @@ struct PartUpload: Sendable {
     guard let record = found, let checksum = head.checksum else {
       throw .refused(Failure(.storeFailed, "\(request.subject): the record of the upload is damaged"))
     }
-    (self.values, self.hosts, self.record, stored) = (values, hosts, record, checksum)
+    (self.values, self.hosts, self.record, storedChecksum) = (values, hosts, record, checksum)
     (self.address, fields) = (address ?? UploadAddress(record.handle, of: record.key), head.fields)
     changedAt = head.modifiedAt
   }
@@ -67,13 +67,13 @@ struct PartUpload: Sendable {
   /// Replaces the record, unless another request has changed or removed it.
   mutating func save(_ next: UploadRecord, keeping fields: ValueFields? = nil) async throws(ExchangeError) {
     var request = ValueRequest(.put, address.recordKey)
-    request.preconditions = Preconditions(holding: stored)
+    request.preconditions = Preconditions(holding: storedChecksum)
     (request.options.fields, request.options.idempotencyKey) = (fields ?? self.fields, .random())
     for attempt in 1... {
       do throws(ExchangeError) {
-        let answer = try await values.answer(request, bytes: next.written)
+        let answer = try await values.answer(request, bytes: next.encoded)
         guard case .stored(_, let checksum?, _, _, _) = answer.response else { throw .broken(reason: "no checksum") }
-        (record, stored, changedAt) = (next, checksum, .now)
+        (record, storedChecksum, changedAt) = (next, checksum, .now)
         return
       } catch {
         guard error.kind == .unavailable, attempt < Self.saveAttemptsMax else { throw clientError(error, of: request) }
@@ -87,7 +87,7 @@ struct PartUpload: Sendable {
     guard let present = try await PartUpload(recordedAt: address.recordKey, address, values, hosts) else {
       return false
     }
-    (record, stored) = (present.record, present.stored)
+    (record, storedChecksum) = (present.record, present.storedChecksum)
     return record.phase != .cancelled
   }
 
@@ -104,7 +104,7 @@ struct PartUpload: Sendable {
   /// Removes the record, unless another request has changed it. Returns false if it was already gone.
   func removeRecord() async throws(ExchangeError) -> Bool {
     do throws(ExchangeError) {
-      return try await values.delete(address.recordKey, if: Preconditions(holding: stored))
+      return try await values.delete(address.recordKey, if: Preconditions(holding: storedChecksum))
     } catch { throw clientError(error, of: ValueRequest(.delete, address.recordKey)) }
   }
 
@@ -115,7 +115,7 @@ struct PartUpload: Sendable {
     }
   }
 
-  var overtaken: Failure {
+  var conflictFailure: Failure {
     Failure(.conflict, "\(subject): the upload has expired, or another request has gone on with it")
   }
 
@@ -123,7 +123,7 @@ struct PartUpload: Sendable {
   /// changed.
   func clientError(_ error: ExchangeError, of request: ValueRequest) -> ExchangeError {
     guard case .refused(let failure) = error, failure.line(about: subject).subject == nil else { return error }
-    if failure.kind == .preconditionFailed { return .refused(overtaken) }
+    if failure.kind == .preconditionFailed { return .refused(conflictFailure) }
     let reason = failure.reason(about: request.subject)
     let outcome = failure.kind == .unavailable ? WriteOutcome.none : nil
     return .refused(Failure(failure.kind, "\(subject): \(reason)", code: failure.code, outcome: outcome))

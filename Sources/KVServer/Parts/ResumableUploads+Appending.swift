@@ -13,10 +13,10 @@ extension ResumableUploads {
     var digests: WholeDigests?
     do throws(ExchangeError) {
       if try await isRepeat(at: offset, of: upload.record, request, &body) {
-        put = try self.put(of: upload, request)
+        put = try self.putRequest(of: upload, request)
       } else {
         try check(offset, upload.record, request)
-        put = try self.put(of: upload, request)
+        put = try self.putRequest(of: upload, request)
         digests = try await receive(put, into: &upload, request, &body)
       }
     } catch {
@@ -27,8 +27,8 @@ extension ResumableUploads {
     }
     let end = upload.record.offset
     body.answerFields = fields(of: upload, request)
-    guard request.isLast || request.isEarlyVersion && end == put.valueBytes else {
-      let status = if case .append = request.action, !request.isEarlyVersion { 204 } else { 201 }
+    guard request.isLast || request.usesEarlyDraft && end == put.valueBytes else {
+      let status = if case .append = request.action, !request.usesEarlyDraft { 204 } else { 201 }
       return Answer(.written(HTTPResponseHead(status: status), []), receivedBytes: end - offset)
     }
     let size = ValueSizeCheck(of: put, limits: values.current.value.limits)
@@ -39,7 +39,7 @@ extension ResumableUploads {
 
   /// Refuses content that does not continue the upload.
   private func check(_ offset: Int, _ record: UploadRecord, _ request: ResumableRequest) throws(ExchangeError) {
-    if record.phase == .complete, request.isEarlyVersion || offset == record.offset {
+    if record.phase == .complete, request.usesEarlyDraft || offset == record.offset {
       throw .refused(Failure(.badRequest, "\(request.subject): the upload is complete, and takes nothing more"))
     }
     guard offset == record.offset else {
@@ -65,7 +65,7 @@ extension ResumableUploads {
       }
     }
     var source = PartSource(request: put, offset: offset, keepsFragments: true)
-    let claim = QuotaClaim(of: put.key.bytes, in: values.sizes, values.current)
+    let claim = QuotaClaim(of: put.key.bytes, in: values.quotaLedger, values.current)
     defer { claim?.end() }
     try await claim?.grow(to: body.reader.announcedBytes)
     source.admit = { end throws(ExchangeError) in try await claim?.grow(to: end - offset) }
@@ -92,7 +92,7 @@ extension ResumableUploads {
     at offset: Int, of record: UploadRecord, _ request: ResumableRequest, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Bool {
     let end = record.offset
-    guard request.isLast || request.isEarlyVersion, end == record.byteCount, offset < end || record.phase == .complete,
+    guard request.isLast || request.usesEarlyDraft, end == record.byteCount, offset < end || record.phase == .complete,
       offset <= end, request.contentBytes ?? end - offset == end - offset
     else { return false }
     // Bytes from the middle of a part cannot be compared, and must not have a value stored that the client did not send.
@@ -123,11 +123,11 @@ extension ResumableUploads {
       let reason = "\(Field.wholePart) needs \(Field.complete): ?0 and exactly one part of \(Field.partBytes)"
       throw .refused(Failure(.badRequest, "\(request.subject): \(reason)"))
     }
-    var source = PartSource(request: try put(of: upload, request), offset: offset, isParallel: true)
-    let credit = QuotaClaim.Credit(name: Key.placedPrefix + "\(record.handle)/\(offset)".utf8) {
+    var source = PartSource(request: try putRequest(of: upload, request), offset: offset, isParallel: true)
+    let credit = QuotaClaim.Credit(name: Key.explicitSlotPrefix + "\(record.handle)/\(offset)".utf8) {
       QuotaClaim.Allowance(bytes: record.fragments(at: offset).reduce(0) { $0 + $1.offsets.count })
     }
-    let claim = QuotaClaim(of: record.key.bytes, in: values.sizes, values.current, credit: credit)
+    let claim = QuotaClaim(of: record.key.bytes, in: values.quotaLedger, values.current, credit: credit)
     defer { claim?.end() }
     try await claim?.grow(to: stretch.count)
     try await upload.append(&body, &source)
@@ -162,7 +162,7 @@ extension ResumableUploads {
       var upload = upload
       if (try? await upload.reload()) == true, upload.record.phase != .complete, upload.record.attempts.isEmpty {
         _ =
-          upload.record.phase == .listing ? try? await values.giveUp(upload, isRefused: true) : try? await upload.end()
+          upload.record.phase == .listing ? try? await values.abort(upload, isRefused: true) : try? await upload.end()
       }
       body.answerFields = completed
       throw error

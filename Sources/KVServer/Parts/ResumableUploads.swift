@@ -35,7 +35,7 @@ final class ResumableUploads: Sendable {
     case .cancel(let handle):
       var upload = try await load(handle, request, telling: body)
       // The part list may already be the key's value, or its write may be in flight.
-      if upload.record.phase == .listing { try await values.giveUp(upload) } else { try await upload.end() }
+      if upload.record.phase == .listing { try await values.abort(upload) } else { try await upload.end() }
       return Answer(.deleted(request.key, existed: true))
     }
   }
@@ -46,8 +46,8 @@ final class ResumableUploads: Sendable {
     var reported = fields(of: upload, request)
     // The last request has failed, or its node has died. A client of an early draft would report success without
     // another request, so the upload is completed now.
-    if request.isEarlyVersion, upload.record.isUnfinished, upload.record.offset == upload.record.byteCount {
-      _ = try await complete(upload, try put(of: upload, request), nil, request, &body)
+    if request.usesEarlyDraft, upload.record.isUnfinished, upload.record.offset == upload.record.byteCount {
+      _ = try await complete(upload, try putRequest(of: upload, request), nil, request, &body)
       reported.replace(Field.complete, by: "?1")
     }
     body.answerFields = reported
@@ -67,7 +67,7 @@ final class ResumableUploads: Sendable {
       let answer = try await values.answer(put, &body)
       body.answerFields = [Field.complete: "?1", Field.offset: "\(put.valueBytes ?? answer.receivedBytes)"]
       // Names an upload that does not exist. With the key's own URL, a client that cancels would delete the value.
-      if request.isEarlyVersion { body.answerFields?.append("Location", Self.location(of: .random())) }
+      if request.usesEarlyDraft { body.answerFields?.append("Location", Self.location(of: .random())) }
       return answer
     }
     guard isPossible else {
@@ -82,7 +82,7 @@ final class ResumableUploads: Sendable {
     }
     // In later drafts, the response that completes an upload is that of the PUT itself, without the upload's location.
     defer {
-      if request.isEarlyVersion || body.answerFields?[Field.complete] != "?1" {
+      if request.usesEarlyDraft || body.answerFields?[Field.complete] != "?1" {
         body.answerFields?.append("Location", location)
       }
     }
@@ -95,19 +95,19 @@ final class ResumableUploads: Sendable {
     _ put: ValueRequest, for tokenName: String?, _ cluster: Cluster
   ) async throws(ExchangeError) -> PartUpload {
     try put.checkType()
-    guard put.options.versionTerms.expected == nil else {
-      throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersionTerms.expectedField)"))
+    guard put.options.versionTerms.expectedVersion == nil else {
+      throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersioningOptions.expectedField)"))
     }
-    try await values.singleFiles.checkEarly(put)
+    try await values.singleFiles.checkPreconditionsEarly(put)
     // The whole value must fit into the quota now. Its bytes are claimed again as they arrive.
-    let claim = QuotaClaim(of: put.key.bytes, in: values.sizes, values.current)
+    let claim = QuotaClaim(of: put.key.bytes, in: values.quotaLedger, values.current)
     defer { claim?.end() }
     try await claim?.grow(to: Charge.bytesMin + min(put.valueBytes ?? 0, PrefixQuota.byteCounts.upperBound))
     var record = UploadRecord(
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
-    record.terms = put.terms
+    record.creationHeaderLines = put.creationHeaderLines
     if let tokenName { record.bind(toToken: tokenName) }
-    _ = try mappingFailures { () throws(Failure) in try ValueRequest(put.key, terms: record.terms, now: .now) }
+    _ = try mappingFailures { () throws(Failure) in try ValueRequest(put.key, creationHeaderLines: record.creationHeaderLines, now: .now) }
     if put.valueBytes ?? 0 > cluster.configuration.cluster.splitAboveBytes { try put.checkListFields() }
     return try await PartUpload(beginning: record, values)
   }
@@ -150,7 +150,7 @@ final class ResumableUploads: Sendable {
     let maxSize = cluster.limits.valueBytesMax.map { ", max-size=\($0)" } ?? ""
     var fields: HTTPFields = [
       Field.complete: record.phase == .complete ? "?1" : "?0", Field.offset: "\(record.offset)",
-      Field.limit: "\(request.isEarlyVersion ? "expires" : "max-age")=\(lifetime.components.seconds)\(maxSize)",
+      Field.limit: "\(request.usesEarlyDraft ? "expires" : "max-age")=\(lifetime.components.seconds)\(maxSize)",
     ]
     guard let byteCount = record.byteCount else { return fields }
     fields.append(Field.length, "\(byteCount)")
@@ -161,9 +161,9 @@ final class ResumableUploads: Sendable {
   }
 
   /// Returns the PUT that stores the upload's value.
-  func put(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
+  func putRequest(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
     let record = upload.record
-    var put = try mappingFailures { () throws(Failure) in try ValueRequest(record.key, terms: record.terms, now: .now) }
+    var put = try mappingFailures { () throws(Failure) in try ValueRequest(record.key, creationHeaderLines: record.creationHeaderLines, now: .now) }
     put.valueBytes = record.byteCount ?? request.valueBytes
     guard request.valueBytes ?? put.valueBytes == put.valueBytes, put.valueBytes ?? .max >= record.offset else {
       throw .refused(Failure(.badRequest, "\(put.subject): the request says another length than the upload has"))

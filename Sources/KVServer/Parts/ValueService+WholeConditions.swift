@@ -20,7 +20,7 @@ extension ValueService {
   ) async throws(ExchangeError) -> Outcome {
     try await write(request) { request throws(ExchangeError) -> Result<Outcome, ExchangeError> in
       do throws(ExchangeError) { return .success(try await attempt(request, &body)) } catch {
-        guard !body.isInvited else { throw error }
+        guard !body.isBodyRequested else { throw error }
         return .failure(error)
       }
     }
@@ -39,21 +39,21 @@ extension ValueService {
     _ request: ValueRequest, by attempt: (ValueRequest) async throws(ExchangeError) -> Result<Outcome, ExchangeError>
   ) async throws(ExchangeError) -> Outcome {
     let names = request.preconditions.namesChecksum
-    if names.inNoneMatch { return try await attempt(try await namingList(request) ?? request).get() }
+    if names.inNoneMatch { return try await attempt(try await translatingPreconditions(request) ?? request).get() }
     let outcome = try await attempt(request)
     guard names.inMatch, case .failure(let error) = outcome, error.kind == .preconditionFailed,
-      let named = try await namingList(request)
+      let named = try await translatingPreconditions(request)
     else { return try outcome.get() }
     return try await attempt(named).get()
   }
 
   /// Returns the request with its preconditions translated to the key's current part list, or nil if the key holds no
   /// list that they refer to.
-  private func namingList(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
+  private func translatingPreconditions(_ request: ValueRequest) async throws(ExchangeError) -> ValueRequest? {
     let present = try await knownState(of: request.key)
     guard let checksum = present.listChecksum, let whole = present.value else { return nil }
     var named = request
-    named.preconditions = request.preconditions.naming(checksum, like: whole.state, now: .now)
+    named.preconditions = request.preconditions.translatedForPartList(checksum, like: whole.state, now: .now)
     return named.preconditions == request.preconditions ? nil : named
   }
 
@@ -66,9 +66,9 @@ extension ValueService {
   }
 
   /// Refuses a long upload before its first byte if its condition fails already.
-  func checkEarly(_ request: ValueRequest) async throws(ExchangeError) {
+  func checkPreconditionsEarly(_ request: ValueRequest) async throws(ExchangeError) {
     try mappingFailures { () throws(Failure) in
-      try ValueSizeCheck(of: request, limits: current.value.limits).checkStated()
+      try ValueSizeCheck(of: request, limits: current.value.limits).checkDeclaredSize()
     }
     if request.changesHistory(local.versionRules()) { try request.checkFitsVersions(in: local.store) }
     guard !request.preconditions.isEmpty else { return }

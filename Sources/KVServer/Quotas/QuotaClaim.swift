@@ -27,11 +27,11 @@ final class QuotaClaim: Sendable {
   /// The pause between recounts of a full quota. For a moment, a completed upload is counted in addition to its parts,
   /// and a deleted value is still counted on its slower owner. Clients do not retry a refused write, so the write waits
   /// as long as the usage is falling.
-  private static let settlingPause = Duration.milliseconds(250)
+  private static let recountPause = Duration.milliseconds(250)
   private static let pausesMax = 20
 
   private let key: [UInt8]
-  private let sizes: [PrefixQuota]
+  private let quotas: [PrefixQuota]
   private let current: CurrentCluster
   private let ledger: QuotaLedger
   private let credit: Credit
@@ -39,12 +39,12 @@ final class QuotaClaim: Sendable {
 
   /// Creates an empty claim. Returns nil if no prefix of the key has a quota.
   init?(of key: [UInt8], in ledger: QuotaLedger, _ current: CurrentCluster, credit: Credit = Credit()) {
-    sizes = current.value.sizes.filter { key.starts(with: $0.prefix) }
-    guard !sizes.isEmpty else { return nil }
+    quotas = current.value.prefixQuotas.filter { key.starts(with: $0.prefix) }
+    guard !quotas.isEmpty else { return nil }
     (self.key, self.current, self.ledger, self.credit) = (key, current, ledger, credit)
   }
 
-  var smallestSizeBytes: Int { sizes.reduce(.max) { min($0, $1.bytes) } }
+  var smallestQuotaBytes: Int { quotas.reduce(.max) { min($0, $1.bytes) } }
   /// Nil while the write has not needed its credit, or has none.
   var allowance: Allowance? { state.withLock { $0.allowance } }
 
@@ -54,8 +54,8 @@ final class QuotaClaim: Sendable {
     let addedBytes = totalBytes - state.withLock { $0.claimedBytes }
     guard addedBytes > 0 else { return }
     if totalBytes <= allowance?.bytes ?? 0 {
-      _ = ledger.claim(bytes: addedBytes, in: sizes, neededBytes: nil)
-    } else if !ledger.claimIfTrusted(bytes: addedBytes, in: presentSizes) {
+      _ = ledger.claim(bytes: addedBytes, in: quotas, neededBytes: nil)
+    } else if !ledger.claimIfTrusted(bytes: addedBytes, in: currentQuotas) {
       try await claimAfterCount(addedBytes, of: totalBytes)
     }
     state.withLock { $0.claimedBytes = totalBytes }
@@ -71,7 +71,7 @@ final class QuotaClaim: Sendable {
   func end(upTo byteCount: Int) {
     state.withLock { state in
       let endedBytes = min(byteCount, state.claimedBytes)
-      ledger.endClaim(bytes: endedBytes - exchange(&state.endedBytes, with: endedBytes), in: sizes)
+      ledger.endClaim(bytes: endedBytes - exchange(&state.endedBytes, with: endedBytes), in: quotas)
     }
   }
 
@@ -85,15 +85,15 @@ final class QuotaClaim: Sendable {
   private func claimAfterCount(_ addedBytes: Int, of totalBytes: Int) async throws(ExchangeError) {
     var lastRoomBytes = Int.min
     for pauseCount in 0... {
-      await ledger.recount(current.value.sizes.filter { key.starts(with: $0.prefix) })
-      if ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: addedBytes) == nil { return }
+      await ledger.recount(current.value.prefixQuotas.filter { key.starts(with: $0.prefix) })
+      if ledger.claim(bytes: addedBytes, in: currentQuotas, neededBytes: addedBytes) == nil { return }
       // Another client may delete the value that provides the credit. The credit is therefore read after each count,
       // and all bytes are reserved.
       let creditBytes = try await readCredit()
       let neededBytes = totalBytes > creditBytes ? addedBytes - creditBytes : nil
-      guard let full = ledger.claim(bytes: addedBytes, in: presentSizes, neededBytes: neededBytes) else { return }
+      guard let full = ledger.claim(bytes: addedBytes, in: currentQuotas, neededBytes: neededBytes) else { return }
       guard full.remainingBytes > lastRoomBytes, pauseCount < Self.pausesMax,
-        await IOExecutor.current.wait(until: .after(Self.settlingPause)) == .timedOut
+        await IOExecutor.current.wait(until: .after(Self.recountPause)) == .timedOut
       else {
         let subject = "PUT \(PrintableText.escape(key))"
         throw .refused(full.refusal(ofBytes: addedBytes > 0 ? addedBytes : totalBytes, about: subject))
@@ -113,9 +113,9 @@ final class QuotaClaim: Sendable {
 
   /// The claim's quotas with their current limits. An administrator may have raised or removed a quota to let a long
   /// upload finish.
-  private var presentSizes: [PrefixQuota] {
-    let all = current.value.sizes
-    return sizes.map { size in
+  private var currentQuotas: [PrefixQuota] {
+    let all = current.value.prefixQuotas
+    return quotas.map { size in
       all.first { $0.prefix == size.prefix }
         ?? PrefixQuota(prefix: size.prefix, bytes: PrefixQuota.byteCounts.upperBound)
     }

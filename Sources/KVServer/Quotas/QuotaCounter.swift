@@ -17,54 +17,54 @@ struct QuotaCounter: Worker {
   private static let idleRequestsPerSecond = 2
 
   private let ledger: QuotaLedger
-  private let own: PrefixSums
+  private let localSums: PrefixSums
   private let settings: SettingsCopy
   private let peers: PeerClient
   private let network: IOExecutor
   /// The cached result of `gaps`. Computing the gaps examines every slot, and a host may be down for days.
   private var lastGaps: (layoutVersion: UInt64, absent: Set<Member>, gaps: Set<Member>)?
 
-  init(_ ledger: QuotaLedger, own: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
-    (self.ledger, self.own, self.settings, self.peers, self.network) = (ledger, own, settings, peers, network)
+  init(_ ledger: QuotaLedger, localSums: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
+    (self.ledger, self.localSums, self.settings, self.peers, self.network) = (ledger, localSums, settings, peers, network)
   }
 
-  var events: [Event] { [settings.changes, ledger.demand] }
+  var events: [Event] { [settings.changes, ledger.countRequested] }
 
   var pace: Duration {
-    let sizes = settings.current.value.sizes
-    return sizes.isEmpty ? Self.idlePace : ledger.isUrgent(sizes) ? Self.retryPause : QuotaAccount.trustedAge / 2
+    let sizes = settings.current.value.prefixQuotas
+    return sizes.isEmpty ? Self.idlePace : ledger.isUrgent(sizes) ? Self.retryPause : QuotaAccount.countReuseAgeMax / 2
   }
 
   mutating func step() async {
     let cluster = settings.current.value
     let memberCount = cluster.topology.layout?.members.count ?? 1
     let due = ledger.beginCounts(
-      of: cluster.sizes, idlePeriod: max(Self.idlePace, .seconds(memberCount / Self.idleRequestsPerSecond)))
+      of: cluster.prefixQuotas, idlePeriod: max(Self.idlePace, .seconds(memberCount / Self.idleRequestsPerSecond)))
     for start in stride(from: 0, to: due.count, by: PrefixSumsRequest.prefixesMax) {
       let batch = due[start...].prefix(PrefixSumsRequest.prefixesMax)
       let answers = await answers(about: batch.map(\.prefix), cluster)
       for (place, (prefix, mark)) in batch.enumerated() {
         let sums = answers.compactMapValues { $0[place] }
-        let count = QuotaCount(sums, gaps: gaps(beside: Set(sums.keys), cluster.topology.layout))
+        let count = QuotaCount(sums, uncountedOwners: gaps(beside: Set(sums.keys), cluster.topology.layout))
         ledger.record(count, of: prefix, begunAt: mark)
       }
     }
   }
 
   private mutating func gaps(beside counted: Set<Member>, _ layout: Layout?) -> Set<Member> {
-    guard let layout else { return counted.isEmpty ? [CountedSlots.loneMember] : [] }
+    guard let layout else { return counted.isEmpty ? [CountedSlots.standaloneMember] : [] }
     let absent = layout.storingMembers.subtracting(counted)
     if let lastGaps, lastGaps.layoutVersion == layout.version, lastGaps.absent == absent { return lastGaps.gaps }
-    let gaps = layout.gaps(without: absent)
+    let gaps = layout.uncountedOwners(without: absent)
     if !absent.isEmpty { lastGaps = (layout.version, absent, gaps) }
     return gaps
   }
 
   private func answers(about prefixes: [[UInt8]], _ cluster: Cluster) async -> Answers {
     guard let layout = cluster.topology.layout else {
-      let isAlone = cluster.topology.isAlone || cluster.topology.otherPeers.isEmpty
+      let isAlone = cluster.topology.isStandalone || cluster.topology.otherPeers.isEmpty
       guard isAlone, cluster.configuration.diskPatterns.isEmpty else { return [:] }
-      return [CountedSlots.loneMember: await own.sums(of: prefixes, in: .all)]
+      return [CountedSlots.standaloneMember: await localSums.sums(of: prefixes, in: .all)]
     }
     let storing = layout.storingMembers
     // A disk and its replacement have the same name.

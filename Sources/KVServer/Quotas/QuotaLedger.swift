@@ -14,13 +14,13 @@ final class QuotaLedger: Sendable {
   private static let creditsMax = 2
 
   /// Signalled when a request is waiting for a count.
-  let demand = Event()
-  private let counted = Event()
+  let countRequested = Event()
+  private let countFinished = Event()
   private let accounts = Mutex<[[UInt8]: QuotaAccount]>([:])
   private let creditCounts = Mutex<[[UInt8]: Int]>([:])
 
   /// Returns the usage from the latest count, for each of the quotas that has been counted.
-  func uses(of sizes: [PrefixQuota]) -> [QuotaUsage] {
+  func usages(of sizes: [PrefixQuota]) -> [QuotaUsage] {
     accounts.withLock { accounts in sizes.compactMap { accounts[$0.prefix]?.countedUse(of: $0) } }
   }
 
@@ -30,8 +30,8 @@ final class QuotaLedger: Sendable {
     let numbers = accounts.withLock { accounts in
       sizes.map { accounts[$0.prefix, default: QuotaAccount()].requestCount() }
     }
-    demand.signal()
-    _ = await counted.wait(until: .after(Self.countTimeout)) {
+    countRequested.signal()
+    _ = await countFinished.wait(until: .after(Self.countTimeout)) {
       accounts.withLock { accounts in zip(sizes, numbers).allSatisfy { accounts[$0.prefix]?.hasCount($1) ?? true } }
     }
   }
@@ -41,7 +41,7 @@ final class QuotaLedger: Sendable {
   /// Reserves the bytes in all the quotas if no new count is needed for that. Returns whether they were reserved.
   func claimIfTrusted(bytes: Int, in sizes: [PrefixQuota]) -> Bool {
     accounts.withLock { [now = Instant.now] accounts in
-      guard sizes.allSatisfy({ accounts[$0.prefix]?.isTrusted(forBytes: bytes, of: $0, at: now) == true }) else {
+      guard sizes.allSatisfy({ accounts[$0.prefix]?.canReuseCount(forBytes: bytes, of: $0, at: now) == true }) else {
         return false
       }
       for size in sizes { accounts[size.prefix]?.claim(bytes: bytes) }
@@ -95,6 +95,6 @@ final class QuotaLedger: Sendable {
 
   func record(_ count: QuotaCount, of prefix: [UInt8], begunAt mark: QuotaAccount.Mark) {
     accounts.withLock { $0[prefix]?.record(count, begunAt: mark, at: .now) }
-    counted.signal()
+    countFinished.signal()
   }
 }

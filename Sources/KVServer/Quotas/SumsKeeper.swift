@@ -19,11 +19,11 @@ struct SumsKeeper: Worker {
     // added later.
     while !Task.isCancelled {
       if case let cluster = settings.current.value, cluster !== kept {
-        (kept, unfilled) = (cluster, cluster.sizes.map(\.prefix))
-        sums.keep(unfilled)
+        (kept, unfilled) = (cluster, cluster.prefixQuotas.map(\.prefix))
+        sums.setTrackedPrefixes(unfilled)
       }
       guard let prefix = unfilled.popLast() else { return }
-      if sums.fill(prefix) { unfilled.insert(prefix, at: 0) }
+      if sums.sumNextBatch(prefix) { unfilled.insert(prefix, at: 0) }
       if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     }
   }

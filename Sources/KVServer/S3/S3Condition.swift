@@ -46,19 +46,19 @@ struct S3Condition {
       return ["If-None-Match": "*"]
     }
     let tag = S3Object(value).tag
-    if let ifMatch, !Self.names(ifMatch, tag) { return try failed("If-Match") }
-    if let ifNoneMatch, Self.names(ifNoneMatch, tag) { return try failed("If-None-Match") }
+    if let ifMatch, !Self.matches(ifMatch, tag) { return try failUnlessRetry("If-Match") }
+    if let ifNoneMatch, Self.matches(ifNoneMatch, tag) { return try failUnlessRetry("If-None-Match") }
     return ["If-Match": value.checksum.map { "\"\($0.entityTag)\"" } ?? "*"]
   }
 
   /// Throws PreconditionFailed, unless the request may be a retry. Only the owners know whether an earlier attempt
   /// stored the value, so they get a condition that only such a retry can pass.
-  private func failed(_ name: String) throws(ExchangeError) -> HTTPFields {
+  private func failUnlessRetry(_ name: String) throws(ExchangeError) -> HTTPFields {
     if idempotencyKey != nil { return ["If-Match": "\"never\""] }
     throw ExchangeError(S3Error(.preconditionFailed, details: [.condition: name]))
   }
 
-  private static func names(_ condition: String, _ tag: String) -> Bool {
+  private static func matches(_ condition: String, _ tag: String) -> Bool {
     condition == "*" || condition.split(separator: ",").contains { $0.drop { $0 == " " } == "\"\(tag)\"" }
   }
 }

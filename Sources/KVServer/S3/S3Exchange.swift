@@ -31,7 +31,7 @@ final class S3Exchange: Sendable {
   let head: HTTPRequestHead
 
   /// Returns the request with `If-None-Match: *`, so that it can create the object but not overwrite it.
-  func demandingAbsence() -> S3Exchange {
+  func requiringAbsence() -> S3Exchange {
     var head = head
     head.fields.replace("If-None-Match", by: "*")
     return S3Exchange(
@@ -73,19 +73,19 @@ final class S3Exchange: Sendable {
   }
 
   /// The permission that the caller needs on at least one key of the bucket before the request's document is received.
-  var needForAnyKey: RequiredPermission? {
+  var permissionForAnyKey: RequiredPermission? {
     guard case .anyKey(let permission) = request.profile.requirement else { return nil }
-    return RequiredPermission(permission, keys: Array("\(bucket)/".utf8))
+    return RequiredPermission(permission, keyOrPrefix: Array("\(bucket)/".utf8))
   }
 
   /// Whether a follower sent the request. Through S3, a follower changes only tags and locks.
-  private var isOfFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(SourceMetadata.field) }
+  private var isFromFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(SourceMetadata.field) }
 
   /// Refuses a change of an object that follows another store.
-  func checkFollowing() throws(ExchangeError) {
+  func checkFollowerFence() throws(ExchangeError) {
     guard request.key != nil, head.method != "GET", head.method != "HEAD" else { return }
     if request.profile.has(.allowedWhileFollowing) { return }
-    try cluster.checkFollowing(key, from: caller, isFollower: isOfFollower, about: subject)
+    try cluster.checkFollowing(key, from: caller, isFollower: isFromFollower, about: subject)
   }
 
   /// Whether the request chooses headers of its response.
@@ -98,7 +98,7 @@ final class S3Exchange: Sendable {
   var mayBePublic: Bool {
     switch request.profile.publicUse {
     case .never: false
-    case .currentVersion: !reachesOldVersions && !head.statesLock
+    case .currentVersion: !mayAccessOldVersions && !head.statesLock
     case .unlessLocking: !head.statesLock
     case .always: true
     }
@@ -107,9 +107,9 @@ final class S3Exchange: Sendable {
   /// The permissions that the request requires. Setting a lock needs `write`, so a create-only access key cannot lock
   /// values.
   var needs: [RequiredPermission] {
-    if isOfFollower { return needsOfAction + [RequiredPermission(.manage, keys: key.bytes)] }
+    if isFromFollower { return needsOfAction + [RequiredPermission(.manage, keyOrPrefix: key.bytes)] }
     return request.key != nil && head.statesLock
-      ? needsOfAction + [RequiredPermission(.write, keys: key.bytes)] : needsOfAction
+      ? needsOfAction + [RequiredPermission(.write, keyOrPrefix: key.bytes)] : needsOfAction
   }
 
   private var needsOfAction: [RequiredPermission] {
@@ -117,15 +117,15 @@ final class S3Exchange: Sendable {
     let keys = Array("\(bucket)/".utf8) + objectKey + operands.listedPrefix
     let needs: [RequiredPermission] =
       switch request.profile.requirement {
-      case .permission(let permission): [RequiredPermission(permission, keys: keys)]
-      case .deleteOrPurge: [RequiredPermission(version == nil ? .delete : .purge, keys: keys)]
-      case .listAndStatus: [RequiredPermission(.list, keys: keys), RequiredPermission(.status)]
+      case .permission(let permission): [RequiredPermission(permission, keyOrPrefix: keys)]
+      case .deleteOrPurge: [RequiredPermission(version == nil ? .delete : .purge, keyOrPrefix: keys)]
+      case .listAndStatus: [RequiredPermission(.list, keyOrPrefix: keys), RequiredPermission(.status)]
       case .listUnlessPublic:
-        rules.openings(in: cluster.settings).isEmpty ? [RequiredPermission(.list, keys: keys)] : []
+        rules.publicAccessRules(in: cluster.settings).isEmpty ? [RequiredPermission(.list, keyOrPrefix: keys)] : []
       case .anyKey, .checkedByHandler: []
       }
     guard let copy = operands.source else { return needs }
     let sources = [copy.key, copy.keyWithPluses].compactMap { $0 }
-    return needs + sources.map { RequiredPermission(.read, keys: Array("\(copy.bucket)/".utf8) + $0) }
+    return needs + sources.map { RequiredPermission(.read, keyOrPrefix: Array("\(copy.bucket)/".utf8) + $0) }
   }
 }

@@ -80,12 +80,12 @@ extension S3Gateway {
       }
       var head = try form.head()
       if let host = exchange.head.fields["Host"] { head.fields.replace("Host", by: host) }
-      let (arrival, request) = try exchange.arrival.becoming(head)
+      let (arrival, request) = try exchange.arrival.replacingHead(head)
       let upload = S3Exchange(
         arrival, request, caller, at: exchange.address, .unsigned, seed: nil, isSigned: isSigned, exchange.cluster)
       return (upload, byteCounts)
     } catch {
-      await holdBack(client, after: error)
+      await delayResponse(client, after: error)
       throw ExchangeError(error)
     }
   }

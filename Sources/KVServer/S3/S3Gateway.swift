@@ -48,7 +48,7 @@ final class S3Gateway: Sendable {
         if case .completeUpload(let id) = exchange.request.action { completed = exchange.upload(id) }
         return try await sender.send(answer, to: &client)
       case .failure(let error):
-        await holdBack(client, after: error)
+        await delayResponse(client, after: error)
         throw ExchangeError(error)
       }
     }
@@ -57,7 +57,7 @@ final class S3Gateway: Sendable {
   }
 
   /// Delays the response to an authentication failure, as for other dialects, to slow down the guessing of secrets.
-  func holdBack(_ client: borrowing Client, after error: S3Error) async {
+  func delayResponse(_ client: borrowing Client, after error: S3Error) async {
     if [.invalidAccessKeyID, .signatureDoesNotMatch].contains(error.code) { await access.throttle(client.ipAddress) }
   }
 
@@ -67,27 +67,27 @@ final class S3Gateway: Sendable {
     -> S3Exchange
   {
     let needs =
-      exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.needToManage] : exchange.needs
+      exchange.isAboutRules && buckets.mayManage(exchange, at: client) ? [exchange.managePermission] : exchange.needs
     try await access.check(needs, exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try checkOverrides(exchange, at: client)
-    try exchange.checkFollowing()
+    try exchange.checkFollowerFence()
     if !exchange.mayBePublic {
       try access.checkWithoutRules(needs, exchange, at: client)
-    } else if exchange.reachesOldVersions {
+    } else if exchange.mayAccessOldVersions {
       // The destination of a copy is never an old version.
       let reads = needs.filter { $0.permission != .create }
       if access.dependsOnRules(reads, exchange.caller, at: client, exchange.cluster) {
         try await checkVersionsArePublic(reads, exchange)
       }
     }
-    if let need = exchange.needForAnyKey, !mayPurgeAny(exchange, at: client) {
-      try access.checkAny(
+    if let need = exchange.permissionForAnyKey, !mayPurgeAny(exchange, at: client) {
+      try access.checkPermitsAnyKey(
         need, exchange.subject, from: exchange.caller, at: client, exchange.cluster.access)
     }
     var exchange = exchange
     for need in needs where access.allowsOnlyCreating(need, to: exchange.caller, at: client, exchange.cluster) {
-      exchange = exchange.demandingAbsence()
-      try await uploads.checkUploadIsOwn(exchange)
+      exchange = exchange.requiringAbsence()
+      try await uploads.checkCallerOwnsUpload(exchange)
     }
     return exchange
   }
@@ -118,7 +118,7 @@ final class S3Gateway: Sendable {
     // A browser adds Basic credentials or a certificate to any link, but no other kind of Authorization.
     if head.fields["Authorization"]?.lowercased().hasPrefix("basic") == false { return }
     // Without access keys no signature can be verified. A client that may write could store such a page anyway.
-    let need = RequiredPermission(.write, keys: exchange.key.bytes)
+    let need = RequiredPermission(.write, keyOrPrefix: exchange.key.bytes)
     if exchange.arrival.signedHead.target.isSigned, access.permits(need, to: exchange.caller, at: client, granted) {
       return
     }
@@ -172,7 +172,7 @@ final class S3Gateway: Sendable {
     }
     // The client's next request must not wait behind the removal of the parts.
     if case .completeUpload = exchange.request.action { client.closeAfterAnswer() }
-    if exchange.versioning?.isEnabled == true { exchange.arrival.delayBeginning() }
+    if exchange.versioning?.isEnabled == true { exchange.arrival.delayEarlyResponse() }
     let location = client.location(exchange.head.target.path, exchange)
     return Answer(
       try await client.keepInformed { () async throws(ExchangeError) in
@@ -199,7 +199,7 @@ final class S3Gateway: Sendable {
     case .deleteBucketSetting(let setting): try await buckets.deleteSetting(setting, exchange, at: client)
     case .getBucketTagging, .putBucketTagging, .deleteBucketTagging:
       try await buckets.changeBucketTags(exchange, document)
-    case .listObjects(let listing) where exchange.reachesOldVersions: try await catalog.listVersions(listing, exchange)
+    case .listObjects(let listing) where exchange.mayAccessOldVersions: try await catalog.listVersions(listing, exchange)
     case .listObjects(let listing): try await catalog.listObjects(listing, exchange)
     case .listSlots(let request): try await catalog.listSlots(request, exchange)
     case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)
@@ -250,7 +250,7 @@ final class S3Gateway: Sendable {
   static func signer(_ accessKey: String, _ cluster: Cluster) throws(S3Error) -> (Token, secret: String) {
     guard let token = cluster.access.tokens.token(named: accessKey), let secret = token.signingSecret
     else {
-      throw cluster.lackOfKeys("S3").map { S3Error($0) }
+      throw cluster.failureIfNotJoined("S3").map { S3Error($0) }
         ?? S3Error(.invalidAccessKeyID, details: [.accessKey: accessKey])
     }
     return (token, secret)
@@ -272,7 +272,7 @@ extension AccessControl {
   func checkWithoutRules(_ needs: [RequiredPermission], _ exchange: S3Exchange, at client: borrowing Client)
     throws(ExchangeError)
   {
-    if let failure = refusalOfName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
+    if let failure = refusalOfUnknownHostName([], exchange.caller, client, exchange.cluster) { throw .refused(failure) }
     let configured = exchange.cluster.configuration.access
     guard !needs.allSatisfy({ permits($0, to: exchange.caller, at: client, configured) }) else { return }
     throw ExchangeError(S3Error(.accessDenied, "\(exchange.subject): only the objects of the bucket are public"))

@@ -20,9 +20,9 @@ enum S3Name {
 /// Identifies a multipart upload, and derives the keys of its record, its parts and its object.
 struct S3UploadName: Sendable {
   /// The key prefix of all upload records.
-  static let all = Key.multipartPrefix
+  static let recordsPrefix = Key.multipartPrefix
   /// The key prefix of all parts.
-  static let allParts = Key.placedPrefix
+  static let allPartsPrefix = Key.explicitSlotPrefix
   /// The byte between the object's key and the upload ID. It never occurs in an ID.
   private static let separator: UInt8 = 0
 
@@ -36,8 +36,8 @@ struct S3UploadName: Sendable {
 
   /// Parses the key of an upload record.
   init?(parsing name: [UInt8]) {
-    let path = name.dropFirst(Self.all.count).split(separator: HTTPByte.slash, maxSplits: 1)
-    guard name.starts(with: Self.all), path.count == 2, let end = path[1].lastIndex(of: Self.separator) else {
+    let path = name.dropFirst(Self.recordsPrefix.count).split(separator: HTTPByte.slash, maxSplits: 1)
+    guard name.starts(with: Self.recordsPrefix), path.count == 2, let end = path[1].lastIndex(of: Self.separator) else {
       return nil
     }
     bucket = String(decoding: path[0], as: UTF8.self)
@@ -46,27 +46,27 @@ struct S3UploadName: Sendable {
   }
 
   /// Returns the key prefix of a bucket's upload records, which sort by object key.
-  static func all(in bucket: String) -> [UInt8] { all + "\(bucket)/".utf8 }
+  static func recordsPrefix(in bucket: String) -> [UInt8] { recordsPrefix + "\(bucket)/".utf8 }
 
   /// The key of the upload's record, which holds the metadata of the future object.
-  var name: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator] + id.utf8 }
+  var name: [UInt8] { Self.recordsPrefix(in: bucket) + objectKey + [Self.separator] + id.utf8 }
 
   /// The first key after all upload records of the object.
-  var keyAfterObjectUploads: [UInt8] { Self.all(in: bucket) + objectKey + [Self.separator + 1] }
+  var keyAfterObjectUploads: [UInt8] { Self.recordsPrefix(in: bucket) + objectKey + [Self.separator + 1] }
 
   /// The store's key for the object.
   var object: Key { S3Name.object(objectKey, in: bucket) }
 
   /// The key prefix of the parts, which sort by number. They are placed in the object's slot, so that its owners can
   /// assemble it from local files.
-  var parts: [UInt8] {
+  var partsPrefix: [UInt8] {
     let slot = object.slot
-    return Self.allParts + "\(Hexadecimal.digits([UInt8(slot.group), UInt8(slot.place)]))/\(id)/".utf8
+    return Self.allPartsPrefix + "\(Hexadecimal.digits([UInt8(slot.group), UInt8(slot.indexInGroup)]))/\(id)/".utf8
   }
 
   func part(_ number: Int) -> [UInt8] {
     let digits = "\(number)"
-    return parts + String(repeating: "0", count: max(0, Self.partDigits - digits.count)).utf8 + digits.utf8
+    return partsPrefix + String(repeating: "0", count: max(0, Self.partDigits - digits.count)).utf8 + digits.utf8
   }
 
   /// The location of the upload's record and parts; nil if the ID is invalid.
@@ -74,7 +74,7 @@ struct S3UploadName: Sendable {
     guard isWellFormed, let handle = UploadHandle(Array(id.utf8.suffix(Self.handleDigits))[...]),
       let record = try? Key(name)
     else { return nil }
-    return UploadAddress(handle: handle, key: object, recordKey: record, partPrefix: parts, isMultipart: true)
+    return UploadAddress(handle: handle, key: object, recordKey: record, partPrefix: partsPrefix, isMultipart: true)
   }
 
   /// The upload's start time. Its ID begins with the milliseconds since 1970.

@@ -50,7 +50,7 @@ struct S3StatedBody {
   }
 
   /// Converts the store's refusal of a stated digest to the S3 error. Other errors are returned unchanged.
-  static func explained(_ error: ExchangeError, of request: ValueRequest, _ payload: S3Payload) -> ExchangeError {
+  static func translatedError(_ error: ExchangeError, of request: ValueRequest, _ payload: S3Payload) -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .badRequest, failure.s3Code == nil,
       !request.options.digests.isEmpty
     else { return error }

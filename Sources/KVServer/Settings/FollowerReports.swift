@@ -12,7 +12,7 @@ struct FollowerReports: Worker {
   let notices: RuleNotices
   let settings: SettingsCopy
 
-  private var followed: FollowedPrefixes { values.current.value.followed }
+  private var followed: FollowedPrefixes { values.current.value.followedPrefixes }
 
   var pace: Duration { followed.secondSites.isEmpty ? Self.idlePace : .seconds(5) }
   var events: [Event] { [settings.changes] }
@@ -43,11 +43,11 @@ struct FollowerReports: Worker {
     var report = report
     report.receivedMilliseconds = Instant.wallMilliseconds
     // A follower whose clock is ahead must not claim to be complete up to a future time.
-    report.completeMilliseconds = report.completeMilliseconds.map { min($0, report.receivedMilliseconds) }
-    if report.completeMilliseconds == nil, let last = try await stored(prefix),
+    report.completeUpToMilliseconds = report.completeUpToMilliseconds.map { min($0, report.receivedMilliseconds) }
+    if report.completeUpToMilliseconds == nil, let last = try await stored(prefix),
       last.sinceMilliseconds == report.sinceMilliseconds
     {
-      report.completeMilliseconds = last.completeMilliseconds
+      report.completeUpToMilliseconds = last.completeUpToMilliseconds
     }
     let request = ValueRequest(.put, Self.key(of: prefix))
     do throws(ExchangeError) { _ = try await values.answer(request, bytes: report.bytes) } catch {

@@ -21,13 +21,13 @@ struct SettingsKeeper: Worker {
 
   private var copy: SettingsCopy { record.exchange.copy }
 
-  var events: [Event] { [copy.changes, layoutChanges, record.exchange.news] }
+  var events: [Event] { [copy.changes, layoutChanges, record.exchange.newerSettingsReported] }
 
-  private var hasRestoreToSettle: Bool { copy.isRestored || record.exchange.unprovenStamp != nil }
+  private var hasUnresolvedRestore: Bool { copy.isRestored || record.exchange.unverifiedNewerStamp != nil }
 
   var pace: Duration {
     if settingsGate.lacksSettings { return Self.retryPause }
-    return hasRestoreToSettle ? Self.retryPause * 4 : max(nextComparison.since(.now), .zero)
+    return hasUnresolvedRestore ? Self.retryPause * 4 : max(nextComparison.since(.now), .zero)
   }
 
   /// The delay prevents a busy loop, because a step can itself signal one of the events.
@@ -40,7 +40,7 @@ struct SettingsKeeper: Worker {
     if isDue { nextComparison = .after(Self.period) }
     // The error is ignored here, because it is reported to the clients that need the record.
     if settingsGate.lacksSettings || isDue && copy.current.value.usesSettings { try? await record.reconcile() }
-    if hasRestoreToSettle { try? await record.settleRestore() }
+    if hasUnresolvedRestore { try? await record.resolveRestore() }
     // Saving also retries a failed write.
     guard Instant.now >= nextSaving || !copy.isDurable else { return }
     await copy.save()

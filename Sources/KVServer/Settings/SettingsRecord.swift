@@ -48,13 +48,13 @@ struct SettingsRecord: Sendable {
   }
 
   /// Records that this host was restored, or supersedes settings that a restore has abandoned.
-  func settleRestore() async throws(ExchangeError) {
-    let (copy, unproven) = (exchange.copy, exchange.unprovenStamp ?? .none)
-    guard exchange.storing.includesOwn else { return await copy.forgetRestore() }
+  func resolveRestore() async throws(ExchangeError) {
+    let (copy, unproven) = (exchange.copy, exchange.unverifiedNewerStamp ?? .none)
+    guard exchange.storingHosts.includesOwn else { return await copy.forgetRestore() }
     _ = try await read(Self.ownSubject)
     guard copy.isRestored || copy.version.stamp < unproven else { return }
     // A host that is down may have survived with newer settings than any backup.
-    let isHeardByAll = Set(await exchange.absentHosts(for: .settings)).isDisjoint(with: exchange.storing.others)
+    let isHeardByAll = Set(await exchange.absentHosts(for: .settings)).isDisjoint(with: exchange.storingHosts.others)
     let version = copy.version
     if version.stamp < unproven, isHeardByAll || version != .none && exchange.isConfirmed {
       _ = try await change(Self.ownSubject, era: .new(above: unproven)) { _ in }
@@ -81,8 +81,8 @@ struct SettingsRecord: Sendable {
     try settings.checkCapacity(after: version.settings, isConfined: isConfined, subject)
     let stamp =
       switch era {
-      case .new(let stamp): max(version.stamp, stamp).nextEra(nonce: nonce)
-      case .newIfRestored where copy.isRestored: version.stamp.nextEra(nonce: nonce)
+      case .new(let stamp): max(version.stamp, stamp).nextAfterRestore(nonce: nonce)
+      case .newIfRestored where copy.isRestored: version.stamp.nextAfterRestore(nonce: nonce)
       case .same, .newIfRestored: settings == version.settings ? version.stamp : version.stamp.next(nonce: nonce)
       }
     return stamp == version.stamp
@@ -133,7 +133,7 @@ struct SettingsRecord: Sendable {
     func marking(_ settings: inout SharedSettings) throws(Failure) {
       let earlier = settings
       try edit(&settings)
-      if settings.notePending(prefix, since: earlier), !absent.isEmpty {
+      if settings.markPendingIfNeeded(prefix, since: earlier), !absent.isEmpty {
         throw .needsHosts(absent, for: what, subject)
       }
       changed = settings
@@ -155,7 +155,7 @@ struct SettingsRecord: Sendable {
 
   /// Returns the hosts that may be unable to read these settings. A host that is down counts only if its release is
   /// unknown.
-  func hostsUnfit(for settings: SharedSettings) async -> [String] {
+  func incompatibleHosts(for settings: SharedSettings) async -> [String] {
     var unfit: Set<String> = []
     for feature in settings.neededFeatures.subtracting(values.current.value.settings.neededFeatures) {
       let fit = values.current.value.topology.otherPeers.filter { values.relay.peers.watch.has(feature, $0) }.map(
@@ -179,13 +179,13 @@ struct SettingsRecord: Sendable {
     let (generation, isOfCluster) = (exchange.copy.generation, values.current.value.topology.layout != nil)
     do throws(ExchangeError) {
       guard let answer = try await values.answerIfPresent(request), case .value(let head) = answer.response else {
-        if isOfCluster { exchange.copy.noteKnown() }
+        if isOfCluster { exchange.copy.markUpToDate() }
         return (.none, Preconditions(holding: nil))
       }
       let bytes = try await values.bytes(of: answer, to: request, max: SettingsVersion.writtenBytesMax)
       let version = try Self.version(bytes ?? [], subject)
       await exchange.copy.adopt(version, since: generation)
-      if isOfCluster { exchange.copy.noteKnown() }
+      if isOfCluster { exchange.copy.markUpToDate() }
       return (version.stamp, Preconditions(holding: head.checksum))
     } catch {
       if error.kind == .storeFailed, exchange.copy.version.stamp != .none || exchange.copy.isUnknown,
@@ -208,7 +208,7 @@ struct SettingsRecord: Sendable {
   private func write(_ version: SettingsVersion, over stored: Stored, _ subject: String)
     async throws(ExchangeError) -> Bool
   {
-    guard exchange.storing.includesOwn || stored.stamp == exchange.copy.version.stamp else { return false }
+    guard exchange.storingHosts.includesOwn || stored.stamp == exchange.copy.version.stamp else { return false }
     let bytes = version.bytes
     try mappingFailures { () throws(Failure) in try Self.check(version, bytes, subject) }
     var request = ValueRequest(.put, SettingsVersion.key)

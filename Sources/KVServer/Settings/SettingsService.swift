@@ -25,7 +25,7 @@ struct SettingsService: Sendable {
     case .listTokens: return await tokens()
     case .addToken:
       let token = try await receiveToken(cluster, &body)
-      return Self.done(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
+      return Self.successResponse(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return await rules(allowed, cluster)
     case .readReport(let prefix):
@@ -33,14 +33,14 @@ struct SettingsService: Sendable {
       return await rules(allowed, cluster)
     case .report(let prefix, let report):
       try await reports?.store(report, of: prefix, by: caller.name)
-      return Self.done([])
+      return Self.successResponse([])
     case .listChanges:
       var object = JSONObject()
       object.add("changes", cluster.settings.history.entries.reversed().map(\.json))
       return .json(object.bytes)
-    case .resumeExpiry: return Self.done(try await record.resumeExpiry(subject))
+    case .resumeExpiry: return Self.successResponse(try await record.resumeExpiry(subject))
     case .setRules(let prefix, let effects):
-      return Self.done(try await set(effects, for: prefix, subject, caller, isConfined: isConfined))
+      return Self.successResponse(try await set(effects, for: prefix, subject, caller, isConfined: isConfined))
     case .removeRules(let prefix, let kinds):
       var isFound = false
       let absent = try await record.change(subject) { settings throws(Failure) in
@@ -52,7 +52,7 @@ struct SettingsService: Sendable {
         let reason = "there is no such rule for '\(PrintableText.escape(prefix))' (kvctl rule list)"
         throw .refused(Failure(.notFound, "\(subject): \(reason)"))
       }
-      return Self.done(absent)
+      return Self.successResponse(absent)
     }
   }
 
@@ -73,7 +73,7 @@ struct SettingsService: Sendable {
       let before = settings
       for rule in rules {
         let earlier = FollowedPrefixes(settings.rules).rules.first { $0.prefix == prefix }?.following
-        let following = rule.following?.granted(to: caller.name, after: earlier, atMilliseconds: now)
+        let following = rule.following?.storedRule(to: caller.name, after: earlier, atMilliseconds: now)
         settings.set(following.map(PrefixRule.Effect.following) ?? rule.effect, for: prefix)
       }
       try settings.checkQuotas(after: before, isConfined: isConfined, subject)
@@ -83,14 +83,14 @@ struct SettingsService: Sendable {
     if features.remove(.sizes) != nil {
       var trial = record.values.current.value.settings
       try mappingFailures { () throws(Failure) in try edit(&trial) }
-      let unfit = await record.hostsUnfit(for: trial)
+      let unfit = await record.incompatibleHosts(for: trial)
       guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "quotas", subject)) }
     }
     if features.isEmpty { return try await record.change(subject, edit) }
     return try await record.changeWriteRules(of: prefix, for: features, subject, edit)
   }
 
-  private static func done(_ absent: [String]) -> Response {
+  private static func successResponse(_ absent: [String]) -> Response {
     var object = JSONObject()
     object.add("unreached", absent)
     return .json(object.bytes)
@@ -130,11 +130,11 @@ struct SettingsService: Sendable {
     guard isFound else {
       throw .refused(Failure(.notFound, "TOKENS: there is no access key named \(name) (kvctl access-key list)"))
     }
-    return Self.done(absent)
+    return Self.successResponse(absent)
   }
 
   private func tokens() async -> Response {
-    let (uses, absent) = await record.exchange.allUses()
+    let (uses, absent) = await record.exchange.accessKeyUsesOnAllHosts()
     let cluster = record.values.current.value
     let sources = [("file", cluster.configuration.access.tokens), ("cluster", cluster.settings.tokens)]
     var object = JSONObject()
@@ -164,21 +164,21 @@ struct SettingsService: Sendable {
     let shown = cluster.settings.rules.filter { rule in
       [Permission.list, .manage].contains { allowed.permitAny($0, below: rule.prefix) }
     }
-    await notices?.sizes.recount(shown.compactMap(\.size))
+    await notices?.quotaLedger.recount(shown.compactMap(\.quota))
     var object = JSONObject()
     object.add("allowed", allowed.description)
     let reports = Dictionary(notices?.secondSites.map { ($0.prefix, $0.report) } ?? []) { first, _ in first }
     object.add(
       "rules",
       shown.map { rule in
-        var entry = rule.json(with: rule.size.flatMap { notices?.sizes.uses(of: [$0]).first })
+        var entry = rule.json(with: rule.quota.flatMap { notices?.quotaLedger.usages(of: [$0]).first })
         if rule.following != nil { reports[rule.prefix]?.add(to: &entry) }
         return entry
       })
     if record.exchange.copy.isExpiryPaused { object.add("expiry", "paused") }
     // An undo counts back from the cluster's time, whereas the response's Date field is this host's time.
     let time = HTTPDate(nanosecondsSince1970: record.values.local.store.clock.nanoseconds)
-    if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > StampClock.toleranceSeconds {
+    if abs(time.secondsSince1970 - HTTPDate.now.secondsSince1970) > TimestampClock.toleranceSeconds {
       object.add("time", time.timestamp)
     }
     return .json(object.bytes)

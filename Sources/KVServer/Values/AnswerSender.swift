@@ -33,20 +33,20 @@ struct AnswerSender: Sendable {
       do throws(StreamError) { try await stream.send(bytes) } catch { throw .broken(reason: "\(error)") }
       return bytes.count
     case .file(let file, let offsets):
-      try await local.store.using(file) { value async throws(ExchangeError) in
+      try await local.store.runOutgoingTransfer(file) { value async throws(ExchangeError) in
         try await local.send(value, offsets, to: stream)
       }
       return offsets.count
     case .disk(let value):
       let rest = try await local.transfers.run { () async throws(ExchangeError) in try await value.send(to: stream) }
-      if let rest { try await relay.pass(rest, to: stream) }
+      if let rest { try await relay.relayBody(rest, to: stream) }
       return value.offsets.count
     case .growing(let blob, let offset):
-      return try await local.store.using(blob) { blob async throws(ExchangeError) in
+      return try await local.store.runOutgoingTransfer(blob) { blob async throws(ExchangeError) in
         try await blob.send(from: offset, to: stream)
       }
     case .peer(let value):
-      try await relay.pass(value, to: stream)
+      try await relay.relayBody(value, to: stream)
       return value.offsets.count
     case .cache(let reading):
       try await reading.send(to: stream, local, relay)

@@ -16,7 +16,7 @@ struct ArrivingDigests: ~Copyable {
   /// The digests of a small value, computed on the receiving thread.
   private var inline: BodyDigests?
   /// The digests of a large value, computed from its file on the digest threads.
-  private var beside: FileDigests?
+  private var backgroundDigests: FileDigests?
 
   /// `file` is where the bytes are written; nil if they stay in memory.
   init(_ request: ValueRequest, of file: SharedFile?, on threads: DigestThreads) {
@@ -24,7 +24,7 @@ struct ArrivingDigests: ~Copyable {
     let algorithms = request.digestAlgorithms
     if algorithms.isEmpty || request.staging?.hasDigestTrailer == true { return }
     if let file, request.valueBytes ?? .max > SmallContent.bytesMax {
-      beside = FileDigests(algorithms, of: file, on: threads)
+      backgroundDigests = FileDigests(algorithms, of: file, on: threads)
     } else {
       inline = BodyDigests(request)
     }
@@ -34,7 +34,7 @@ struct ArrivingDigests: ~Copyable {
   func update(_ bytes: RawSpan) { inline?.update(bytes) }
 
   /// Reports how many bytes have been written to the file, and waits if the digest threads are far behind.
-  nonisolated(nonsending) func advance(to byteCount: Int) async { await beside?.advance(to: byteCount) }
+  nonisolated(nonsending) func advance(to byteCount: Int) async { await backgroundDigests?.advance(to: byteCount) }
 
   /// Checks the size and digests of a received value, and returns the fields to store with it. A paused body (see
   /// `FirstFile`) cannot be checked yet and yields no fields.
@@ -43,7 +43,7 @@ struct ArrivingDigests: ~Copyable {
   ) async -> Result<ValueFields, ExchangeError> {
     if body.isPaused { return .success(ValueFields()) }
     let computed: [StatedDigest]?
-    do throws(SystemError) { computed = try await beside?.finish(at: byteCount) } catch {
+    do throws(SystemError) { computed = try await backgroundDigests?.finish(at: byteCount) } catch {
       return .failure(.refused(StoreError.failed(error).failure(.put, request.key)))
     }
     do throws(Failure) {

@@ -55,9 +55,9 @@ struct Failover: Sendable {
 
   /// Returns whether `piece` arrived so slowly from `source` that the rest should come from another owner. A host that
   /// is not known to be slow gets a grace period, because its disk may have to seek.
-  func isCrawling(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
+  func isTooSlow(_ piece: WaitMeter.Sample, _ meter: WaitMeter, at source: Peer) -> Bool {
     hasAlternative && (meter.total >= RelayAttempts.stallMax || peers.health.state(of: source) != .healthy)
-      && peers.slow.isCrawling(.download, piece, beside: owners)
+      && peers.slow.isMuchSlower(.download, piece, beside: owners)
   }
 
   func link(to peer: Peer) -> PeerLink {

@@ -9,7 +9,7 @@ extension LocalValues {
   func send(
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {
-    guard let label = value.label else {
+    guard let label = value.compressionLabel else {
       let end = try await send(value.file, of: value.key, offsets, to: stream)
       if end == offsets.upperBound { return }
       throw .broken(reason: "the stored file ends at \(end) of \(offsets.upperBound) bytes")
@@ -42,9 +42,9 @@ extension LocalValues {
     defer { stream.setCorked(false) }
     var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
     defer { if case .failed(let error)? = sending.failure { store.files.readFailures.note(.failed(error), of: key) } }
-    if sending.findsNextCached(in: file) {
+    if sending.checkNextIsCached(in: file) {
       try await transfers.run { () async throws(ExchangeError) in
-        while sending.findsNextCached(in: file) { try await sending.sendNext(of: file, to: stream) }
+        while sending.checkNextIsCached(in: file) { try await sending.sendNext(of: file, to: stream) }
       }
     }
     // Probing the page cache can itself start a read, so there are no more probes after the first miss.
@@ -67,18 +67,18 @@ struct ValueSending {
   private(set) var failure: StreamError?
   /// The offset up to which the value was found in the page cache.
   private var cachedTo: Int
-  private var readBehind: ReadBehind
-  private var turn = TimeSlice()
+  private var readBehind: PageCacheDropBehind
+  private var timeSlice = TimeSlice()
 
   init(_ offsets: Range<Int>, cachedTo: Int) {
     (self.offsets, offset, self.cachedTo) = (offsets, offsets.lowerBound, cachedTo)
-    readBehind = ReadBehind(offsets: offsets, memoryBytes: Process.memoryBytes)
+    readBehind = PageCacheDropBehind(offsets: offsets, memoryBytes: Process.memoryBytes)
   }
 
   var isComplete: Bool { offset >= offsets.upperBound }
 
   /// Returns whether the next bytes are in the page cache.
-  mutating func findsNextCached(in file: borrowing File) -> Bool {
+  mutating func checkNextIsCached(in file: borrowing File) -> Bool {
     if isComplete { return false }
     if offset < cachedTo { return true }
     let next = offset..<min(offset + Self.bytesMax, offsets.upperBound)
@@ -95,15 +95,15 @@ struct ValueSending {
     let result: TransferResult
     do throws(StreamError) {
       result = try stream.sendNow(file, at: &offset, bytesMax: byteCount)
-      if stream.isFull(after: result, of: byteCount) { try await stream.wait(.writable, urgency: .bulk) }
+      if stream.isSendBufferFull(after: result, of: byteCount) { try await stream.wait(.writable, urgency: .bulk) }
     } catch {
       failure = error
       throw .broken(reason: "sending stopped at \(offset) of \(offsets.upperBound) bytes: \(error)")
     }
     switch result {
     case .moved(let count):
-      if let passed = readBehind.advanced(to: offset) { file.dropCached(passed) }
-      await turn.moved(count)
+      if let passed = readBehind.rangeToDropAfterAdvancing(to: offset) { file.dropCached(passed) }
+      await timeSlice.moved(count)
     case .wouldBlock: break
     case .end: offsets = offsets.lowerBound..<offset
     }

@@ -36,7 +36,7 @@ extension LocalValues {
   /// size, or nil if no limit was set.
   func limitToOneFile(_ body: inout RequestBody) -> Int? {
     guard let splitAboveBytes = body.splitAboveBytes, let space = try? store.reserve.space() else { return nil }
-    let (bytes, partBytes) = PartSize.firstFile(
+    let (bytes, partBytes) = PartSize.initialFileSizes(
       splitAboveBytes: splitAboveBytes, roomBytes: store.reserve.availableBytes(in: space), diskBytes: space.totalBytes)
     body.reader.pause(after: bytes)
     return partBytes

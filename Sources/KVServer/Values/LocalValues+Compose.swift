@@ -41,7 +41,7 @@ extension LocalValues {
     _ body: borrowing RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
     // The version that is replaced keeps its file.
-    let mayEditFile = request.options.versionTerms.amends || !request.changesHistory(versionRules())
+    let mayEditFile = request.options.versionTerms.updatesMetadataOnly || !request.changesHistory(versionRules())
     if mayEditFile, composition.byteCount > SmallContent.bytesMax, let change = FieldsChange(composition, request),
       let sealed = try mappingStoreErrors(
         request, { () throws(StoreError) in try store.blobs.seal(change, of: request.key, as: blob) })
@@ -92,7 +92,7 @@ extension LocalValues {
   private func receiveComposition(
     _ request: ValueRequest, _ limits: Limits, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Composition {
-    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.writtenBytesMax)
+    let text = try await body.receiveText(about: request.subject, bytesMax: Composition.encodedBytesMax)
     let composition: Composition
     do throws(HTTPSyntaxError) { composition = try Composition(parsing: text) } catch {
       throw .refused(Failure(.badRequest, "\(request.subject): what it is made of: \(error.reason)"))
@@ -119,7 +119,7 @@ extension LocalValues {
       var source = try await source(of: part, request, find)
       while !source.isComplete {
         let count: Int
-        do throws(StoreError) { count = try source.move(into: &value, of: byteCount) { digests.update($0) } } catch {
+        do throws(StoreError) { count = try source.copyNextPiece(into: &value, of: byteCount) { digests.update($0) } } catch {
           throw .refused(Failure(composing: request, error))
         }
         await turn.moved(count)
@@ -138,14 +138,14 @@ extension LocalValues {
     }
     if let value = present, let source = ComposedPart(part, of: value) { return source }
     if let found = await find?(part)?.take(), let source = ComposedPart(part, of: found) { return source }
-    throw .refused(.lacking(part, of: request))
+    throw .refused(.missingSource(part, of: request))
   }
 }
 
 extension ExchangeError {
   /// Whether an owner failed to compose a value from its own files, which other owners may hold intact. Nothing was
   /// stored.
-  var isOfDamagedSource: Bool {
+  var isCausedByDamagedSource: Bool {
     guard case .refused(let failure) = self else { return false }
     return failure.kind == .storeFailed && failure.outcome == WriteOutcome.none
   }
@@ -153,7 +153,7 @@ extension ExchangeError {
 
 extension ValueRequest {
   /// Returns this PUT with the value's bytes as its body, instead of the list of sources.
-  func streaming(_ byteCount: Int) -> ValueRequest {
+  func withStreamedBody(_ byteCount: Int) -> ValueRequest {
     var request = self
     (request.options.peerOperation, request.body, request.valueBytes) = (nil, .length(byteCount), byteCount)
     return request
@@ -168,7 +168,7 @@ extension Failure {
   }
 
   /// Returns the failure for a listed source that is missing or has another checksum or size.
-  static func lacking(_ part: Composition.Part, of request: ValueRequest) -> Failure {
+  static func missingSource(_ part: Composition.Part, of request: ValueRequest) -> Failure {
     let wanted = "\(part.checksum.entityTag) with so many bytes"
     return Failure(.conflict, "\(request.subject): '\(part.key)' is not there, or is not \(wanted)")
   }

@@ -63,7 +63,7 @@ extension LocalValues {
   /// Serves a frequently read value whose file is kept open. The answer holds no reference to the file, because the
   /// last close of a deleted file waits for the disk, and a client may be slow.
   private func answerFromOpenFile(_ request: ValueRequest, _ claim: CopyRequirement) throws(ExchangeError) -> Answer? {
-    guard let kept = store.files.openAgain(request.key) else { return nil }
+    guard let kept = store.files.cachedOpenValue(request.key) else { return nil }
     return try Self.answerWithoutDiskIO(to: request, kept.value, kept.prepared, claim)
   }
 
@@ -85,7 +85,7 @@ extension LocalValues {
   private func answerFromDisk(
     _ opened: consuming StoredValue?, to request: ValueRequest, _ claim: CopyRequirement
   ) async throws(ExchangeError) -> Answer? {
-    try await store.using(Handoff(opened)) { opened async throws(ExchangeError) in
+    try await store.runOutgoingTransfer(Handoff(opened)) { opened async throws(ExchangeError) in
       guard let value = try await open(request, claim, unless: opened), claim.admits(value) else { return nil }
       return try answer(value, to: request, claim)
     }
@@ -126,14 +126,14 @@ extension LocalValues {
     var head = head
     var namesVersion = request.operation == .head
     if case .copy = claim { (head.consistency, namesVersion) = (claim.consistency, true) }
-    if namesVersion, request.isOfNode { head.blob = value.attribute?.blob }
+    if namesVersion, request.isFromNode { head.blob = value.attribute?.blob }
     return try ReadOutcome.answer(to: request, head)
   }
 }
 
 extension ValueRequest {
   /// Whether the answer goes to a node, this one or another, and not to a client.
-  var isOfNode: Bool { relayed != nil || options.isInternal }
+  var isFromNode: Bool { relayMark != nil || options.isInternal }
 }
 
 extension ReadOutcome {

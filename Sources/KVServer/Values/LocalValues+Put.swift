@@ -15,7 +15,7 @@ extension LocalValues {
     let condition = WriteCondition(request.preconditions, for: .put, repeating: request.token)
     do throws(StoreError) { try await store.writer.check(condition, request.key) } catch {
       // The local value may be stale. No bytes have been received yet, so the request can be retried.
-      if case .preconditionFailed = error, !store.isAlone(request.key, since: epoch) {
+      if case .preconditionFailed = error, !store.isSoleOwner(request.key, since: epoch) {
         throw .staleLayout(about: request.subject)
       }
       throw .refused(error.failure(request.operation, request.key))
@@ -68,7 +68,7 @@ extension LocalValues {
         guard case .shared = error else { throw .refused(error.failure(request.operation, request.key)) }
       }
       guard await awaitFirstLayout() else { throw .refused(.firstLayoutPending(request.subject)) }
-      if !store.isAlone(request.key, since: epoch) { return nil }
+      if !store.isSoleOwner(request.key, since: epoch) { return nil }
     }
   }
 
@@ -79,20 +79,20 @@ extension LocalValues {
   ) async throws(ExchangeError) -> ReceivedValue {
     let size = try checkHead(of: request, limits)
     var value = try await stage(request, 0)
-    let blob = push.map { _ in growing.add(blobID, in: value.shared) }
-    defer { if blob != nil { growing.remove(blobID) } }
+    let blob = push.map { _ in growingBlobs.add(blobID, in: value.sharedFile) }
+    defer { if blob != nil { growingBlobs.remove(blobID) } }
     guard var transfer = try await push?.begin(request) else {
       let fields = try await receive(&value, request, size, &body)
       return try await seal(&value, fields, request, as: blobID)
     }
     try await body.sendContinue()
-    let digests = ArrivingDigests(request, of: value.shared, on: digestThreads)
+    let digests = ArrivingDigests(request, of: value.sharedFile, on: digestThreads)
     var fields = Result<ValueFields, ExchangeError>.failure(.broken(reason: "the value has not ended"))
-    let meter = push?.ownMeter()
+    let meter = push?.localDiskMeter()
     try await transfer.run(&body.reader, from: &body.stream) { bytes in
       digests.update(bytes)
       let began = Instant.now
-      defer { meter?.waited(since: began) }
+      defer { meter?.recordWait(since: began) }
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       do throws(Failure) { try size.check(value.byteCount) } catch { return error }
       return nil
@@ -108,8 +108,8 @@ extension LocalValues {
     do throws(ExchangeError) {
       let began = Instant.now
       received = .success(try await seal(&value, try fields.get(), request, as: blobID))
-      meter?.waited(since: began)
-      meter?.moved(value.byteCount)
+      meter?.recordWait(since: began)
+      meter?.recordTransfer(value.byteCount)
       meter?.finish()
     } catch {
       received = .failure(error)
@@ -145,7 +145,7 @@ extension LocalValues {
   /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its bytes.
   func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSizeCheck {
     let size = ValueSizeCheck(of: request, limits: limits)
-    try mappingFailures { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkDeclaredSize() }
     let options = request.options
     if options.fields.isEmpty, options.wantedDigests.isEmpty { return size }
     try mappingStoreErrors(request) { () throws(StoreError) in
@@ -173,7 +173,7 @@ extension LocalValues {
     _ value: inout StagedValue, _ request: ValueRequest, _ size: ValueSizeCheck, _ body: inout RequestBody,
     growing blob: GrowingBlob? = nil
   ) async throws(ExchangeError) -> ValueFields {
-    try await receive(request, size, &body, into: value.shared, from: value.byteCount, blob) { bytes in
+    try await receive(request, size, &body, into: value.sharedFile, from: value.byteCount, blob) { bytes in
       do throws(StoreError) { try value.append(bytes) } catch { return error.failure(.put, request.key) }
       return nil
     }
@@ -193,7 +193,7 @@ extension LocalValues {
       var failure: Failure?
       let moved: Int?
       do throws(BodyError) {
-        moved = try body.reader.pass(from: &body.stream, at: byteCount) { bytes in
+        moved = try body.reader.consumeAvailable(from: &body.stream, at: byteCount) { bytes in
           digests.update(bytes)
           failure = store(bytes)
         }

@@ -33,7 +33,7 @@ struct LocalValues: Sendable {
   let awaitFirstLayout: @Sendable () async -> Bool
   /// Returns the host's current rules that keep versions.
   let versionRules: @Sendable () -> [PrefixRule]
-  let growing = GrowingBlobs()
+  let growingBlobs = GrowingBlobs()
 
   /// Serves a request without a vote, provided that this node has decided about the key alone since layout version
   /// `epoch`.
@@ -44,12 +44,12 @@ struct LocalValues: Sendable {
     case .get, .head:
       do throws(ExchangeError) { return .done(try await get(request)) } catch {
         // The value may have moved to another node meanwhile.
-        guard case .refused(let failure) = error, failure.kind == .notFound, !store.isAlone(request.key, since: epoch)
+        guard case .refused(let failure) = error, failure.kind == .notFound, !store.isSoleOwner(request.key, since: epoch)
         else { throw error }
         throw .staleLayout(about: request.subject)
       }
     case .put:
-      return try await store.receiving(from: request.origin) { () async throws(ExchangeError) in
+      return try await store.runIncomingTransfer(from: request.origin) { () async throws(ExchangeError) in
         try await put(request, limits, epoch, &body)
       }
     case .delete: return try await delete(request, epoch)

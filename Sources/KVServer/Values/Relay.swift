@@ -19,7 +19,7 @@ struct Relay: Sendable {
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let size = ValueSizeCheck(of: request, limits: cluster.limits)
-    try mappingFailures { () throws(Failure) in try size.checkStated() }
+    try mappingFailures { () throws(Failure) in try size.checkDeclaredSize() }
     if request.operation == .get, let answer = try await answerFromBatch(request, at: first, cluster) { return answer }
     var attempts = RelayAttempts(request, at: first, or: others, cluster.limits)
     while true {
@@ -97,10 +97,10 @@ struct Relay: Sendable {
     _ link: PeerLink, _ meter: WaitMeter?
   ) async throws(ExchangeError) -> Int? {
     var pump = Pump(
-      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, watchesSinkResponse: true, size: size)
+      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, watchesSinkResponse: true, sizeCheck: size)
     pump.sinkMeter = meter
     do throws(PumpError) {
-      let end = try await lanes.move(request.valueBytes) { () async throws(PumpError) in
+      let end = try await lanes.runTransfer(request.valueBytes) { () async throws(PumpError) in
         try await pump.run(&body.reader, from: &body.stream, to: connection.stream)
       }
       switch end {
@@ -110,7 +110,7 @@ struct Relay: Sendable {
     } catch {
       switch error {
       case .source(let error): throw ExchangeError(error, receiving: request.subject)
-      case .sink(let error): throw link.failed(.stream(error))
+      case .sink(let error): throw link.recordFailure(.stream(error))
       case .refused(let failure): throw .refused(failure)
       }
     }
@@ -130,7 +130,7 @@ struct Relay: Sendable {
     }
     var rest = rest
     rest.blob = head.blob ?? request.options.blob?.id
-    if !request.isOfNode { head.blob = nil }
+    if !request.isFromNode { head.blob = nil }
     guard request.operation == .get else {
       link.release(connection)
       return Answer(.value(head))
@@ -150,7 +150,7 @@ struct Relay: Sendable {
 extension ValueRequest {
   /// Whether the sender accepts interim 102 responses. Nodes do, and so do clients that request a composed value; some
   /// other HTTP/1.1 clients mistake a 102 for the final response.
-  var expectsProgress: Bool { relayed != nil || options.isComposed }
+  var expectsProgress: Bool { relayMark != nil || options.isComposed }
 
   /// The speed measure to which this request's duration at an owner contributes.
   var speedMeasure: SpeedMeasure { operation.isRead ? .download : .relayedWrite }

@@ -27,12 +27,12 @@ struct RelayAttempts {
   private let request: ValueRequest
   private let connectTimeout: Duration
   /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
-  private var passedOver: Peer?
+  private var firstSilentOwner: Peer?
   private var isSecondChance = false
   /// The last owner, if it was silent too. It gets the full timeout after `passedOver` has had its second chance.
-  private var waitedFor: Peer?
+  private var lastSilentOwner: Peer?
   /// The owners that have not answered.
-  private var silent: Set<String> = []
+  private var silentOwners: Set<String> = []
   /// The error message of a reachable owner that could not read the key. That owner has contacted the others, so its
   /// message says more than their silence does.
   private var explanation: String?
@@ -43,7 +43,7 @@ struct RelayAttempts {
 
   /// The timeout for the owner's first response, or nil for the full `IdleTimeout=`.
   var answerTimeout: Duration? {
-    guard request.operation != .delete, isSecondChance || !others.isEmpty || passedOver != nil else { return nil }
+    guard request.operation != .delete, isSecondChance || !others.isEmpty || firstSilentOwner != nil else { return nil }
     // An owner asks the others itself, and gives each of them `ConnectTimeout=`.
     return others.isEmpty || request.operation == .put ? connectTimeout * 2 : Self.stallMax
   }
@@ -55,20 +55,20 @@ struct RelayAttempts {
     let isDeclined = failure.kind == .misdirected || owner.diskNumber > 0 && failure.outcome == WriteOutcome.none
     let isUndone = progress <= .answered || isDeclined && request.operation == .delete
     guard isUndone, mayOthersSucceed(failure.kind) else { throw withWriteOutcome(failure, progress) }
-    if progress < .answered { silent.insert(owner.name) }
+    if progress < .answered { silentOwners.insert(owner.name) }
     if progress == .answered, request.operation.isRead, failure.kind == .unavailable, !failure.isLogged {
       explanation = failure.message
     }
     if !others.isEmpty {
-      if progress == .headSent, request.operation != .put, passedOver == nil { passedOver = owner }
+      if progress == .headSent, request.operation != .put, firstSilentOwner == nil { firstSilentOwner = owner }
       owner = others.removeFirst()
-    } else if progress < .answered || isDeclined, let slow = passedOver.take() {
+    } else if progress < .answered || isDeclined, let slow = firstSilentOwner.take() {
       // If the last owner responded, it has already waited for the slow owners, unless its disk is gone.
-      (waitedFor, owner, isSecondChance) = (progress == .headSent ? owner : nil, slow, true)
-    } else if progress < .answered, let last = waitedFor.take() {
+      (lastSilentOwner, owner, isSecondChance) = (progress == .headSent ? owner : nil, slow, true)
+    } else if progress < .answered, let last = lastSilentOwner.take() {
       (owner, isSecondChance) = (last, false)
-    } else if progress < .answered, silent.count > 1 {
-      let names = silent.sorted().joined(separator: ", ")
+    } else if progress < .answered, silentOwners.count > 1 {
+      let names = silentOwners.sorted().joined(separator: ", ")
       let message = explanation ?? "\(failure.message) (no answer from \(names))"
       throw withWriteOutcome(Failure(failure.kind, message, outcome: failure.outcome), progress)
     } else {

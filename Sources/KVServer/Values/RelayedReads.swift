@@ -30,7 +30,7 @@ final class RelayedReads: Sendable {
 
 extension ValueService {
   /// Relays a GET to the owner that is least busy with the value.
-  func relaySpreading(
+  func relayToLeastBusyOwner(
     _ request: ValueRequest, at first: Peer, or others: [Peer], _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     let (reads, key) = (relayedReads, request.key)

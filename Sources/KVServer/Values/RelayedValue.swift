@@ -9,43 +9,43 @@ final class RelayedValue: Sendable {
   /// The range of the value to send.
   let offsets: Range<Int>
   let connection: Handoff<PeerConnection>
-  let rest: Failover
+  let failover: Failover
   let link: PeerLink
   /// Measures the source's speed. The wait for the response head is already included.
   let meter: WaitMeter?
-  private let ending = Mutex<(@Sendable () -> Void)?>(nil)
+  private let completionHandler = Mutex<(@Sendable () -> Void)?>(nil)
 
   init(
     _ connection: consuming PeerConnection, _ offsets: Range<Int>, _ rest: Failover, _ link: PeerLink,
     _ meter: WaitMeter?
   ) {
-    (self.connection, self.offsets, self.rest, self.link, self.meter) = (
+    (self.connection, self.offsets, self.failover, self.link, self.meter) = (
       Handoff(connection), offsets, rest, link, meter
     )
   }
 
-  deinit { ending.withLock { $0 }?() }
+  deinit { completionHandler.withLock { $0 }?() }
 
   /// Registers an action that runs when the value has been relayed or abandoned.
-  func onCompletion(_ action: @escaping @Sendable () -> Void) { ending.withLock { $0 = action } }
+  func onCompletion(_ action: @escaping @Sendable () -> Void) { completionHandler.withLock { $0 = action } }
 }
 
 extension Relay {
   /// Relays a value to `sink`. If its source fails, stalls or is too slow, the rest comes from another owner that has
   /// the same blob.
-  func pass(_ value: RelayedValue, to sink: borrowing Stream) async throws(ExchangeError) {
+  func relayBody(_ value: RelayedValue, to sink: borrowing Stream) async throws(ExchangeError) {
     var connection = value.connection.take()
-    var (rest, offsets, link, meter) = (value.rest, value.offsets, value.link, value.meter)
+    var (rest, offsets, link, meter) = (value.failover, value.offsets, value.link, value.meter)
     var mayLeave = true
     while true {
       var body = BodyReader(.length(offsets.count))
-      var pump = Pump(pipes: pipes, framesChunks: false, watchesSinkResponse: false, size: nil)
+      var pump = Pump(pipes: pipes, framesChunks: false, watchesSinkResponse: false, sizeCheck: nil)
       if rest.hasAlternative { pump.stallMax = RelayAttempts.stallMax }
       pump.sourceMeter = meter
-      if mayLeave, let meter { pump.isSourceTooSlow = { [rest, link] in rest.isCrawling($0, meter, at: link.peer) } }
+      if mayLeave, let meter { pump.isSourceTooSlow = { [rest, link] in rest.isTooSlow($0, meter, at: link.peer) } }
       var failure: ExchangeError?
       do throws(PumpError) {
-        let end = try await lanes.move(offsets.count) { () async throws(PumpError) in
+        let end = try await lanes.runTransfer(offsets.count) { () async throws(PumpError) in
           try await pump.run(&body, from: &connection.stream, to: sink)
         }
         guard end == .sourceTooSlow else {

@@ -21,7 +21,7 @@ extension ReplicatedValues {
   {
     if let answer = try await local.answer(request, with: .copy(nil)) { return answer }
     // The node that relayed the request tries the next owner itself.
-    guard request.relayed == nil else { return nil }
+    guard request.relayMark == nil else { return nil }
     do throws(ExchangeError) {
       return try await ask(otherOwners(of: request, cluster), request, cluster, &body)
     } catch {
@@ -97,7 +97,7 @@ extension ReplicatedValues {
       // The owners that responded do not have the value's bytes.
       if case .chosen(.some, holders: []) = decision { decision = try await coordinator.settle(request.key, cluster) }
     } catch {
-      throw .staleLayout(unavailable(request))
+      throw .staleLayout(unavailableFailure(request))
     }
     if case .chosen(let held, let holders) = decision { return held.map { ($0, holders) } }
     if case .unsettled = decision {
@@ -106,26 +106,26 @@ extension ReplicatedValues {
         try await local.store.files.checkReadable(request.key)
       }
     }
-    throw .refused(unavailable(request))
+    throw .refused(unavailableFailure(request))
   }
 
-  func unavailable(_ request: ValueRequest, about subject: String? = nil) -> Failure {
+  func unavailableFailure(_ request: ValueRequest, about subject: String? = nil) -> Failure {
     Failure(
       .unavailable,
-      "\(subject ?? request.subject): too few of the hosts with its copies are available\(silentOwners(of: request, after: "no answer from ")); nothing was done",
+      "\(subject ?? request.subject): too few of the hosts with its copies are available\(unresponsiveOwnersText(of: request, after: "no answer from ")); nothing was done",
       outcome: WriteOutcome.none)
   }
 
-  func unknown(_ request: ValueRequest, about subject: String? = nil) -> Failure {
+  func unknownOutcomeFailure(_ request: ValueRequest, about subject: String? = nil) -> Failure {
     Failure(
       .unavailable,
-      "\(subject ?? request.subject): a host with a copy does not answer\(silentOwners(of: request)), so it is not known whether it was done, or still will be",
+      "\(subject ?? request.subject): a host with a copy does not answer\(unresponsiveOwnersText(of: request)), so it is not known whether it was done, or still will be",
       outcome: .unknown)
   }
 
   /// Returns `words` and the names of the owners that seem to be down, in parentheses, or an empty string if all seem
   /// to be up. A host that is switched off has failed a request; a host that hangs has stopped reporting.
-  func silentOwners(of request: ValueRequest, after words: String = "") -> String {
+  func unresponsiveOwnersText(of request: ValueRequest, after words: String = "") -> String {
     let names = otherOwners(of: request, current.value).filter {
       relay.peers.health.state(of: $0) >= .failing || !reports.hasReportedLately($0.name)
     }.map(\.name)

@@ -59,7 +59,7 @@ struct ReplicatedValues: Sendable {
     defer { local.store.staging.end(upload) }
     let push = push(of: request, as: upload, cluster)
     do throws(ExchangeError) {
-      let (received, first) = try await local.store.receiving(from: request.origin) {
+      let (received, first) = try await local.store.runIncomingTransfer(from: request.origin) {
         () async throws(ExchangeError) -> (ReceivedValue, FirstFile?) in
         if request.options.isComposed {
           return (
@@ -92,7 +92,7 @@ struct ReplicatedValues: Sendable {
       }
     }
     guard let chosen = found, chosen.held.registerValue.checksum == part.checksum else { return nil }
-    defer { coordinator.acceptors.missed.note(part.key) }
+    defer { coordinator.acceptors.repairQueue.scheduleRepair(part.key) }
     let (cluster, registerValue) = (current.value, chosen.held.registerValue)
     for holder in chosen.holders {
       guard await coordinator.acceptors.fetch(registerValue, of: part.key, from: holder, cluster) else { continue }
@@ -112,7 +112,7 @@ struct ReplicatedValues: Sendable {
       return nil
     } catch {
       // The node that relayed the request tries the next owner itself.
-      guard request.relayed == nil, cluster.topology.layout?.hasCopies == true,
+      guard request.relayMark == nil, cluster.topology.layout?.isReplicated == true,
         let answer = try await ask(otherOwners(of: request, cluster), request, cluster, &body)
       else { throw .refused(error.failure(request.operation, request.key)) }
       return answer
@@ -127,7 +127,7 @@ struct ReplicatedValues: Sendable {
 
   nonisolated(nonsending) func newBlobID(_ request: ValueRequest) async throws(ExchangeError) -> BlobID {
     do throws(SystemError) {
-      let stamp = try await local.store.stamp()
+      let stamp = try await local.store.nextSoleOwnerBallot()
       return BlobID(member: stamp.member, counter: stamp.counter)
     } catch {
       // Nothing was done, so the host that has relayed the request may ask the next owner.
@@ -181,7 +181,7 @@ struct ReplicatedValues: Sendable {
   ) async throws(ExchangeError) -> Answer {
     let registerValue = received.registerValue
     let push = push ?? (content == nil ? self.push(as: registerValue.blob, to: [], countMin: 0) : nil)
-    let written: Written
+    let written: WriteResult
     do throws(ExchangeError) {
       try await checkOwnersSpaceIfNotMember(request, byteCount: registerValue.valueBytes, offered: push?.owners ?? [])
       written = try await write(registerValue, content, request) { cluster in
@@ -191,7 +191,7 @@ struct ReplicatedValues: Sendable {
         var progress = InterimProgress(every: cluster.limits.idleTimeout / 3)
         // The value is stored even if the client has disconnected, as with any other PUT.
         try? await copies.wait { () async throws(ExchangeError) in
-          if request.relayed != nil { try await progress.reportIfDue(body) }
+          if request.relayMark != nil { try await progress.reportIfDue(body) }
         }
       }
     } catch {
@@ -228,7 +228,7 @@ struct ReplicatedValues: Sendable {
     // The probe uses its own blob ID, so that the owners do not discard the real bytes when they clean up after it.
     let trial = push(
       as: try await newBlobID(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
-    try await trial.checkFreeSpace(for: request.streaming(byteCount))
+    try await trial.checkFreeSpace(for: request.withStreamedBody(byteCount))
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
@@ -237,7 +237,7 @@ struct ReplicatedValues: Sendable {
   }
 
   /// The result of a successful write.
-  private struct Written {
+  private struct WriteResult {
     /// Whether the key had a value before, or nil if that is unknown.
     let existed: Bool?
     /// Whether this attempt made the write, rather than an earlier one.
@@ -249,29 +249,29 @@ struct ReplicatedValues: Sendable {
   nonisolated(nonsending) private func write(
     _ registerValue: RegisterValue, _ content: SmallContent?, _ request: ValueRequest,
     preparing prepare: (Cluster) async -> Void = { _ in }
-  ) async throws(ExchangeError) -> Written {
+  ) async throws(ExchangeError) -> WriteResult {
     // The terms also cause an owner that has no rules yet to fetch them.
     let terms = request.options.versionTerms
-    let isPlain = terms == VersionTerms() && !request.changesHistory(local.versionRules())
+    let isPlain = terms == VersioningOptions() && !request.changesHistory(local.versionRules())
     let order = Writes.Command(
       key: request.key, registerValue: registerValue, content: content, preconditions: request.preconditions,
       change: isPlain ? nil : .write(terms))
     switch await writes.decide(order, preparing: prepare) {
-    case .done(let existed): return Written(existed: existed)
+    case .done(let existed): return WriteResult(existed: existed)
     case .versioned(let record, let isNew):
-      return Written(
-        existed: isNew ? terms.amends || record.isMarker || !record.isCreation : nil, isNew: isNew, record: record)
+      return WriteResult(
+        existed: isNew ? terms.updatesMetadataOnly || record.isMarker || !record.isCreation : nil, isNew: isNew, record: record)
     case .declined(.absent): throw .refused(Failure(.badRequest, "\(request.subject): old versions cannot be written"))
     case .declined(let refusal): throw .refused(Failure(refusal, about: request.subject))
-    case .doneBefore: return Written(existed: nil, isNew: false)
+    case .doneBefore: return WriteResult(existed: nil, isNew: false)
     case .refused(exists: false)
     where registerValue.kind == .deletion && WriteCondition(request.preconditions, for: .delete).holds(nil):
-      return Written(existed: false)
+      return WriteResult(existed: false)
     case .idempotencyConflict:
       throw .refused(StoreError.idempotencyConflict.failure(request.operation, request.key))
     case .refused: throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
-    case .notWritten, .moved: throw .refused(unavailable(request))
-    case .unknown: throw .refused(unknown(request))
+    case .notWritten, .moved: throw .refused(unavailableFailure(request))
+    case .unknown: throw .refused(unknownOutcomeFailure(request))
     }
   }
 }

@@ -4,7 +4,7 @@ import KVReplica
 
 extension Failure {
   /// Returns the failure for a listing that would be incomplete because `hosts` cannot list all their values.
-  static func unlisted(by hosts: [String]) -> Failure {
+  static func incompleteListing(by hosts: [String]) -> Failure {
     Failure(.unavailable, "LIST: \(hosts.joined(separator: ", ")) cannot read all values (kvctl status)")
   }
 }
@@ -20,7 +20,7 @@ extension ValueService {
   /// Deletes the keys of a page. Fails unless all are gone.
   func deleteListed(_ values: [ListedValue]) async throws(ExchangeError) {
     let keys = values.compactMap { try? Key($0.key) }
-    if keys.first?.namedSlot == nil { try await deleteEach(keys) } else { try await deleteNeighbours(keys) }
+    if keys.first?.explicitSlot == nil { try await deleteEach(keys) } else { try await deleteInOneSlot(keys) }
   }
 
   /// Visits the values whose keys start with `prefix`. With `isOwnOnly`, only local values are visited; otherwise the
@@ -45,16 +45,16 @@ extension ValueService {
     _ visit: ([ListedValue]) async throws(ExchangeError) -> Void
   ) async throws(ExchangeError) {
     var (request, missing) = (ListRequest(prefix: prefix), Set<String>())
-    (request.isOfOneDisk, request.isOfPartLists) = (isOwnOnly, isOfPartLists)
+    (request.listsOneDiskOnly, request.listsPartListsOnly) = (isOwnOnly, isOfPartLists)
     while true {
       guard !Task.isCancelled else { throw .broken(reason: "the node stops") }
       let page = try await list(request, current.value)
       try await visit(page.entries.compactMap { if case .value(let value) = $0 { value } else { nil } })
-      missing.formUnion(page.missing)
+      missing.formUnion(page.missingNodes)
       guard let next = page.next else { break }
       request.from = next
     }
-    guard missing.isEmpty || isOwnOnly else { throw .refused(.unlisted(by: missing.sorted())) }
+    guard missing.isEmpty || isOwnOnly else { throw .refused(.incompleteListing(by: missing.sorted())) }
   }
 
   /// Returns the owner of a slot to contact first, or nil if this host is an owner.
@@ -66,7 +66,7 @@ extension ValueService {
   }
 
   /// Deletes keys that all belong to one slot, by sending them to the preferred owner in batches.
-  private func deleteNeighbours(_ keys: [Key]) async throws(ExchangeError) {
+  private func deleteInOneSlot(_ keys: [Key]) async throws(ExchangeError) {
     var rest = keys[...]
     while let slot = rest.first?.slot {
       let (cluster, batch) = (current.value, Array(rest.prefix(ReadRequest.countMax)))

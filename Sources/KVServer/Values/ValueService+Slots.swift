@@ -10,7 +10,7 @@ import KVStore
 extension ValueService {
   private static let subject = "SLOTS"
   /// The wait for slow disks is short, because a follower sends hundreds of requests for a few seconds of changes.
-  private static let slotsPatience = Duration.milliseconds(250)
+  private static let slowDiskTimeout = Duration.milliseconds(250)
 
   /// Returns the merged response of all disks, or nil if this cluster cannot provide digests, in which case the
   /// follower has to list all keys.
@@ -18,7 +18,7 @@ extension ValueService {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let (topology, watch) = (cluster.topology, relay.peers.watch)
       guard let layout = topology.layout else {
-        return topology.isAlone && cluster.configuration.diskPatterns.isEmpty
+        return topology.isStandalone && cluster.configuration.diskPatterns.isEmpty
           ? try await ownSlots(request, cluster) : nil
       }
       guard !topology.otherStoringPeers.contains(where: { watch.lacks(.secondSites, $0) }) else { return nil }
@@ -37,7 +37,7 @@ extension ValueService {
   }
 
   private func ownSlots(_ request: SlotsRequest, _ cluster: Cluster) async throws(ExchangeError) -> SlotsResponse {
-    let (name, hasCopies) = (cluster.configuration.nodeName, cluster.topology.layout?.hasCopies == true)
+    let (name, hasCopies) = (cluster.configuration.nodeName, cluster.topology.layout?.isReplicated == true)
     guard !hasCopies || listing.decisions.mayVote else {
       throw .refused(Failure(.unavailable, "\(Self.subject): what is on the disk of \(name) does not count yet"))
     }
@@ -67,7 +67,7 @@ extension ValueService {
       return parts
     }
     let isWhole = { layout.hasMajorities(without: storing.subtracting(byMember($0).keys)) }
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slotsPatience)
+    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slowDiskTimeout)
     {
       name in
       await Result(of: { () async throws(ExchangeError) in try await self.part(request, of: name, cluster) })

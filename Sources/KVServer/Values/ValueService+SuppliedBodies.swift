@@ -18,7 +18,7 @@ extension RequestBody {
     var failure: ExchangeError?
     let outcome = await withoutActuallyEscaping(next) { next in
       var body = RequestBody(of: [])
-      body.reader = BodyReader { () async -> BodyReader.Supply in
+      body.reader = BodyReader { () async -> BodyReader.SupplierEvent in
         do throws(ExchangeError) { return try await next().map { .bytes($0) } ?? .end } catch {
           failure = error
           return .failed
@@ -34,7 +34,7 @@ extension RequestBody {
 /// Reads stored values for the node's own use. All such reads go through these functions, which verify the bytes.
 extension ValueService {
   /// The maximum number of attempts when copies of the sources turn out to be damaged.
-  private static let readingsMax = 32
+  private static let readAttemptsMax = 32
 
   /// Calls `use` with a body that consists of the bytes of `files`. If a copy is damaged, its owners are notified, and
   /// `use` is called again with another copy.
@@ -49,7 +49,7 @@ extension ValueService {
         try await RequestBody.supplied(by: reading.next, to: use)
       })
       await reading.close()
-      guard case .failure(let error) = outcome, let (key, fault) = reading.damaged, readingCount < Self.readingsMax
+      guard case .failure(let error) = outcome, let (key, fault) = reading.damaged, readingCount < Self.readAttemptsMax
       else {
         return try outcome.get()
       }
@@ -65,7 +65,7 @@ extension ValueService {
     guard case .value(let head) = answer.response, head.byteCount <= bytesMax else { return nil }
     let bytes = VerifiedBytes(of: answer.value, head, about: "\(request.subject): the stored value", local.store)
     do throws(ExchangeError) {
-      return try await bytes.closing { () async throws(ExchangeError) in
+      return try await bytes.closeAfter { () async throws(ExchangeError) in
         var all: [UInt8] = []
         while let piece = try await bytes.next() { all += piece }
         return all
@@ -127,7 +127,7 @@ extension LocalValues {
     _ use: (inout RequestBody) async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
     let bytes = VerifiedBytes(of: file.take(), about: "\(subject): what was received", store)
-    return try await bytes.closing { () async throws(ExchangeError) in
+    return try await bytes.closeAfter { () async throws(ExchangeError) in
       try await RequestBody.supplied(by: bytes.next, to: use)
     }
   }

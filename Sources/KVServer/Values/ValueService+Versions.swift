@@ -8,14 +8,14 @@ import KVStore
 extension ValueService {
   /// Returns the key's chosen value, even if its bytes are damaged, or nil if there is none or it is a tombstone.
   /// Before the first layout no key has versions.
-  func chosen(_ key: Key, about subject: String) async throws(ExchangeError) -> RegisterValue? {
+  func chosenValue(_ key: Key, about subject: String) async throws(ExchangeError) -> RegisterValue? {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       let decision: Decision
       do throws(StaleLayout) { decision = try await replicated.coordinator.decision(key, cluster) } catch {
         throw .staleLayout(about: subject)
       }
       guard case .chosen(let held, _) = decision else {
-        throw .refused(replicated.unavailable(ValueRequest(.get, key), about: subject))
+        throw .refused(replicated.unavailableFailure(ValueRequest(.get, key), about: subject))
       }
       return held.flatMap { $0.registerValue.isTombstone ? nil : $0.registerValue }
     }
@@ -25,7 +25,7 @@ extension ValueService {
   /// page may be incomplete.
   func oldVersions(_ request: ListRequest) async throws(ExchangeError) -> ListPage {
     let page = try await list(request, current.value)
-    guard page.missing.isEmpty else { throw .refused(.unlisted(by: page.missing)) }
+    guard page.missingNodes.isEmpty else { throw .refused(.incompleteListing(by: page.missingNodes)) }
     return page
   }
 

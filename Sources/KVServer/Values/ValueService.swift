@@ -26,14 +26,14 @@ final class ValueService: Sendable {
   private let suspects: SuspectVerifier
   private let layoutStatus: LayoutStatus
   private let reports: PeerReports
-  private let joining: JoiningRecord
+  private let joining: PendingImports
   private let settings: SettingsExchange
   private let settingsGate: SettingsGate
 
   init(
     current: CurrentCluster, local: LocalValues, replicated: ReplicatedValues, relay: Relay, cached: CachedValues,
     listing: Listing, peerRequests: PeerRequestHandler, layoutStatus: LayoutStatus, reports: PeerReports,
-    joining: JoiningRecord, settings: SettingsExchange, settingsGate: SettingsGate
+    joining: PendingImports, settings: SettingsExchange, settingsGate: SettingsGate
   ) {
     (self.current, self.local, self.replicated, self.relay) = (current, local, replicated, relay)
     (self.cached, self.listing, self.peerRequests, self.layoutStatus) = (cached, listing, peerRequests, layoutStatus)
@@ -58,7 +58,7 @@ final class ValueService: Sendable {
   ) async throws(ExchangeError) -> FileOutcome {
     if let blob = request.options.blob { return .done(try await answer(blob, request, cluster, &body)) }
     var request = request
-    if request.operation.isRead, request.consistency == nil, request.relayed == nil {
+    if request.operation.isRead, request.consistency == nil, request.relayMark == nil {
       // The setting of the node that the client contacted applies, whichever owner serves the read.
       request.consistency = cluster.configuration.cluster.reads
     }
@@ -82,7 +82,7 @@ final class ValueService: Sendable {
   /// its parts use the same one.
   func list(_ request: ListRequest, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var cluster = cluster
-    if let mark = request.relayed, cluster.topology.isBehind(mark) {
+    if let mark = request.relayMark, cluster.topology.isBehind(mark) {
       await peerRequests.catchUp(with: mark.node, cluster)
       cluster = current.value
     }
@@ -94,7 +94,7 @@ final class ValueService: Sendable {
         return page
       } catch {
         // For a relayed request, the requesting peer retries the whole page.
-        guard case .refused(let failure) = error, failure.kind == .misdirected, request.relayed == nil,
+        guard case .refused(let failure) = error, failure.kind == .misdirected, request.relayMark == nil,
           cluster.topology.layoutVersion != nil || !isCurrent(cluster)
         else { throw error }
         throw .staleLayout(failure)
@@ -118,7 +118,7 @@ final class ValueService: Sendable {
     -> Bool
   {
     let mayBeUnknown =
-      reports.twinName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
+      reports.cloneHostName != nil || cluster.topology.layoutVersion == nil && !cluster.configuration.peers.isEmpty
     if mayBeUnknown, let reason = layoutStatus.reasonNotServing {
       throw .staleLayout(Failure(.unavailable, "\(subject()): \(reason)"))
     }
@@ -127,7 +127,7 @@ final class ValueService: Sendable {
 
   /// Without a layout, a host does not know which disks it would have to ask.
   private func checkKnowsDisks(_ request: ListRequest, _ cluster: Cluster) throws(ExchangeError) {
-    guard cluster.topology.layoutVersion == nil, !request.isOfOneDisk, !cluster.configuration.diskPatterns.isEmpty,
+    guard cluster.topology.layoutVersion == nil, !request.listsOneDiskOnly, !cluster.configuration.diskPatterns.isEmpty,
       let reason = layoutStatus.reasonNotServing
     else { return }
     throw .staleLayout(Failure(.unavailable, "LIST: \(reason)"))
@@ -164,10 +164,10 @@ final class ValueService: Sendable {
     _ cluster: Cluster, for request: ValueRequest, isRetry: Bool
   ) async throws(ExchangeError) -> Cluster {
     let mayBeUnknown = try checkKnowsOwners(cluster, about: request.subject)
-    if isRetry, local.store.isHeld, await !local.awaitFirstLayout() {
+    if isRetry, local.store.areSoleOwnerWritesSuspended, await !local.awaitFirstLayout() {
       throw .refused(.firstLayoutPending(request.subject))
     }
-    if joining.mayHave(request) { try await importPreJoinValue(request) }
+    if joining.mayHavePendingImport(request) { try await importPreJoinValue(request) }
     // The checks above may hold only for a later snapshot.
     return mayBeUnknown || isRetry ? current.value : cluster
   }
@@ -175,9 +175,9 @@ final class ValueService: Sendable {
   /// Imports the key's value into the cluster first, if this host stored one before it joined. Until that succeeds, the
   /// key's state is unknown and requests fail, except for an unconditional PUT, which does not depend on it.
   private func importPreJoinValue(_ request: ValueRequest) async throws(ExchangeError) {
-    if await joining.importFirst(request.key) { return }
+    if await joining.importNow(request.key) { return }
     if request.operation == .put, request.preconditions.isEmpty { return }
-    let reason = joining.trouble.map { ": \($0)" } ?? ""
+    let reason = joining.lastImportFailure.map { ": \($0)" } ?? ""
     throw .refused(
       Failure(
         .unavailable,
@@ -197,7 +197,7 @@ final class ValueService: Sendable {
       try request.checkFitsVersions(in: local.store)
       guard cluster.topology.layout != nil else {
         // Before the first layout no version has an id.
-        if request.options.versionTerms.expected != nil { throw .refused(Failure(.outdated, about: request.subject)) }
+        if request.options.versionTerms.expectedVersion != nil { throw .refused(Failure(.outdated, about: request.subject)) }
         throw .staleLayout(.firstLayoutPending(request.subject))
       }
       return try await replicated.serve(request, cluster, &body)
@@ -218,14 +218,14 @@ final class ValueService: Sendable {
         return .done(try await cached.read(request, of: owners, cluster, &body))
       }
       if isRemote, request.operation == .get, !others.isEmpty {
-        return .done(try await relaySpreading(request, at: first, or: others, cluster, &body))
+        return .done(try await relayToLeastBusyOwner(request, at: first, or: others, cluster, &body))
       }
       return .done(try await relay.serve(request, at: first, or: others, cluster, &body))
     case .refused(let failure): throw .refused(failure)
     case .behind(let name):
       await peerRequests.catchUp(with: name, cluster)
       // A failed disk stays behind until it is taken out of service. The sender asks the next owner.
-      if isCurrent(cluster), cluster.topology.layout?.hasCopies == true, layoutStatus.failsToFollow {
+      if isCurrent(cluster), cluster.topology.layout?.isReplicated == true, layoutStatus.failedToSaveLayout {
         let reason = "\(cluster.configuration.nodeName) cannot record the new layout"
         throw .refused(Failure(.unavailable, "\(request.subject): \(reason)"))
       }
@@ -250,7 +250,7 @@ final class ValueService: Sendable {
     // so it is reported as "unavailable".
     let hasDisks = if case .peer = route { cluster.topology.layout?.current.hasDisks == true } else { false }
     let cause =
-      cluster.topology.layout?.hasCopies == true ? " (a new disk lacks the value, and too few others answer)" : ""
+      cluster.topology.layout?.isReplicated == true ? " (a new disk lacks the value, and too few others answer)" : ""
     let reported = hasDisks ? Failure(.unavailable, failure.message + cause, outcome: WriteOutcome.none) : failure
     return isCurrent(cluster) ? .refused(reported) : .staleLayout(reported)
   }
@@ -258,6 +258,6 @@ final class ValueService: Sendable {
 
 extension Cluster {
   func route(_ request: ValueRequest) -> Topology.Route {
-    topology.route(request.key.slot, relayedBy: request.relayed, about: request.subject)
+    topology.route(request.key.slot, relayedBy: request.relayMark, about: request.subject)
   }
 }

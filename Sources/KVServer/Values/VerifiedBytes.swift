@@ -56,7 +56,7 @@ final class VerifiedBytes {
   func close() async { await pieces.close() }
 
   /// Runs `work`, and then calls `close` even if `work` throws.
-  func closing<Outcome>(_ work: () async throws(ExchangeError) -> Outcome) async throws(ExchangeError) -> Outcome {
+  func closeAfter<Outcome>(_ work: () async throws(ExchangeError) -> Outcome) async throws(ExchangeError) -> Outcome {
     let outcome = await Result(of: work)
     await close()
     return try outcome.get()
@@ -101,7 +101,7 @@ private final class SourcePieces {
   private let store: Store
   private var bytes: ArraySlice<UInt8> = []
   private var file: Handoff<StoredValue>?
-  private var reader: PlainReader?
+  private var reader: DecompressingReader?
   private var disk: DiskValue?
   private var peer: (connection: Handoff<PeerConnection>, rest: Failover, link: PeerLink?)?
 
@@ -111,7 +111,7 @@ private final class SourcePieces {
     case .bytes(let all): bytes = all[...]
     case .file(let opened, _): file = opened
     case .disk(let value): disk = value
-    case .peer(let value): peer = (value.connection, value.rest, value.link)
+    case .peer(let value): peer = (value.connection, value.failover, value.link)
     // The node's internal requests never return these sources.
     case .cache, .parts, .growing: break
     }
@@ -125,7 +125,7 @@ private final class SourcePieces {
       case .done(let piece)?:
         disk = value
         return piece[...]
-      case .failedOver(let relayed)?: peer = (relayed.connection, relayed.rest, relayed.link)
+      case .failedOver(let relayed)?: peer = (relayed.connection, relayed.failover, relayed.link)
       case nil: throw .brokenOff
       }
     }
@@ -141,9 +141,9 @@ private final class SourcePieces {
   }
 
   private func read(_ offsets: Range<Int>, of opened: Handoff<StoredValue>) async throws(Failure) -> ArraySlice<UInt8> {
-    let piece = await store.using(opened) { value in
+    let piece = await store.runOutgoingTransfer(opened) { value in
       if reader == nil { value.file.expectSequentialReading() }
-      let reader = reader ?? PlainReader(value.label)
+      let reader = reader ?? DecompressingReader(value.compressionLabel)
       let piece: Result<[UInt8], StoreError>
       do throws(StoreError) { piece = .success(try reader.bytes(value.file, offsets)) } catch {
         store.files.readFailures.note(error, of: value.key)

@@ -37,7 +37,7 @@ struct DeletedBuckets: Sendable {
   /// that does not store it is down. The bucket is then recreated later.
   private func record(under key: Key) async throws(ExchangeError) -> ValueHead? {
     do throws(ExchangeError) { return try await values.head(key, consistency: .majority) } catch {
-      guard values.current.value.topology.layout?.hasCopies == true else { return nil }
+      guard values.current.value.topology.layout?.isReplicated == true else { return nil }
       throw error
     }
   }

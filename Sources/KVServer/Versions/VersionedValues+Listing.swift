@@ -53,7 +53,7 @@ extension VersionedValues {
   private static func start(of request: VersionListRequest) -> VersionCursor? {
     let from = request.from
     if from.key.lexicographicallyPrecedes(request.prefix) { return .start(of: request.prefix) }
-    guard request.isOfOneKey ? from.key == request.prefix : from.key.starts(with: request.prefix) else { return nil }
+    guard request.listsExactKeyOnly ? from.key == request.prefix : from.key.starts(with: request.prefix) else { return nil }
     guard from.after != .highest, let group = request.ofValues.group(of: from.key) else { return from }
     return ListPageBuilder.firstName(behind: group).map(VersionCursor.start)
   }
@@ -61,17 +61,17 @@ extension VersionedValues {
   private func extend(_ page: inout VersionPage, from: VersionCursor, _ request: VersionListRequest)
     async throws(ExchangeError)
   {
-    var (ofValues, ofOlds) = (request.ofValues, request.ofOldVersions(from: from))
+    var (ofValues, ofOlds) = (request.ofValues, request.oldVersionsRequest(from: from))
     // One extra entry shows whether this page is the last, and another may be the key at which the previous page ended.
     let limit = max(request.limit - page.count, 16) + 2
     (ofValues.from, ofValues.limit, ofOlds.limit) = (Array(from.key.prefix(Key.bytesMax)), limit, limit)
-    let oneKey = request.isOfOneKey ? try? Key(request.prefix) : nil
+    let oneKey = request.listsExactKeyOnly ? try? Key(request.prefix) : nil
     var (currents, olds) = (ListPage(entries: [], next: nil), ListPage(entries: [], next: nil))
     if let oneKey {
       currents = ListPage(entries: try await listedCurrent(oneKey).map { [.value($0)] } ?? [], next: nil)
     } else {
       currents = try await singleFiles.list(ofValues, values.current.value).withWholeValues
-      guard currents.missing.isEmpty else { throw .refused(.unlisted(by: currents.missing)) }
+      guard currents.missingNodes.isEmpty else { throw .refused(.incompleteListing(by: currents.missingNodes)) }
     }
     if ofOlds.prefix.count <= Key.bytesMax {
       olds = try await singleFiles.oldVersions(ofOlds).withWholeValues
@@ -86,7 +86,7 @@ extension VersionedValues {
         guard page.count < request.limit else { return page.next = last }
         // S3 does not show a common prefix that contains only hidden versions.
         var isShown = !request.isForS3 || currentGroups.contains(entry.key)
-        if !isShown { isShown = try await showsAnyToS3(below: entry.key) }
+        if !isShown { isShown = try await hasVersionsVisibleToS3(below: entry.key) }
         if isShown { page.groups.append(entry.key) }
         guard let behind = ListPageBuilder.firstName(behind: entry.key) else { return page.next = nil }
         last = .start(of: behind)
@@ -94,27 +94,27 @@ extension VersionedValues {
         continue
       }
       for version in try await versions(history, request)
-      where from < version.place && end.map({ version.place <= $0 }) ?? true {
+      where from < version.continuationCursor && end.map({ version.continuationCursor <= $0 }) ?? true {
         guard page.count < request.limit else { return page.next = last }
         page.versions.append(version)
-        last = version.place
+        last = version.continuationCursor
       }
     }
   }
 
   /// Returns whether S3 shows any version below `prefix`. Usually the first version is shown; if many are hidden, the
   /// rest is read in full pages.
-  func showsAnyToS3(below prefix: [UInt8]) async throws(ExchangeError) -> Bool {
+  func hasVersionsVisibleToS3(below prefix: [UInt8]) async throws(ExchangeError) -> Bool {
     var request = VersionListRequest(prefix: prefix)
     (request.isForS3, request.limit) = (true, 1)
     let first = try await list(request)
     guard first.count == 0, let next = first.next else { return first.count > 0 }
     (request.from, request.limit) = (next, ListRequest.entriesDefault)
-    return try await shownToS3(request).count > 0
+    return try await pageVisibleToS3(request).count > 0
   }
 
   /// Returns a page of the versions that S3 shows. The page is empty only at the end of the listing.
-  func shownToS3(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
+  func pageVisibleToS3(_ request: VersionListRequest) async throws(ExchangeError) -> VersionPage {
     var request = request
     request.isForS3 = true
     while true {
@@ -151,9 +151,9 @@ extension VersionedValues {
         groups.insert(Key.unescaped(oldVersionsName: entry.name))
         continue
       }
-      guard let (key, number) = (try? Key(value.key))?.versionOf else { continue }
+      guard let (key, number) = (try? Key(value.key))?.clientKeyAndVersion else { continue }
       value.key = key.bytes
-      if let number { value.numberIfUnrecorded(number) }
+      if let number { value.addVersionRecordIfMissing(number) }
       histories[key.bytes, default: ListedVersions(key: key.bytes)].add(value, number)
     }
     return (histories.values.map(Entry.history) + groups.map(Entry.group))
@@ -180,7 +180,7 @@ extension VersionedValues {
       olds.values.map { ListedVersion($0, isCurrent: false) }
       + (current.map { [ListedVersion($0, isCurrent: true)] } ?? [])
     return all.filter { !request.isForS3 || $0.record?.isShownToS3(current: record) != false }
-      .sorted { $0.place < $1.place }
+      .sorted { $0.continuationCursor < $1.continuationCursor }
   }
 
   /// Returns the listing entry for a key's current version, which may be a delete marker.
@@ -190,12 +190,12 @@ extension VersionedValues {
     for _ in 0..<Self.attemptsMax {
       do throws(ExchangeError) {
         if let head = try await singleFiles.head(key, consistency: .majority) {
-          return ListedValue(key: key.bytes, head.whole ?? head)
+          return ListedValue(key: key.bytes, head.wholeValueHead ?? head)
         }
       } catch {
         guard error.kind == .storeFailed else { throw error }
       }
-      guard values.current.value.topology.layout != nil, let chosen = try await singleFiles.chosen(key, about: subject)
+      guard values.current.value.topology.layout != nil, let chosen = try await singleFiles.chosenValue(key, about: subject)
       else { return nil }
       if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
       // The register has no ETag or Content-Type, so it is used only for a damaged value. A value that was written
@@ -209,12 +209,12 @@ extension VersionedValues {
 extension VersionListRequest {
   fileprivate var ofValues: ListRequest {
     var request = ListRequest(prefix: prefix)
-    if !isOfOneKey { request.delimiter = delimiter }
+    if !listsExactKeyOnly { request.delimiter = delimiter }
     return request
   }
 
-  fileprivate func ofOldVersions(from place: VersionCursor) -> ListRequest {
-    var request = ListRequest(prefix: Key.oldVersionsPrefix(below: prefix) + (isOfOneKey ? [0] : []))
+  fileprivate func oldVersionsRequest(from place: VersionCursor) -> ListRequest {
+    var request = ListRequest(prefix: Key.oldVersionsPrefix(below: prefix) + (listsExactKeyOnly ? [0] : []))
     let rest = place.after == .highest ? [] : [0] + place.after.description.utf8
     request.from = Array((Key.oldVersionsPrefix(below: place.key) + rest).prefix(Key.bytesMax))
     request.delimiter = ofValues.delimiter

@@ -42,7 +42,7 @@ struct VersionedValues: Sendable {
       guard name ?? .null == .null, try await values.head(key) != nil else { return nil }
       return FoundVersion(storedKey: key, record: nil)
     }
-    var current = try await singleFiles.chosen(key, about: subject)
+    var current = try await singleFiles.chosenValue(key, about: subject)
     for _ in 0..<Self.attemptsMax {
       let record = current?.versionRecord
       var number = record?.number
@@ -55,11 +55,11 @@ struct VersionedValues: Sendable {
       }
       if current != nil, number == record?.number { return FoundVersion(storedKey: key, record: record) }
       guard let number, let old = key.oldVersion(number) else { return nil }
-      if let kept = try await singleFiles.chosen(old, about: subject) {
+      if let kept = try await singleFiles.chosenValue(old, about: subject) {
         return FoundVersion(storedKey: old, record: kept.record(asOldVersion: number))
       }
       // The version may have become the current one between the two reads.
-      let before = exchange(&current, with: try await singleFiles.chosen(key, about: subject))
+      let before = exchange(&current, with: try await singleFiles.chosenValue(key, about: subject))
       if before == current { return nil }
     }
     throw Self.tooManyConcurrentWrites(subject)
@@ -72,10 +72,10 @@ struct VersionedValues: Sendable {
     for _ in 0..<Self.attemptsMax {
       guard let version = try await find(name, of: request.key) else { return nil }
       if version.isMarker { return (version, nil) }
-      let asked = request.about(version.storedKey)
+      let asked = request.majorityRead(version.storedKey)
       let outcome = await Result(of: { () async throws(ExchangeError) in try await values.answerIfPresent(asked) })
       if case .success(nil) = outcome { continue }
-      if version.isCurrent, try await !isAbout(version, outcome) { continue }
+      if version.isCurrent, try await !wasCurrentWhenRead(version, outcome) { continue }
       do throws(ExchangeError) { return (version, try outcome.get()) } catch {
         guard case .refused(var failure) = error else { throw error }
         failure.message = "\(request.subject): \(failure.reason(about: asked.subject))"
@@ -86,7 +86,7 @@ struct VersionedValues: Sendable {
   }
 
   /// Returns whether `version` was still the key's current version when it was read.
-  private func isAbout(_ version: FoundVersion, _ outcome: Result<Answer?, ExchangeError>) async throws(ExchangeError)
+  private func wasCurrentWhenRead(_ version: FoundVersion, _ outcome: Result<Answer?, ExchangeError>) async throws(ExchangeError)
     -> Bool
   {
     switch (try? outcome.get())?.response {
@@ -100,7 +100,7 @@ struct VersionedValues: Sendable {
   func remove(
     _ name: VersionName, of key: Key, bypassesGovernance: Bool = false, if conditions: Preconditions = Preconditions()
   ) async throws(ExchangeError) -> FoundVersion? {
-    try await changing(name, of: key, about: "DEL \(key)", if: conditions) { version throws(ExchangeError) in
+    try await changeVersion(name, of: key, about: "DEL \(key)", if: conditions) { version throws(ExchangeError) in
       let place: VersionRemoval.Place =
         version.isCurrent
         ? .current(predecessor: try await predecessor(of: version.record, key)) : .old(replacedAtMilliseconds: nil)
@@ -113,7 +113,7 @@ struct VersionedValues: Sendable {
   func change(
     _ change: VersionLock.Change, of name: VersionName?, _ key: Key, bypassesGovernance: Bool = false
   ) async throws(ExchangeError) -> FoundVersion? {
-    try await changing(name, of: key, about: "PUT \(key)") {
+    try await changeVersion(name, of: key, about: "PUT \(key)") {
       $0.isMarker ? nil : .lock($0.record?.number, change, bypassesGovernance: bypassesGovernance)
     }
   }
@@ -145,7 +145,7 @@ struct VersionedValues: Sendable {
 
   /// Runs the owners' vote on a change of the history. Returns nil on success, or the refusal if reading the history
   /// again may resolve it. Throws for other failures.
-  func decide(
+  func voteOnChange(
     _ change: VersionChange, of key: Key, about subject: String, if conditions: Preconditions = Preconditions()
   )
     async throws(ExchangeError) -> VersionRefusal?
@@ -159,12 +159,12 @@ struct VersionedValues: Sendable {
     case .declined(let refusal) where refusal == .absent || refusal == .outdated: return refusal
     case .declined(let refusal): throw .refused(Failure(refusal, about: subject))
     case .refused, .idempotencyConflict: throw .refused(StoreError.preconditionFailed.failure(.delete, key))
-    case .notWritten, .moved: throw .refused(shared.unavailable(request, about: subject))
-    case .unknown: throw .refused(shared.unknown(request, about: subject))
+    case .notWritten, .moved: throw .refused(shared.unavailableFailure(request, about: subject))
+    case .unknown: throw .refused(shared.unknownOutcomeFailure(request, about: subject))
     }
   }
 
-  private func changing(
+  private func changeVersion(
     _ name: VersionName?, of key: Key, about subject: String, if conditions: Preconditions = Preconditions(),
     _ change: (FoundVersion) async throws(ExchangeError) -> VersionChange?
   ) async throws(ExchangeError) -> FoundVersion? {
@@ -173,7 +173,7 @@ struct VersionedValues: Sendable {
       for _ in 0..<Self.attemptsMax {
         guard let version = try await find(name, of: key, about: subject) else { return nil }
         guard let change = try await change(version) else { return version }
-        if try await decide(change, of: key, about: subject, if: conditions) == nil { return version }
+        if try await voteOnChange(change, of: key, about: subject, if: conditions) == nil { return version }
         isTried = true
       }
       throw Self.tooManyConcurrentWrites(subject)
@@ -189,7 +189,7 @@ struct VersionedValues: Sendable {
   private func predecessor(of record: VersionRecord?, _ key: Key) async throws(ExchangeError) -> VersionID? {
     guard let record else { return nil }
     return try await singleFiles.firstOldVersion(of: key, before: record.number, pageSize: 4) { old, listed in
-      listed.versionRecord?.isShownToS3(current: record) ?? true ? old.versionOf?.number : nil
+      listed.versionRecord?.isShownToS3(current: record) ?? true ? old.clientKeyAndVersion?.number : nil
     }
   }
 
@@ -209,7 +209,7 @@ extension VersionedValues {
       guard let answer else { throw .refused(Failure(.notFound, "\(request.subject): that version is a deletion")) }
       return answer
     case .remove(let key, .null, _)
-    where values.current.value.topology.isAlone && values.current.value.topology.layout == nil:
+    where values.current.value.topology.isStandalone && values.current.value.topology.layout == nil:
       guard try await singleFiles.delete(key) else { throw absent }
       return Answer(.deleted(key, existed: true))
     case .remove(let key, let name, _):
@@ -222,7 +222,7 @@ extension VersionedValues {
 
 extension ValueRequest {
   /// Returns this read request for a different key, with majority consistency.
-  fileprivate func about(_ other: Key) -> ValueRequest {
+  fileprivate func majorityRead(_ other: Key) -> ValueRequest {
     var request = ValueRequest(operation, other)
     (request.preconditions, request.options, request.consistency) = (preconditions, options, .majority)
     return request
@@ -232,7 +232,7 @@ extension ValueRequest {
   mutating func copyFields(of head: ValueHead, about subject: String) throws(ExchangeError) {
     var kept: HTTPFields = [:]
     head.fields.append(to: &kept)
-    options.wantedDigests = StatedDigest.kept(in: head.fields.digests).map(\.algorithm)
+    options.wantedDigests = StatedDigest.storedDigests(in: head.fields.digests).map(\.algorithm)
     do throws(HTTPSyntaxError) { options.fields = try ValueFields(kept, digests: options.wantedDigests) } catch {
       throw .refused(Failure(.badRequest, "\(subject): \(error.reason)"))
     }
@@ -246,7 +246,7 @@ extension AdministrativeChange {
   }
 
   /// Describes a change of a version's lock. `found` is the version before the change, if it is known.
-  static func unlocking(_ found: FoundVersion?, _ key: Key, by change: VersionLock.Change) -> AdministrativeChange {
+  static func lockChange(_ found: FoundVersion?, _ key: Key, by change: VersionLock.Change) -> AdministrativeChange {
     let text = { (retention: VersionLock.Retention?) in
       retention.map { "\($0.mode) until \(HTTPDate(secondsSince1970: Int($0.untilMilliseconds / 1000)).timestamp)" }
         ?? absent

@@ -3,7 +3,7 @@ import KVHTTP
 /// The name of one run of `kvctl backup`, which is the time at which the run began, such as `2026-03-01T020000.123Z`.
 /// The name has no colon, because rsync would read a colon as the end of a host name.
 package struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertible {
-  private static let shape = Array("0000-00-00T000000.000Z".utf8)
+  private static let formatTemplate = Array("0000-00-00T000000.000Z".utf8)
 
   package let description: String
 
@@ -13,7 +13,7 @@ package struct BackupName: Hashable, Comparable, Sendable, CustomStringConvertib
   }
 
   package init?(_ text: String) {
-    guard text.utf8.map({ $0.isASCIIDigit ? UInt8(ascii: "0") : $0 }) == Self.shape else { return nil }
+    guard text.utf8.map({ $0.isASCIIDigit ? UInt8(ascii: "0") : $0 }) == Self.formatTemplate else { return nil }
     description = text
   }
 

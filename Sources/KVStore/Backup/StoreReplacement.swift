@@ -33,7 +33,7 @@ package final class StoreReplacement {
 
   /// Returns the names in a data directory that belong to the store: all files, and the directories in
   /// `directoryNames`.
-  package static func ownNames(in root: borrowing Directory) throws(SystemError) -> [String] {
+  package static func storeEntryNames(in root: borrowing Directory) throws(SystemError) -> [String] {
     var names: [String] = []
     for name in try root.names() {
       let isFile = try root.status(of: name)?.isDirectory == false
@@ -58,7 +58,7 @@ package final class StoreReplacement {
 
   /// Durably erases the store. `kvctl reset` calls this instead of `finish`.
   package func erase() throws(SystemError) {
-    for name in try Self.ownNames(in: root) where name != StoreName.format { try Snapshot.remove(name, in: root) }
+    for name in try Self.storeEntryNames(in: root) where name != StoreName.format { try Snapshot.remove(name, in: root) }
     try root.syncFileSystem()
     _ = try root.removeFile(StoreName.format)
     try root.sync()
@@ -72,7 +72,7 @@ package final class StoreReplacement {
 
   /// Clears the record of a node's stores in its state directory, which confirms that the stores were changed on
   /// purpose.
-  package static func confirm(inStateDirectory state: borrowing Directory) throws(SystemError) {
+  package static func clearStoreRecords(inStateDirectory state: borrowing Directory) throws(SystemError) {
     _ = try state.removeFile(HostStoreRecord.markerName)
     for name in try state.names() where name.hasPrefix("disk-") { try Snapshot.remove(name, in: state) }
     try state.sync()

@@ -27,7 +27,7 @@ package final class CacheFiles: Sendable {
   /// effect.
   package func load() {
     if cache.isLoaded { return }
-    cache.changing.withLock { _ in
+    cache.fileChangeLock.withLock { _ in
       if cache.isLoaded { return }
       // An unreadable cache counts as empty. The first attempt to fill it reports the error.
       guard let directory = try? dataDirectory.root.directory(StoreName.cache) else { return cache.load([]) }
@@ -46,8 +46,8 @@ package final class CacheFiles: Sendable {
   /// Removes the files of outdated values, and evicts other values until the cache fits in `size`. Reads in progress
   /// are not affected.
   package func trim(to size: DiskAmount) {
-    cache.changing.withLock { _ in
-      for name in cache.unremoved.withLock({ exchange(&$0, with: []) }) { removeFile(name) }
+    cache.fileChangeLock.withLock { _ in
+      for name in cache.unremovedFileNames.withLock({ exchange(&$0, with: []) }) { removeFile(name) }
       trim(toBytes: capacity(size))
     }
   }
@@ -59,7 +59,7 @@ package final class CacheFiles: Sendable {
   /// Removes a cache file. If that fails, the next `trim(to:)` retries it.
   private func removeFile(_ name: String) {
     do throws(SystemError) { _ = try dataDirectory.root.directory(StoreName.cache)?.removeFile(name) } catch {
-      cache.unremoved.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
+      cache.unremovedFileNames.withLock { if $0.count < ValueCache.countMax { $0.append(name) } }
     }
   }
 
@@ -67,7 +67,7 @@ package final class CacheFiles: Sendable {
   /// nothing is left to evict. Readers of the evicted value continue their read from an owner.
   func shrink() -> Bool {
     load()
-    return cache.changing.withLock { _ in
+    return cache.fileChangeLock.withLock { _ in
       guard let value = cache.evict(toBytes: 0, sparingFills: false) else { return false }
       // Close the output first: a write after the truncation would leave a hole that readers would see as zeros.
       value.output.withLock { $0 = nil }
@@ -80,7 +80,7 @@ package final class CacheFiles: Sendable {
   /// Evicts other values as needed and creates the file for `value`. Returns false if there is not enough space, or if
   /// the value is already outdated.
   package func createFile(of value: CachedValue, within size: DiskAmount) throws(SystemError) -> Bool {
-    try cache.changing.withLock { _ throws(SystemError) in
+    try cache.fileChangeLock.withLock { _ throws(SystemError) in
       let othersBytesMax = capacity(size) - value.registerValue.valueBytes
       guard othersBytesMax >= cache.fillingBytes else { return false }
       trim(toBytes: othersBytesMax)
@@ -127,7 +127,7 @@ package final class CacheFiles: Sendable {
         let trailer = CacheTrailer.read(value.name, in: directory), let file = cacheFile(of: value)
       else { return .abandoned }
       file.expectSequentialReading()
-      let found = try? await PlainReader(nil).checksum(of: file, upTo: value.registerValue.valueBytes)
+      let found = try? await DecompressingReader(nil).checksum(of: file, upTo: value.registerValue.valueBytes)
       guard found == value.registerValue.checksum else { return .damaged }
       value.begin(trailer.fields)
       return .complete

@@ -17,7 +17,7 @@ package final class ValueCache: Sendable {
   /// The maximum number of values that are fetched or verified at the same time.
   private static let fillsMax = 16
   /// How long a file is trusted after its verification. This equals the interval between two scrubs of a stored value.
-  private static let trust = Duration.seconds(7 * 86_400)
+  private static let reverificationInterval = Duration.seconds(7 * 86_400)
 
   /// The figures for status and metrics.
   package struct Counts: Sendable {
@@ -31,7 +31,7 @@ package final class ValueCache: Sendable {
   }
 
   /// The work that the caller of `claim` must do for a value, after which it must call `finish`.
-  package enum Duty: Sendable {
+  package enum RequiredWork: Sendable {
     case fetch
     case verify
   }
@@ -60,9 +60,9 @@ package final class ValueCache: Sendable {
 
   private let state = Mutex(State())
   /// Held while cache files are created, removed or loaded.
-  let changing = Mutex(())
+  let fileChangeLock = Mutex(())
   /// The names of files that are no longer in the table but could not be removed; at most `countMax`.
-  let unremoved = Mutex<[String]>([])
+  let unremovedFileNames = Mutex<[String]>([])
 
   package var counts: Counts { state.withLock { $0.counts } }
 
@@ -87,11 +87,11 @@ package final class ValueCache: Sendable {
   }
 
   /// Forces a key's cached value to be verified before its next use.
-  package func distrust(_ key: Key) { state.withLock { $0.entries[key]?.trustedUntil? = .now } }
+  package func requireVerification(_ key: Key) { state.withLock { $0.entries[key]?.trustedUntil? = .now } }
 
   /// Returns the cached value for the given version, with a duty if this caller must fetch or verify it. Returns nil if
   /// the version is absent and `mayFetch` is false, or if the duty would exceed `fillsMax`.
-  package func claim(_ registerValue: RegisterValue, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: Duty?)?
+  package func claim(_ registerValue: RegisterValue, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: RequiredWork?)?
   {
     let now = Instant.now
     return state.withLock { state in
@@ -116,7 +116,7 @@ package final class ValueCache: Sendable {
       if phase == .damaged { state.counts.damaged += 1 }
       guard state.entries[value.key]?.value === value else { return }
       if phase == .complete {
-        state.entries[value.key]?.trustedUntil = .after(Self.trust)
+        state.entries[value.key]?.trustedUntil = .after(Self.reverificationInterval)
       } else {
         state.outdate(value.key)
       }

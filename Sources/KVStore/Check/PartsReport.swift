@@ -27,18 +27,18 @@ package struct PartsReport: Equatable, Sendable {
   package let begunAt: Instant
   package var gaps: [Gap] = []
   /// The number of values that lack a part but are not listed in `gaps`.
-  package var furtherCount = 0
+  package var omittedGapCount = 0
   /// The number of values with a part whose existence could not be checked.
   package var unansweredCount = 0
 
   /// Creates an empty report.
   package init(begunAt: Instant) { self.begunAt = begunAt }
 
-  var written: [UInt8] {
+  var encoded: [UInt8] {
     var writer = ByteWriter()
     writer.write(Self.version)
     writer.write(begunAt.nanoseconds)
-    writer.write(UInt64(furtherCount))
+    writer.write(UInt64(omittedGapCount))
     writer.write(UInt64(unansweredCount))
     writer.write(gaps) { writer, gap in
       writer.write(gap.key.bytes)
@@ -51,7 +51,7 @@ package struct PartsReport: Equatable, Sendable {
     var reader = ByteReader(bytes)
     guard try reader.byte() == Self.version else { throw ByteReader.Malformed("another version") }
     begunAt = Instant(nanoseconds: try reader.signed64())
-    furtherCount = Int(try reader.count())
+    omittedGapCount = Int(try reader.count())
     unansweredCount = Int(try reader.count())
     gaps = try reader.list(max: Self.gapsMax) { reader throws(ByteReader.Malformed) in
       guard let key = try? Key(try reader.bytes(max: Key.bytesMax)) else { throw ByteReader.Malformed("no key") }
@@ -68,7 +68,7 @@ extension PartsReport {
     package let description: String
   }
 
-  private static let pause = Duration.milliseconds(100)
+  private static let pollInterval = Duration.milliseconds(100)
 
   /// Asks the node that serves a data directory to rescan `quarantine/` and to check the parts of its part lists now,
   /// and waits up to `patience` for the report.
@@ -79,10 +79,10 @@ extension PartsReport {
     do throws(SystemError) {
       let root = try Directory(path: path)
       // A concurrent check creates its request again if this removes it.
-      defer { for name in [requestName, name] { _ = try? root.existing(StoreName.staging).removeFile(name) } }
+      defer { for name in [requestName, name] { _ = try? root.requireSubdirectory(StoreName.staging).removeFile(name) } }
       // A node holds an exclusive lock on its data directory.
       while try root.withSharedLock(waiting: false, {}) == nil {
-        let staging = try root.existing(StoreName.staging)
+        let staging = try root.requireSubdirectory(StoreName.staging)
         if let report = try read(in: staging), (start...Instant.now).contains(report.begunAt) { return report }
         // Repeat the request if it is gone: a restart discards it, and so does a node that finishes an earlier report.
         if try staging.status(of: requestName) == nil {
@@ -90,7 +90,7 @@ extension PartsReport {
             guard try staging.status(of: requestName) != nil else { throw error }
           }
         }
-        guard Instant.now.since(start) < patience, await IOExecutor.current.wait(until: .after(pause)) == .timedOut
+        guard Instant.now.since(start) < patience, await IOExecutor.current.wait(until: .after(pollInterval)) == .timedOut
         else { throw .busy(call: "waiting for the node") }
       }
     } catch {
@@ -107,9 +107,9 @@ extension PartsReport {
     (try? staging.status(of: requestName)) != nil
   }
 
-  fileprivate func answer(in staging: borrowing Directory) throws(SystemError) {
+  fileprivate func writeResponse(in staging: borrowing Directory) throws(SystemError) {
     defer { _ = try? staging.removeFile(Self.requestName) }
-    try staging.replaceFile(Self.name, by: "\(Self.name).new", written)
+    try staging.replaceFile(Self.name, by: "\(Self.name).new", encoded)
   }
 }
 
@@ -122,6 +122,6 @@ extension Store {
 
   /// Writes the report for all waiting checks, and removes their request.
   package func publish(_ report: PartsReport) async throws(SystemError) {
-    try await threads.perform { () throws(SystemError) in try report.answer(in: dataDirectory.staging) }
+    try await threads.perform { () throws(SystemError) in try report.writeResponse(in: dataDirectory.staging) }
   }
 }

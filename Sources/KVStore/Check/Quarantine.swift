@@ -14,14 +14,14 @@ package struct Quarantine: ~Copyable, Sendable {
 
   /// The name that a mark records, instead of a file in quarantine, if the disk had no free space for the value. It
   /// cannot collide with a real name, because all names in quarantine contain a dot.
-  package static let noRoomName = Array("no-room".utf8)
+  package static let noSpaceName = Array("no-room".utf8)
 
   package let directory: Directory
 
   /// Returns the quarantine name that a mark records, or nil if the file is not a mark.
-  package static func markedName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]? {
+  package static func quarantinedFileName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]? {
     guard status.byteCount == 0 else { return nil }
-    return try file.attribute(StoreName.markAttribute, bytesMax: nameBytesMax)
+    return try file.attribute(StoreName.quarantineMarkAttribute, bytesMax: nameBytesMax)
   }
 
   /// Returns whether a name in quarantine is absent, or is a mark that has not been exchanged with its value. Such a
@@ -52,7 +52,7 @@ package struct Quarantine: ~Copyable, Sendable {
     var record = Self.record(in: file, of: key)
     let markName = try makeMark(stem: "\(name.prefix(Self.nameCharactersMax)).\(inode)", record: record)
     // Best effort: the file is worth keeping even if its full key cannot be recorded.
-    try? MovedKey.write(key, of: name, in: source, as: markName, in: directory)
+    try? MovedFileKeyRecord.write(key, of: name, in: source, as: markName, in: directory)
     do throws(SystemError) {
       for _ in 0..<Self.attemptsMax {
         let exchange = try source.withExclusiveLock { () throws(SystemError) -> Exchange in
@@ -105,7 +105,7 @@ package struct Quarantine: ~Copyable, Sendable {
   /// Removes a file only if it is an unused mark. If the removal fails, the next check removes the mark.
   private func dropMark(_ name: String) {
     guard (try? Self.isUnusedMark(name, in: directory)) ?? false else { return }
-    try? MovedKey.remove(of: name, in: directory)
+    try? MovedFileKeyRecord.remove(of: name, in: directory)
     _ = try? directory.removeFile(name)
   }
 
@@ -119,7 +119,7 @@ package struct Quarantine: ~Copyable, Sendable {
       // The check may run as root, and the node must be able to read the mark.
       let mark = try directory.createFile(name, isReadableByAll: true)
       do throws(SystemError) {
-        try mark.setAttribute(StoreName.markAttribute, Array(name.utf8))
+        try mark.setAttribute(StoreName.quarantineMarkAttribute, Array(name.utf8))
         if let record { try mark.setAttribute(StoreName.markedRecordAttribute, record) }
         // The node's user can create hard links only to files that it owns.
         try? mark.give(toOwnerOf: directory)
@@ -139,13 +139,13 @@ extension Verifier {
   package func isQuarantined(_ key: Key) async -> Bool {
     await files.perform {
       guard let place = try? files.openPlace(of: key) else { return false }
-      return mark(in: place) != nil
+      return markStatus(in: place) != nil
     }
   }
 
-  private func mark(in place: borrowing ValueFiles.Place) -> File.Status? {
+  private func markStatus(in place: borrowing ValueFiles.Place) -> File.Status? {
     guard let file = try? place.directory.openFile(place.path.fileName), let status = try? file.status(),
-      (try? Quarantine.markedName(file, status)) != nil
+      (try? Quarantine.quarantinedFileName(file, status)) != nil
     else { return nil }
     return status
   }
@@ -155,7 +155,7 @@ extension Verifier {
   func noteMark(of key: Key) {
     guard let place = try? files.openPlace(of: key) else { return }
     _ = try? changes.change(key, in: place, for: .damage) {
-      guard let mark = mark(in: place) else { return nil }
+      guard let mark = markStatus(in: place) else { return nil }
       let modifiedAt = HTTPDate(nanosecondsSince1970: mark.modifiedAtNanoseconds)
       return .noteMark(ListedValue(damaged: key.bytes, byteCount: 0, modifiedAt: modifiedAt))
     }
@@ -164,7 +164,7 @@ extension Verifier {
   /// Makes listings show the value of a quarantined file as damaged, without waiting for a rebuild of the index. If the
   /// file is a part, returns the key of the value that it belongs to.
   package func noteQuarantined(_ name: String) -> Key? {
-    guard let key = try? MovedKey.read(of: name, in: files.dataDirectory.quarantine) else { return nil }
+    guard let key = try? MovedFileKeyRecord.read(of: name, in: files.dataDirectory.quarantine) else { return nil }
     noteMark(of: key)
     guard key.isPart, let file = try? files.dataDirectory.quarantine.openFile(name) else { return nil }
     return try? ValueFields.read(file)?.valueKey
@@ -173,7 +173,7 @@ extension Verifier {
   /// Calls `noteQuarantined` for every file in quarantine, and returns the keys of the values that have a part there.
   package func noteAllQuarantined() async -> [Key] {
     await files.perform {
-      ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedKey.isSidecarFile($0) }.compactMap(
+      ((try? files.dataDirectory.quarantine.names()) ?? []).filter { !MovedFileKeyRecord.isSidecarFile($0) }.compactMap(
         noteQuarantined)
     }
   }

@@ -9,7 +9,7 @@ package final class ReadFailures: Sendable {
   private static let retriesMin = 3
   /// The retry interval for a bad file that no request asks for. It is long because reading a bad sector can stall the
   /// disk for seconds.
-  private static let badPause = Geometry.period(seconds: 600)
+  private static let badFileRetryInterval = Geometry.period(seconds: 600)
   /// The maximum number of tracked files. Further failing files are left to the scrub.
   private static let countMax = 4096
 
@@ -34,7 +34,7 @@ package final class ReadFailures: Sendable {
     }
   }
 
-  package func isBad(_ key: Key) -> Bool { entries.withLock { $0[key]?.isBad == true } }
+  package func isPersistentlyUnreadable(_ key: Key) -> Bool { entries.withLock { $0[key]?.isBad == true } }
 
   /// A description of the bad files for the administrator; nil if there are none.
   package var text: String? {
@@ -52,7 +52,7 @@ package final class ReadFailures: Sendable {
     entries.withLock { entries in
       guard var entry = entries[key] else { return }
       entry.failedRetryCount += 1
-      entry.due = now.advanced(by: entry.isBad ? Self.badPause : Self.retryPause)
+      entry.due = now.advanced(by: entry.isBad ? Self.badFileRetryInterval : Self.retryPause)
       entries[key] = entry
     }
   }

@@ -4,14 +4,14 @@ import KVLinux
 /// The length and the checksum that were recorded for a value's file, in its attribute or in the label of a compressed
 /// file.
 package struct RecordedContents {
-  let label: PackedLabel?
+  let label: CompressedFileHeader?
   package let checksum: ValueChecksum
   private let fileBytes: Int
 
   /// Reads the recorded length and checksum of a file. Returns nil if the file has neither an attribute nor a label.
   package init?(of file: borrowing File, _ status: File.Status, key: Key? = nil) throws(SystemError) {
     let attribute = try ValueAttribute.read(file, of: key)
-    label = try PackedLabel.read(file, status, attribute)
+    label = try CompressedFileHeader.read(file, status, attribute)
     guard let checksum = attribute?.checksum ?? label?.checksum,
       let fileBytes = label?.fileBytes ?? attribute?.valueBytes
     else { return nil }
@@ -27,7 +27,7 @@ package struct RecordedContents {
   /// checksum.
   package func fault(of file: borrowing File, _ status: File.Status) -> ScrubFinding.Fault? {
     if let fault = lengthFault(status) { return fault }
-    let reader = PlainReader(label)
+    let reader = DecompressingReader(label)
     let found = Checksum()
     var offset = 0
     do throws(StoreError) {

@@ -23,24 +23,24 @@ package struct Scrub: ~Copyable, Sendable {
   /// With `repairs`, damaged values are moved to `quarantine/`. `bytesPerSecondMax` limits the average read rate; nil
   /// means no limit.
   package init(dataDirectory path: String, repairs: Bool, bytesPerSecondMax: Int? = nil) throws(StoreOpenError) {
-    let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
+    let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
-    let values = try StoreOpenError.naming(path) { () throws(SystemError) in try root.existing(StoreName.values) }
-    let directory = try StoreOpenError.naming(path) { () throws(SystemError) in try root.existing(StoreName.quarantine)
+    let values = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.requireSubdirectory(StoreName.values) }
+    let directory = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.requireSubdirectory(StoreName.quarantine)
     }
     let quarantine = Quarantine(directory: directory)
     if repairs {
-      let isClaimed = try StoreOpenError.naming("\(path)/quarantine") { () throws(SystemError) in try quarantine.claim()
+      let isClaimed = try StoreOpenError.wrappingErrors("\(path)/quarantine") { () throws(SystemError) in try quarantine.claim()
       }
       guard isClaimed else { throw .beingRepaired(path: path) }
       // A failure can be ignored here, because the node itself reports an index that cannot be written.
-      try? IndexPlace.requestAudit(in: root)
+      try? IndexLocation.requestAudit(in: root)
     }
     self.root = root
     self.values = values
     self.quarantine = quarantine
     self.repairs = repairs
-    hasCopies = (try? LayoutFile.found(inDataDirectory: path))?.contents.record.known?.current.copies ?? 1 > 1
+    hasCopies = (try? LayoutFile.readWithDiskID(inDataDirectory: path))?.contents.record.known?.current.copies ?? 1 > 1
     self.bytesPerSecondMax = bytesPerSecondMax
   }
 
@@ -123,16 +123,16 @@ package struct Scrub: ~Copyable, Sendable {
       if let owner = try values.status(of: "."), !status.isReadable(byOwnerOf: owner) {
         throw .denied(call: "openat by the owner of values/")
       }
-      if let markedName = try Quarantine.markedName(file, status) {
+      if let markedName = try Quarantine.quarantinedFileName(file, status) {
         // Nothing was damaged, and the node's health reports the missing copy.
-        if markedName == Quarantine.noRoomName { return nil }
+        if markedName == Quarantine.noSpaceName { return nil }
         return .lost(key, path: namedPath, quarantinePath: "quarantine/\(PrintableText.escape(markedName))")
       }
       if status.byteCount == 0, try ValueAttribute.read(file)?.isDeletion == true { return nil }
       let fault = try await persistentFault(of: file, status, &progress)
       progress.summary.values += 1
       guard let fault else {
-        if ValueFields.isPartList(file, status) { progress.summary.lists += 1 }
+        if ValueFields.isPartList(file, status) { progress.summary.partLists += 1 }
         return nil
       }
       if repairs { try? quarantineTwin(fault, key, file, inode: status.inode) }
@@ -180,7 +180,7 @@ package struct Scrub: ~Copyable, Sendable {
     }
     if let fault = recorded.lengthFault(status) { return fault }
     do throws(StoreError) {
-      guard let found = try await checksum(of: file, by: PlainReader(recorded.label), &progress.pace) else {
+      guard let found = try await checksum(of: file, by: DecompressingReader(recorded.label), &progress.pace) else {
         return nil
       }
       return found == recorded.checksum ? nil : .checksum(recorded: recorded.checksum, found: found)
@@ -192,7 +192,7 @@ package struct Scrub: ~Copyable, Sendable {
 
   /// Computes the checksum of the value as it is stored on the disk. Returns nil if the task was cancelled.
   private borrowing func checksum(
-    of file: borrowing File, by reader: PlainReader, _ pace: inout ScrubPace
+    of file: borrowing File, by reader: DecompressingReader, _ pace: inout ScrubPace
   ) async throws(StoreError) -> ValueChecksum? {
     let checksum = Checksum()
     var (offset, readAhead) = (0, ReadAhead())
@@ -205,7 +205,7 @@ package struct Scrub: ~Copyable, Sendable {
       let count = try reader.read(file, offset..<Int.max) { checksum.update($0) }
       if count == 0 { return checksum.value }
       offset += count
-      guard await pace.moved(count) else { return nil }
+      guard await pace.throttle(count) else { return nil }
     }
   }
 
@@ -214,10 +214,10 @@ package struct Scrub: ~Copyable, Sendable {
   private borrowing func quarantineTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
     throws(SystemError)
   {
-    guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.twin) else { return }
+    guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.alternateStorageKey) else { return }
     let path = ValuePath(key: twin, slot: twin.slot)
-    var directory = try values.existing(path.directories[0])
-    for name in path.directories.dropFirst() { directory = try directory.existing(name) }
+    var directory = try values.requireSubdirectory(path.directories[0])
+    for name in path.directories.dropFirst() { directory = try directory.requireSubdirectory(name) }
     guard try directory.status(of: path.fileName)?.inode == inode else { return }
     _ = handleFault(fault, twin, [path.fileName], in: directory, file, inode: inode)
   }
@@ -245,7 +245,7 @@ package struct Scrub: ~Copyable, Sendable {
 
 extension StoreOpenError {
   /// Runs `call`, and converts its error into `unusable` for the data directory at `path`.
-  static func naming<Result: ~Copyable>(
+  static func wrappingErrors<Result: ~Copyable>(
     _ path: String, _ call: () throws(SystemError) -> Result
   ) throws(StoreOpenError) -> Result {
     try translatingError({ StoreOpenError.unusable(path: path, $0) }, call)
@@ -254,7 +254,7 @@ extension StoreOpenError {
 
 extension Directory {
   /// Opens a subdirectory, and throws if it does not exist.
-  func existing(_ name: String) throws(SystemError) -> Directory {
+  func requireSubdirectory(_ name: String) throws(SystemError) -> Directory {
     guard let directory = try directory(name) else { throw .absent(call: "openat") }
     return directory
   }

@@ -12,7 +12,7 @@ package enum ScrubEvent: Equatable, Sendable {
   case unchecked(path: String, SystemError)
 
   /// Returns the event with `directory`, the store's location, prepended to the path of its file.
-  package func below(_ directory: String) -> ScrubEvent {
+  package func prependingDirectory(_ directory: String) -> ScrubEvent {
     switch self {
     case .damaged(var finding):
       finding.path = "\(directory)/\(finding.path)"
@@ -82,7 +82,7 @@ package struct ScrubSummary: Equatable, Sendable {
   /// The number of values that were quarantined earlier and have been neither rewritten nor deleted since.
   package var lost = 0
   /// The number of intact values that are part lists. Their parts may be stored on other hosts.
-  package var lists = 0
+  package var partLists = 0
   /// The number of values that could not be verified, because they have no recorded checksum or their parts could not
   /// be queried.
   package var unverified = 0
@@ -95,7 +95,7 @@ package struct ScrubSummary: Equatable, Sendable {
 
   package init(sumOf summaries: [ScrubSummary]) {
     for field in [
-      \Self.values, \.bytes, \.damaged, \.quarantined, \.lost, \.lists, \.unverified, \.strays, \.unchecked,
+      \Self.values, \.bytes, \.damaged, \.quarantined, \.lost, \.partLists, \.unverified, \.strays, \.unchecked,
     ] {
       self[keyPath: field] = summaries.reduce(0) { $0 + $1[keyPath: field] }
     }
@@ -120,17 +120,17 @@ package struct ScrubPace {
   private let bytesPerSecondMax: Int?
   private let start = Instant.now
   private var bytesRead = 0
-  private var turn = TimeSlice()
+  private var timeSlice = TimeSlice()
 
   package init(bytesPerSecondMax: Int?) {
     self.bytesPerSecondMax = bytesPerSecondMax
   }
 
   /// Counts bytes that were read, and waits until the rate limit allows more. Returns false once the task is cancelled.
-  package mutating func moved(_ byteCount: Int) async -> Bool {
+  package mutating func throttle(_ byteCount: Int) async -> Bool {
     bytesRead += byteCount
     guard let bytesPerSecondMax else {
-      await turn.moved(byteCount)
+      await timeSlice.moved(byteCount)
       return !Task.isCancelled
     }
     let due = Duration.seconds(Double(bytesRead) / Double(bytesPerSecondMax)) - Instant.now.since(start)

@@ -24,7 +24,7 @@ package struct UnreadableKeysFile: Sendable {
   }
 
   /// Schedules a read retry for each listed key, if the file has changed since the last call.
-  package mutating func pass(to files: ValueFiles, from index: ValueIndex) {
+  package mutating func submitReadRetries(to files: ValueFiles, from index: ValueIndex) {
     let bytes =
       (try? index.place?.directory.contents(of: Self.name, bytesMax: Self.countMax * 4 * Key.bytesMax)) ?? []
     guard exchange(&lastRead, with: bytes) != bytes else { return }

@@ -7,24 +7,24 @@ import KVLinux
 /// list's text would be served as the value, and its parts would be removed as unreferenced.
 extension ValueFields {
   /// How many leading bytes suffice to distinguish most values from a part list.
-  private static let openingBytes = 16
+  private static let partListProbeBytes = 16
 
   /// Reconstructs the fields of a file that has no attributes and contains a part list. Returns nil for any other
   /// content. The whole value's checksum and its stored headers cannot be recovered.
   static func recovered(
-    from file: borrowing File, _ status: File.Status, _ label: PackedLabel?
+    from file: borrowing File, _ status: File.Status, _ label: CompressedFileHeader?
   ) throws(StoreError) -> ValueFields? {
-    let (reader, byteCount) = (PlainReader(label), label?.valueBytes ?? status.byteCount)
-    guard (openingBytes...PartList.writtenBytesMax).contains(byteCount),
-      PartList.begins(try reader.bytes(file, 0..<openingBytes)),
+    let (reader, byteCount) = (DecompressingReader(label), label?.valueBytes ?? status.byteCount)
+    guard (partListProbeBytes...PartList.encodedBytesMax).contains(byteCount),
+      PartList.hasMagicPrefix(try reader.bytes(file, 0..<partListProbeBytes)),
       let list = PartList(parsing: try reader.bytes(file, 0..<byteCount))
     else { return nil }
-    return ValueFields(contentType: PartListLabel(byteCount: list.byteCount, checksum: nil, contentType: nil).text)
+    return ValueFields(contentType: PartListMetadata(byteCount: list.byteCount, checksum: nil, contentType: nil).text)
   }
 
   /// Whether a value's file holds a list of parts.
   static func isPartList(_ file: borrowing File, _ status: File.Status) -> Bool {
-    guard status.byteCount <= PartList.writtenBytesMax, let file = try? file.duplicate() else { return false }
+    guard status.byteCount <= PartList.encodedBytesMax, let file = try? file.duplicate() else { return false }
     return (try? StoredValue.read(file, status)?.head.isPartList) == true
   }
 }

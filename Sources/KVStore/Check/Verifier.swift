@@ -21,7 +21,7 @@ package final class Verifier: Sendable {
         let attribute = value.attribute, attribute.blob == version, try await !value.isIntact(attribute)
       else { return }
       // A version's file may have a second key. This key now has a mark, which ends the recursion.
-      if try quarantine(value.file, in: place), let twin = attribute.versionRecord.flatMap(key.twin) {
+      if try quarantine(value.file, in: place), let twin = attribute.versionRecord.flatMap(key.alternateStorageKey) {
         try? await verify(version, of: twin)
       }
     }
@@ -54,7 +54,7 @@ package final class Verifier: Sendable {
       else { return }
     } catch {
       guard attribute != nil, error.isDiskFault, readFailures.isLastRetry(of: key),
-        features.hasCopies
+        features.isReplicated
       else { throw error }
     }
     _ = try quarantine(file, in: place)
@@ -69,7 +69,7 @@ package final class Verifier: Sendable {
     return try StoreError.writing { () throws(SystemError) in
       // Do not call `claim`, because a running check may hold that lock. The lock of the value's directory prevents
       // both processes from moving the same file.
-      let quarantine = Quarantine(directory: try files.dataDirectory.root.existing(StoreName.quarantine))
+      let quarantine = Quarantine(directory: try files.dataDirectory.root.requireSubdirectory(StoreName.quarantine))
       guard try quarantine.moveIn(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
         return false
       }
@@ -85,7 +85,7 @@ extension StoredValue {
   fileprivate func isIntact(_ attribute: ValueAttribute) async throws(StoreError) -> Bool {
     // The corruption may be only in the page cache, so read from the disk.
     file.dropCached()
-    do throws(StoreError) { return try await PlainReader(label).checksum(of: file) == attribute.checksum } catch {
+    do throws(StoreError) { return try await DecompressingReader(compressionLabel).checksum(of: file) == attribute.checksum } catch {
       guard case .damaged = error else { throw error }
       return false
     }

@@ -9,19 +9,19 @@ import KVLinux
 package struct ComposedPart: ~Copyable {
   private let part: Composition.Part
   private let source: StoredValue
-  private let reader: PlainReader
+  private let reader: DecompressingReader
   private let checksum = Checksum()
   private var offset = 0
   private var readAhead = ReadAhead()
   /// The source offset up to which the new file already shares the source's blocks.
-  private var sharedTo = 0
+  private var sharedBlocksEnd = 0
 
   /// Returns nil if `source` does not have the part's checksum or is too short.
   package init?(_ part: Composition.Part, of source: consuming StoredValue) {
     guard source.head.checksum == part.checksum, part.offsets.upperBound <= source.head.byteCount else { return nil }
     source.file.expectSequentialReading()
     self.part = part
-    reader = PlainReader(source.label)
+    reader = DecompressingReader(source.compressionLabel)
     self.source = source
   }
 
@@ -30,14 +30,14 @@ package struct ComposedPart: ~Copyable {
 
   /// Reads the next piece of the source and returns its length. If the piece is within the part, appends it to `value`
   /// and passes it to `look`. `byteCount` is the final length of `value`.
-  package mutating func move(
+  package mutating func copyNextPiece(
     into value: inout StagedValue, of byteCount: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
-    if offset == part.offsets.lowerBound { sharedTo = try value.share(source, part.offsets, of: byteCount) }
+    if offset == part.offsets.lowerBound { sharedBlocksEnd = try value.appendSharedBlocks(source, part.offsets, of: byteCount) }
     readAhead.advance(in: source.file, to: offset..<source.head.byteCount)
     let count: Int
     if part.offsets.contains(offset) {
-      count = try value.copyPiece(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedTo) {
+      count = try value.copyPiece(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedBlocksEnd) {
         checksum.update($0)
         look($0)
       }

@@ -28,14 +28,14 @@ package struct FieldsChange: Sendable {
   /// Returns the new fields, including the requested digests from `present`. Returns nil if `present` lacks one of
   /// them.
   func fields(replacing present: ValueFields) -> ValueFields? {
-    let known = StatedDigest.kept(in: present.digests)
+    let known = StatedDigest.storedDigests(in: present.digests)
     let kept = digests.compactMap { algorithm in known.first { $0.algorithm == algorithm } }
     return kept.count == digests.count ? fields.with(kept) : nil
   }
 
   /// Returns the attribute and fields that a value has after the change. Returns nil if the value has another checksum
   /// or length, or lacks a requested digest.
-  fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot, _ clock: StampClock)
+  fileprivate func applied(to present: ValueAttribute, _ kept: ValueFields, at ballot: Ballot, _ clock: TimestampClock)
     -> ChangedFields?
   {
     guard present.checksum == checksum, present.valueBytes == byteCount, let fields = fields(replacing: kept) else {
@@ -50,7 +50,7 @@ package struct FieldsChange: Sendable {
 
   /// Returns the storage time to record. Clients know times only to the second, so the value keeps its exact time if
   /// the requested one falls in the same second.
-  func storedAt(replacing present: ValueAttribute, _ clock: StampClock) -> Int64 {
+  func storedAt(replacing present: ValueAttribute, _ clock: TimestampClock) -> Int64 {
     guard let wanted = storedAtNanoseconds else { return clock.nanoseconds }
     let before = present.committedAtNanoseconds
     return HTTPDate(nanosecondsSince1970: before) == HTTPDate(nanosecondsSince1970: wanted) ? before : wanted
@@ -86,7 +86,7 @@ extension ValueWriter {
     let shared = SharedFile(file)
     var outbidCount = 0
     while true {
-      let ballot = try StoreError.writing { () throws(SystemError) in try votes.stamp() }
+      let ballot = try StoreError.writing { () throws(SystemError) in try votes.nextSoleOwnerBallot() }
       do throws(StoreError) {
         let made = try changes.change(key, in: place, for: .client(epoch: epoch, ballot: ballot)) {
           () throws(StoreError) in
@@ -98,7 +98,7 @@ extension ValueWriter {
         return made.fields
       } catch {
         try await awaitDurableCause(of: error, key)
-        guard case .outbid = error, outbidCount < Self.outbidMax else { throw error }
+        guard case .outbid = error, outbidCount < Self.ballotRetriesMax else { throw error }
         outbidCount += 1
       }
     }

@@ -58,7 +58,7 @@ package final class FreeSpace: Sendable {
       do throws(StoreError) { return try reserve.checkSpace(for: byteCount) } catch {
         cacheFiles.load()
         // While the lock is held, the cache's byte count includes every file whose eviction is still incomplete.
-        let couldFit = cacheFiles.cache.changing.withLock { _ in
+        let couldFit = cacheFiles.cache.fileChangeLock.withLock { _ in
           (try? reserve.checkSpace(for: byteCount - cacheFiles.cache.counts.bytes)) != nil
         }
         guard couldFit || byteCount == 0 || (try? reserve.space()).map(reserve.lacksInodes) == true, cacheFiles.shrink()
@@ -76,7 +76,7 @@ package final class FreeSpace: Sendable {
 
   /// Runs a call that needs blocks or an inode. If the disk is full, frees replaced files, empties the cache and
   /// retries once.
-  func freeingSpace<Result: ~Copyable>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
+  func retryingIfDiskFull<Result: ~Copyable>(_ call: () throws(SystemError) -> Result) throws(StoreError) -> Result {
     try StoreError.writing { () throws(SystemError) in
       do throws(SystemError) { return try call() } catch {
         guard error.isDiskFull else { throw error }

@@ -34,7 +34,7 @@ struct KeyChange {
   /// The replaced or removed file, kept open if it is large.
   var oldFile: Handoff<File>?
   /// The key's new listing entry; nil if the key has no value, or if the edit is not visible to readers.
-  var listed: ListedValue?
+  var listingEntry: ListedValue?
   /// The file whose attributes were set; nil if only a name has changed.
   var editedFile: SharedFile?
   /// The metadata that a `setFields` edit has recorded.
@@ -52,9 +52,9 @@ struct KeyChange {
 final class KeyChanges: Sendable {
   let indexer: Indexer
   private let votes: BallotStore
-  private let gates: OwnershipFence
+  private let ownershipFence: OwnershipFence
   private let freeSpace: FreeSpace
-  let shelves: Shelves
+  let holdingDirectories: HoldingDirectories
   /// The size from which a replaced or removed file is kept open, so that its space is freed only after the change is
   /// durable and outside any lock.
   let keptOpenBytesMin: Int
@@ -62,11 +62,11 @@ final class KeyChanges: Sendable {
   private let lockedShards = Mutex<Set<Int>>([])
 
   init(
-    _ indexer: Indexer, _ votes: BallotStore, _ gates: OwnershipFence, _ freeSpace: FreeSpace, _ shelves: Shelves,
+    _ indexer: Indexer, _ votes: BallotStore, _ gates: OwnershipFence, _ freeSpace: FreeSpace, _ shelves: HoldingDirectories,
     keptOpenBytesMin: Int
   ) {
-    (self.indexer, self.votes, self.gates) = (indexer, votes, gates)
-    (self.freeSpace, self.shelves, self.keptOpenBytesMin) = (freeSpace, shelves, keptOpenBytesMin)
+    (self.indexer, self.votes, self.ownershipFence) = (indexer, votes, gates)
+    (self.freeSpace, self.holdingDirectories, self.keptOpenBytesMin) = (freeSpace, shelves, keptOpenBytesMin)
   }
 
   var files: ValueFiles { indexer.files }
@@ -93,22 +93,22 @@ final class KeyChanges: Sendable {
       do throws(SystemError) { try index.cleanMark?.beginChange() } catch { throw .failed(error) }
       defer { index.cleanMark?.endChange() }
       let entry: Int?
-      do throws(SystemError) { entry = try index.changing?.announce(key) } catch { throw .failed(error) }
+      do throws(SystemError) { entry = try index.changingKeys?.recordBeforeChange(key) } catch { throw .failed(error) }
       if edit.removesValue { indexer.keyLogWriter.logRemoval(of: key) }
       var made: KeyChange?
       usage.beginChange(shard: group)
-      let pending = reason.isAcknowledged && edit.isVisible ? files.pendingSyncs.begin(key) : nil
+      let pending = reason.isAcknowledged && edit.isVisibleToReaders ? files.pendingSyncs.begin(key) : nil
       defer {
         if made == nil, let pending { files.pendingSyncs.cancel(pending) }
         // A failed edit may also have changed the file.
-        index.note(key, made.flatMap { edit.isVisible ? .set($0.listed) : nil } ?? .unchanged, entry: entry)
+        index.note(key, made.flatMap { edit.isVisibleToReaders ? .set($0.listingEntry) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         if made == nil ? edit.removesValue : old == nil && newBytes != nil { indexer.keyLogWriter.logLater(key) }
         usage.endChange(
           shard: group, from: old?.valueBytes, saving: old?.savedBytes ?? 0, to: newBytes,
           isOldVersion: key.isOldVersion)
       }
-      made = try files.knownValues.changing(key) { () throws(StoreError) in
+      made = try files.valueFileCache.withInvalidation(key) { () throws(StoreError) in
         try run(edit, of: key, in: place, for: reason)
       }
       if made != nil, case .replace = edit { files.readFailures.forget(key) }
@@ -147,10 +147,10 @@ final class KeyChanges: Sendable {
   private func checkFence(of key: Key, group: Int, for reason: ChangeReason) throws(StoreError) {
     switch reason {
     case .client(let epoch, let ballot):
-      guard gates.isAlone(group, since: epoch) else { throw .shared }
+      guard ownershipFence.isSoleOwner(group, since: epoch) else { throw .shared }
       // An earlier round may still be in flight. The new version needs a higher ballot, so that the round cannot
       // overwrite it.
-      if let ballot, votes.outbids(ballot, key, group: UInt8(group)) { throw .outbid }
+      if let ballot, votes.hasPromiseAbove(ballot, key, group: UInt8(group)) { throw .outbid }
     case .owners(let isCurrent):
       guard isCurrent() else { throw .shared }
     case .outdated, .damage: break
@@ -160,7 +160,7 @@ final class KeyChanges: Sendable {
   /// Throws if a write that this node decides alone would destroy a version.
   private func checkHasNoVersions(in place: borrowing ValueFiles.Place) throws(StoreError) {
     guard !place.key.isOldVersion else { throw .versioned }
-    guard indexer.features.mayHaveVersions, case .held(let held?) = try indexer.records.recorded(place.key) else {
+    guard indexer.features.mayHaveVersions, case .held(let held?) = try indexer.records.recordedState(place.key) else {
       return
     }
     if held.registerValue.versionRecord != nil { throw .versioned }
@@ -194,7 +194,7 @@ final class KeyChanges: Sendable {
 
 extension KeyChange {
   /// Returns the size of the value that the edit has installed, or nil if it installed none.
-  fileprivate func newBytes(after edit: KeyEdit) -> Int? { if case .replace = edit { listed?.byteCount } else { nil } }
+  fileprivate func newBytes(after edit: KeyEdit) -> Int? { if case .replace = edit { listingEntry?.byteCount } else { nil } }
 }
 
 extension StoreError {

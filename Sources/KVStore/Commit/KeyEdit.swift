@@ -31,7 +31,7 @@ enum KeyEdit {
   var removesValue: Bool { if case .replace(_, listed: nil) = self { true } else { removesKey } }
 
   /// Whether the edit can change the response to a read.
-  var isVisible: Bool {
+  var isVisibleToReaders: Bool {
     if case .setBallot(_, let attribute, _) = self { attribute.versionRecord != nil } else { true }
   }
 }
@@ -49,7 +49,7 @@ extension KeyChanges {
     case .replace(let staged, let listed):
       try noteOldValue(in: place, &change)
       try files.dataDirectory.staging.rename(staged, to: name, in: place.directory)
-      change.listed = listed
+      change.listingEntry = listed
     case .remove:
       try noteOldValue(in: place, &change)
       _ = try place.directory.removeFile(name)
@@ -59,7 +59,7 @@ extension KeyChanges {
       try moveAside(key, from: place, for: reason)
     case .refuse(let source):
       change.oldSize = try? indexer.size(of: name, in: place.directory, shard: place.path.shardNumber)
-      try shelves.moveToRefused(key, name, from: source)
+      try holdingDirectories.moveToRefused(key, name, from: source)
     case .setBallot(let shared, let attribute, let before):
       // Compare the inodes too, because a check may have replaced the file with a mark that has the same ballot.
       guard try place.directory.status(of: name)?.inode == shared.file.status().inode,
@@ -67,14 +67,14 @@ extension KeyChanges {
       else { return nil }
       try attribute.write(to: shared.file, of: key)
       change.editedFile = shared
-      if edit.isVisible {
-        change.listed = ListedValue(key, attribute, (try? ValueFields.read(shared.file)) ?? ValueFields())
+      if edit.isVisibleToReaders {
+        change.listingEntry = ListedValue(key, attribute, (try? ValueFields.read(shared.file)) ?? ValueFields())
       }
     case .setFields(let shared, let newFields):
       guard let changed = try setFields(of: shared.file, in: place, newFields) else { return nil }
       (change.editedFile, change.fields) = (shared, changed)
-      change.listed = ListedValue(key, changed.attribute, changed.fields)
-    case .noteMark(let listed): change.listed = listed
+      change.listingEntry = ListedValue(key, changed.attribute, changed.fields)
+    case .noteMark(let listed): change.listingEntry = listed
     }
     return change
   }
@@ -97,7 +97,7 @@ extension KeyChanges {
     throws(SystemError)
   {
     if case .outdated = reason {
-      let aside = try files.dataDirectory.root.existing(StoreName.aside)
+      let aside = try files.dataDirectory.root.requireSubdirectory(StoreName.aside)
       return try place.directory.move(place.path.fileName, of: key, toAside: aside)
     }
     let aside = try files.dataDirectory.root.makeDurably(StoreName.aside)
@@ -114,8 +114,8 @@ extension KeyChanges {
     let status = try file.status()
     guard status.isRegular, status.linkCount == 1,
       try place.directory.status(of: place.path.fileName)?.inode == status.inode,
-      try Quarantine.markedName(file, status) == nil, let present = try ValueAttribute.read(file),
-      !present.isDeletion, try present.fits(file, status),
+      try Quarantine.quarantinedFileName(file, status) == nil, let present = try ValueAttribute.read(file),
+      !present.isDeletion, try present.matchesFileLength(file, status),
       let changed = change(present, try ValueFields.read(file) ?? ValueFields())
     else { return nil }
     try file.setAttribute(ValueAttribute.name, changed.attribute.encoded)

@@ -8,23 +8,23 @@ import Synchronization
 /// other owners.
 package final class OwnershipFence: Sendable {
   private struct State {
-    var gates = [GroupOwnership](repeating: .alone, count: ValuePath.shards.count)
+    var gates = [GroupOwnership](repeating: .standalone, count: ValuePath.shards.count)
     /// Whether all writes without votes are suspended, regardless of `gates`.
     var isHeld = false
   }
 
   private let state = Mutex(State())
 
-  var isHeld: Bool { state.withLock { $0.isHeld } }
+  var areSoleOwnerWritesSuspended: Bool { state.withLock { $0.isHeld } }
 
   /// Returns whether this node has been the group's sole owner ever since the epoch, and its writes are not suspended.
-  func isAlone(_ group: Int, since epoch: UInt64) -> Bool {
+  func isSoleOwner(_ group: Int, since epoch: UInt64) -> Bool {
     state.withLock { !$0.isHeld && $0.gates[group] == GroupOwnership(epoch: epoch, isShared: false) }
   }
 
   func isShared(_ group: Int) -> Bool { state.withLock { $0.gates[group].isShared } }
 
-  func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
+  func suspendSoleOwnerWrites(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
   func set(_ new: [GroupOwnership]) {
     precondition(new.count == ValuePath.shards.count, "each group has a gate")
@@ -34,13 +34,13 @@ package final class OwnershipFence: Sendable {
 
 extension Store {
   /// Returns whether this node has been the key's sole owner ever since the epoch, and its writes are not suspended.
-  package func isAlone(_ key: Key, since epoch: UInt64) -> Bool { gates.isAlone(key.slot.group, since: epoch) }
+  package func isSoleOwner(_ key: Key, since epoch: UInt64) -> Bool { ownershipFence.isSoleOwner(key.slot.group, since: epoch) }
 
   /// Sets the ownership of each group. When this returns, no change that passed the old fence is still in progress.
   package func set(_ gates: [GroupOwnership]) {
     let isVoting = gates.contains { $0.isShared }
     if isVoting { syncForVotes() }
-    self.gates.set(gates)
+    self.ownershipFence.set(gates)
     waitForCommitsInFlight()
     if !isVoting { _ = syncs.set(isVoting: false) }
   }
@@ -51,7 +51,7 @@ extension Store {
 
   private func syncForVotes() {
     // The lock makes a second caller wait until the first caller's sync has finished.
-    preparation.withLock { _ in
+    votePreparationLock.withLock { _ in
       guard syncs.set(isVoting: true) else { return }
       waitForCommitsInFlight()
       _ = try? syncs.syncFileSystem(of: dataDirectory.values)
@@ -59,13 +59,13 @@ extension Store {
   }
 
   /// Whether writes that this node would decide alone are suspended, while the hosts agree on the owners of keys.
-  package var isHeld: Bool { gates.isHeld }
+  package var areSoleOwnerWritesSuspended: Bool { ownershipFence.areSoleOwnerWritesSuspended }
 
   /// Suspends or resumes the writes that this node decides alone. When a suspension returns, no earlier change is still
   /// in progress.
-  package func hold(_ isHeld: Bool) {
-    guard isHeld != gates.isHeld else { return }
-    gates.hold(isHeld)
+  package func suspendSoleOwnerWrites(_ isHeld: Bool) {
+    guard isHeld != ownershipFence.areSoleOwnerWritesSuspended else { return }
+    ownershipFence.suspendSoleOwnerWrites(isHeld)
     if isHeld { waitForCommitsInFlight() }
   }
 

@@ -23,7 +23,7 @@ package final class Reserve: Sendable {
   /// Returns whether the free inodes are below the reserve. A store without copies or versions writes no tombstones or
   /// marks, so it needs no inode reserve.
   func lacksInodes(_ space: Directory.Space) -> Bool {
-    space.freeInodes < space.reservedInodes && (features.hasCopies || features.mayHaveVersions)
+    space.freeInodes < space.reservedInodes && (features.isReplicated || features.mayHaveVersions)
   }
 
   /// Throws if a value of this size would use reserved bytes or inodes.

@@ -26,7 +26,7 @@ package struct StagedValue: ~Copyable {
   let epoch: UInt64
 
   /// The file, which may be hashed on other threads while it grows.
-  package let shared: SharedFile
+  package let sharedFile: SharedFile
   private let checksum = Checksum()
   private var isPreallocated = false
   private var writeBackFrom: Int = 0
@@ -35,14 +35,14 @@ package struct StagedValue: ~Copyable {
   private(set) var listed: ListedValue?
   /// The file that this value has replaced. Closing it frees its space, which can wait until the client has its
   /// response.
-  private var replaced: Handoff<File>?
+  private var replacedFile: Handoff<File>?
 
   init(key: Key, name: String, epoch: UInt64, writer: ValueWriter) throws(StoreError) {
     self.epoch = epoch
     self.key = key
     self.name = name
     self.writer = writer
-    shared = try writer.freeSpace.freeingSpace { () throws(SystemError) in
+    sharedFile = try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in
       SharedFile(try writer.files.dataDirectory.staging.createFile(name))
     }
   }
@@ -51,16 +51,16 @@ package struct StagedValue: ~Copyable {
 
   deinit {
     if !isCommitted { writer.staging.discard(name) }
-    if let replaced { writer.freeSpace.free(replaced) }
+    if let replacedFile { writer.freeSpace.free(replacedFile) }
   }
 
   /// Appends a range of `source` by sharing its blocks, as far as the file system can, and returns the source offset up
   /// to which blocks were shared. If none were, preallocates `valueBytes`, the final length of this value.
-  package mutating func share(
+  package mutating func appendSharedBlocks(
     _ source: borrowing StoredValue, _ offsets: Range<Int>, of valueBytes: Int
   ) throws(StoreError) -> Int {
     let sharedTo =
-      source.label == nil ? shared.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
+      source.compressionLabel == nil ? sharedFile.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
     if sharedTo == offsets.lowerBound, !isPreallocated, valueBytes > SmallContent.bytesMax {
       try writer.freeSpace.awaitSpace(for: valueBytes - byteCount)
       try reserve(byteCount: valueBytes)
@@ -71,7 +71,7 @@ package struct StagedValue: ~Copyable {
   /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
   /// `sharedTo` are only hashed, because `share` has already added their blocks.
   package mutating func copyPiece(
-    from file: borrowing File, by reader: PlainReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
+    from file: borrowing File, by reader: DecompressingReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
     let isShared = offsets.lowerBound < sharedTo
     return try reader.read(file, isShared ? offsets.lowerBound..<sharedTo : offsets) { piece throws(StoreError) in
@@ -84,9 +84,9 @@ package struct StagedValue: ~Copyable {
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
     // On tmpfs, preallocating takes as long as writing, so it is only worthwhile if space is scarce.
-    if shared.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil { return }
-    isPreallocated = try writer.freeSpace.freeingSpace { () throws(SystemError) in
-      try shared.file.preallocate(byteCount: byteCount)
+    if sharedFile.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil { return }
+    isPreallocated = try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in
+      try sharedFile.file.preallocate(byteCount: byteCount)
     }
   }
 
@@ -98,7 +98,7 @@ package struct StagedValue: ~Copyable {
     let before = byteCount
     byteCount += Int(bytes.byteCount)
     if files.syncs.isEnabled && byteCount - writeBackFrom >= Self.writeBackBytes {
-      shared.file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
+      sharedFile.file.startWriteBack(offset: writeBackFrom, byteCount: byteCount - writeBackFrom)
       writeBackFrom = byteCount
     }
     if !isPreallocated && before / Self.spaceCheckBytes != byteCount / Self.spaceCheckBytes {
@@ -107,13 +107,13 @@ package struct StagedValue: ~Copyable {
   }
 
   private func write(_ bytes: RawSpan) throws(StoreError) {
-    try writer.freeSpace.freeingSpace { () throws(SystemError) in try shared.file.write(bytes, at: byteCount) }
+    try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in try sharedFile.file.write(bytes, at: byteCount) }
   }
 
   /// Assigns a new ballot, writes the value's attribute and fields to the file, and returns the attribute.
   mutating func writeAttribute(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute = try makeAttribute(fields)
-    do throws(SystemError) { try shared.file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
+    do throws(SystemError) { try sharedFile.file.setAttribute(ValueAttribute.name, attribute.encoded) } catch {
       throw StoreError(writing: error)
     }
     return attribute
@@ -123,12 +123,12 @@ package struct StagedValue: ~Copyable {
   private mutating func makeAttribute(_ fields: ValueFields) throws(StoreError) -> ValueAttribute {
     let attribute: ValueAttribute
     do throws(SystemError) {
-      let ballot = try writer.votes.stamp()
+      let ballot = try writer.votes.nextSoleOwnerBallot()
       attribute = ValueAttribute(
         valueBytes: byteCount, committedAtNanoseconds: storedAtNanoseconds ?? writer.clock.nanoseconds,
         checksum: checksum.value,
         blob: BlobID(member: ballot.member, counter: ballot.counter), ballot: ballot, requestToken: request)
-      if !fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, fields.encoded) }
+      if !fields.isEmpty { try sharedFile.file.setAttribute(ValueFields.attributeName, fields.encoded) }
     } catch {
       throw StoreError(writing: error)
     }
@@ -165,7 +165,7 @@ package struct StagedValue: ~Copyable {
   private mutating func seal(_ attribute: ValueAttribute, _ isDurable: Bool) async throws(StoreError) -> RegisterValue {
     let name = StoreName.blob(attribute.blob, of: key)
     do throws(SystemError) {
-      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
+      try sharedFile.file.setAttribute(ValueAttribute.name, attribute.encoded)
       // The same upload may arrive twice concurrently, and the other copy may be in the middle of being accepted.
       try files.locks.withLock(for: key) { () throws(SystemError) in
         try files.dataDirectory.staging.rename(self.name, to: name, in: files.dataDirectory.staging)
@@ -185,8 +185,8 @@ package struct StagedValue: ~Copyable {
   ) async throws(StoreError) -> ListedValue {
     try content.bytes.withBytes { bytes throws(StoreError) in try append(bytes) }
     do throws(SystemError) {
-      if !content.fields.isEmpty { try shared.file.setAttribute(ValueFields.attributeName, content.fields) }
-      try shared.file.setAttribute(ValueAttribute.name, attribute.encoded)
+      if !content.fields.isEmpty { try sharedFile.file.setAttribute(ValueFields.attributeName, content.fields) }
+      try sharedFile.file.setAttribute(ValueAttribute.name, attribute.encoded)
     } catch {
       throw StoreError(writing: error)
     }
@@ -196,11 +196,11 @@ package struct StagedValue: ~Copyable {
 
   /// Records that the file has been renamed out of `staging/`, so that `deinit` does not remove it. `oldFile` is the
   /// file that it replaced, which `deinit` frees.
-  mutating func markCommitted(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replaced) = (true, oldFile) }
+  mutating func markCommitted(replacing oldFile: Handoff<File>? = nil) { (isCommitted, replacedFile) = (true, oldFile) }
 
   /// Ensures that the bytes and attributes are durable no later than the file's final name.
   func syncContent() async throws(StoreError) {
-    do throws(SystemError) { try await files.syncs.syncBeforeRename(shared.file) } catch {
+    do throws(SystemError) { try await files.syncs.syncBeforeRename(sharedFile.file) } catch {
       throw StoreError(writing: error)
     }
   }

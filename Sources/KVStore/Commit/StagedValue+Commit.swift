@@ -38,7 +38,7 @@ extension StagedValue {
         // A DELETE of another key removed the directory when it became empty.
         if case .failed(let failure) = error, failure.isAbsent, attempts < ValueFiles.placeAttemptsMax { continue }
         try await writer.awaitDurableCause(of: error, key)
-        guard case .outbid = error, outbidCount < ValueWriter.outbidMax else { throw error }
+        guard case .outbid = error, outbidCount < ValueWriter.ballotRetriesMax else { throw error }
         outbidCount += 1
         attribute = try writeAttribute(fields)
         try await syncContent()

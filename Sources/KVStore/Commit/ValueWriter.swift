@@ -7,22 +7,22 @@ import Synchronization
 /// Creates staged values, and performs the writes and deletions that this node decides alone.
 package final class ValueWriter: Sendable {
   /// The maximum number of retries with a higher ballot after earlier rounds have outbid a write.
-  static let outbidMax = 16
+  static let ballotRetriesMax = 16
 
   let changes: KeyChanges
   let staging: StagingArea
   let freeSpace: FreeSpace
   let votes: BallotStore
-  private let gates: OwnershipFence
-  let clock: StampClock
+  private let ownershipFence: OwnershipFence
+  let clock: TimestampClock
   private let stagedCount = Atomic<UInt>(0)
 
   init(
     _ changes: KeyChanges, _ staging: StagingArea, _ freeSpace: FreeSpace, _ votes: BallotStore,
-    _ gates: OwnershipFence, _ clock: StampClock
+    _ gates: OwnershipFence, _ clock: TimestampClock
   ) {
     (self.changes, self.staging, self.freeSpace) = (changes, staging, freeSpace)
-    (self.votes, self.gates, self.clock) = (votes, gates, clock)
+    (self.votes, self.ownershipFence, self.clock) = (votes, gates, clock)
   }
 
   var files: ValueFiles { changes.files }
@@ -76,7 +76,7 @@ package final class ValueWriter: Sendable {
   private func removeFile(of key: Key, if condition: WriteCondition, epoch: UInt64) async throws(StoreError) -> Bool {
     try files.syncs.checkWritable()
     guard let place = try files.openPlace(of: key) else {
-      guard gates.isAlone(key.slot.group, since: epoch) else { throw .shared }
+      guard ownershipFence.isSoleOwner(key.slot.group, since: epoch) else { throw .shared }
       try condition.check(nil)
       return false
     }
@@ -109,7 +109,7 @@ package final class ValueWriter: Sendable {
         let attribute = try ValueAttribute.read(file), attribute.requestToken == request, !attribute.isDeletion
       else { return nil }
       let status = try file.status()
-      guard try Quarantine.markedName(file, status) == nil, try attribute.fits(file, status) else { return nil }
+      guard try Quarantine.quarantinedFileName(file, status) == nil, try attribute.matchesFileLength(file, status) else { return nil }
       return attribute
     } catch {
       throw .failed(error)

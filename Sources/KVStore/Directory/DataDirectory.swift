@@ -19,7 +19,7 @@ package final class DataDirectory: Sendable {
   /// The store's permanent identifier.
   package let identifier: StoreIdentifier
   /// The host's record of this store in the state directory; nil without a state directory.
-  let memory: HostStoreRecord?
+  let hostRecord: HostStoreRecord?
   /// Whether the directory was opened without being modified, because its file system is read-only.
   let isReadOnly: Bool
   /// Whether the directory is read-only and not known to be as recent as this host left it. It may then be a restored
@@ -36,7 +36,7 @@ package final class DataDirectory: Sendable {
     self.values = values
     self.staging = staging
     self.root = root
-    (self.identifier, self.memory) = (identifier, memory)
+    (self.identifier, self.hostRecord) = (identifier, memory)
     (self.isReadOnly, self.mayBeUnmarkedBackup) = (isReadOnly, mayBeUnmarkedBackup)
   }
 
@@ -56,7 +56,7 @@ package final class DataDirectory: Sendable {
     if mayBeReadOnly, let found, root.isOnReadOnlyFileSystem {
       return try DataDirectory(root, path, found, nil, isReadOnly: true, mayBeUnmarkedBackup: isRecent != true)
     }
-    try StoreOpenError.naming(path) { () throws(SystemError) in
+    try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in
       // File system snapshots and those of release 0.2.0 have no `RestoreMark`. The latter also lack `staging/`.
       if try root.status(of: StoreName.staging) == nil || isRecent == false { try RestoreMark.set(in: root) }
     }
@@ -190,7 +190,7 @@ package final class DataDirectory: Sendable {
   func probeFileSystem(_ path: String) throws(StoreOpenError) -> [String] {
     let (second, link) = ("\(StoreName.probe)-second", "\(StoreName.probe)-link")
     func lacks(_ call: () throws(SystemError) -> Void) -> Bool {
-      do throws(SystemError) { try call() } catch { return error.isUnsupported || error.isRejected }
+      do throws(SystemError) { try call() } catch { return error.isUnsupported || error.isInvalidOrNotPermitted }
       return false
     }
     defer { for name in [StoreName.probe, second, link] { _ = try? staging.removeFile(name) } }

@@ -26,7 +26,7 @@ package enum DiskFiles {
     let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
     guard lines.count == 3, lines[0] == labelHeading, MemberName.isValid(lines[1]), MemberName.disk(of: lines[1]) > 0,
       StoreIdentifier(lines[2].utf8) != nil
-    else { throw SystemError.damaged(call: "read").naming([storeName, StoreName.label]) }
+    else { throw SystemError.damaged(call: "read").addingPath([storeName, StoreName.label]) }
     let label = DiskLabel(name: lines[1], id: lines[2])
     return try store.status(of: StoreName.layout) == nil ? .labelled(label) : .store(label)
   }
@@ -54,7 +54,7 @@ package enum DiskFiles {
     guard let bytes = try root.contents(of: StoreName.disks, bytesMax: tableBytesMax) else { return DiskTable() }
     guard var reader = LayoutFile.body(of: bytes, after: tableHeading), let table = try? DiskTable(reading: &reader),
       (try? reader.end()) != nil
-    else { throw SystemError.damaged(call: "read").naming([StoreName.disks]) }
+    else { throw SystemError.damaged(call: "read").addingPath([StoreName.disks]) }
     return table
   }
 }

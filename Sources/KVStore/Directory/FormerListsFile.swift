@@ -19,7 +19,7 @@ package struct FormerListsFile: Equatable, Sendable {
   /// Reads the file. Returns nil if it is missing or unreadable; values that it would account for then stay and count
   /// as stranded.
   package init?(in root: borrowing Directory) {
-    guard let bytes = try? root.contents(of: StoreName.former, bytesMax: Layout.writtenBytesMax),
+    guard let bytes = try? root.contents(of: StoreName.formerMemberLists, bytesMax: Layout.writtenBytesMax),
       var reader = LayoutFile.body(of: bytes, after: Self.heading)
     else { return nil }
     do throws(ByteReader.Malformed) {
@@ -39,6 +39,6 @@ package struct FormerListsFile: Equatable, Sendable {
     writer.write(version)
     writer.write(lists) { $1.write(to: &$0) }
     try root.replaceFile(
-      StoreName.former, by: StoreName.newFormer, LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
+      StoreName.formerMemberLists, by: StoreName.newFormerMemberLists, LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
   }
 }

@@ -57,7 +57,7 @@ final class HostStoreRecord: Sendable {
   private let statePath: String
   private let dataPath: String
   /// The progress that this process has written last.
-  private let written = Mutex<StoreProgress?>(nil)
+  private let lastWrittenProgress = Mutex<StoreProgress?>(nil)
 
   init(statePath: String, dataPath: String) {
     self.statePath = statePath
@@ -80,7 +80,7 @@ final class HostStoreRecord: Sendable {
     if progress.isAhead(of: try NodeRecord.read(in: root, dataPath)) {
       throw .older(path: dataPath, marker: markerPath)
     }
-    if isSamePath, progress.isOfOtherCopy(than: root.createdAtNanoseconds(of: StoreName.identifier)) {
+    if isSamePath, progress.describesDifferentStoreCopy(than: root.createdAtNanoseconds(of: StoreName.identifier)) {
       throw .copied(path: dataPath, marker: markerPath)
     }
   }
@@ -107,7 +107,7 @@ final class HostStoreRecord: Sendable {
   /// Records the store's progress, if it has changed. The progress must already be durable in the data directory, or a
   /// power cut would look like a restore.
   func remember(_ progress: StoreProgress) throws(SystemError) {
-    try written.withLock { written throws(SystemError) in
+    try lastWrittenProgress.withLock { written throws(SystemError) in
       guard written != progress, written?.isClosed != true else { return }
       try Directory(path: statePath).replaceFile(
         Self.progressName, by: "\(Self.progressName).new", Array(progress.text.utf8), spareBytes: 4096)

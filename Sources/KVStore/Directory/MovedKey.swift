@@ -6,7 +6,7 @@ import KVLinux
 /// The key is normally an extended attribute of the file. If that cannot be set, the key is stored in a sidecar file
 /// instead. This happens because ext4 has one block for all attributes of a file, a damaged file may accept no
 /// attribute, and a version may be one file with two keys.
-package enum MovedKey {
+package enum MovedFileKeyRecord {
   private static let suffix = ".key"
 
   /// Returns whether a name is that of a sidecar file. The names of moved files end in a number, so they never match.

@@ -41,11 +41,11 @@ package enum StoreName {
   static let disks = "disks"
   static let newDisks = "disks.new"
   /// The file with the earlier member lists that the disk has followed.
-  static let former = "former"
-  static let newFormer = "former.new"
+  static let formerMemberLists = "former"
+  static let newFormerMemberLists = "former.new"
   /// The file whose presence shows that the node has stored values without belonging to a cluster.
-  static let alone = "alone"
-  static let newAlone = "alone.new"
+  static let standaloneMarker = "alone"
+  static let newStandaloneMarker = "alone.new"
   /// The files with the time of the last backup, and with its target.
   static let lastBackup = "last-backup"
   static let lastBackupTarget = "last-backup-target"
@@ -69,9 +69,9 @@ package enum StoreName {
   package static let refusalAttribute = "user.kvnode.refused"
   /// The extended attribute of a value in `joining/` that is to replace another value. It holds the other value's
   /// entity tag, with quotes, and is empty until the node has looked that up.
-  package static let replacedAttribute = "user.kvnode.replaced"
+  package static let replacedEntityTagAttribute = "user.kvnode.replaced"
   /// The extended attribute that identifies a mark. It holds the name of the damaged file in `quarantine/`.
-  static let markAttribute = "user.kvnode.damaged"
+  static let quarantineMarkAttribute = "user.kvnode.damaged"
   /// The extended attribute in which a mark keeps a copy of its value's `ValueAttribute`.
   static let markedRecordAttribute = "user.kvnode.marked"
 }
@@ -102,11 +102,11 @@ package struct ValuePath: Hashable, Sendable {
     var (directories, name) = ([Self.shards[shardNumber]], [UInt8]())
     name.reserveCapacity(Self.nameCharactersMax)
     for byte in key.bytes {
-      if name.count + (Self.standsForItself(byte, first: false) ? 1 : 3) > Self.nameCharactersMax {
+      if name.count + (Self.needsNoEscaping(byte, first: false) ? 1 : 3) > Self.nameCharactersMax {
         directories.append(String(decoding: name, as: UTF8.self) + "+")
         name.removeAll(keepingCapacity: true)
       }
-      if Self.standsForItself(byte, first: name.isEmpty) {
+      if Self.needsNoEscaping(byte, first: name.isEmpty) {
         name.append(byte)
       } else {
         PercentCoding.append(escaping: byte, to: &name)
@@ -139,7 +139,7 @@ package struct ValuePath: Hashable, Sendable {
     (number < 16 ? "0" : "") + String(number, radix: 16)
   }
 
-  private static func standsForItself(_ byte: UInt8, first: Bool) -> Bool {
+  private static func needsNoEscaping(_ byte: UInt8, first: Bool) -> Bool {
     switch byte {
     case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"),
       UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "_"), UInt8(ascii: "-"):
@@ -158,7 +158,7 @@ package struct ValuePath: Hashable, Sendable {
   /// Returns whether a key can be used as its file name unchanged, as most keys can.
   private static func isName(_ bytes: [UInt8]) -> Bool {
     guard bytes.count <= nameCharactersMax else { return false }
-    for index in bytes.indices where !standsForItself(bytes[index], first: index == 0) { return false }
+    for index in bytes.indices where !needsNoEscaping(bytes[index], first: index == 0) { return false }
     return true
   }
 

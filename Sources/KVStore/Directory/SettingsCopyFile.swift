@@ -10,11 +10,11 @@ package struct SettingsCopyFile: Equatable, Sendable {
   private static let spareBytes = 64 << 10
 
   package var version = SettingsVersion.none
-  package var uses = TokenUses()
+  package var accessKeyUses = TokenUses()
 
   /// Whether the cluster may have settings that this host does not know. If the host has no settings at all, this state
   /// is stored as an empty file.
-  package var isUnknown = false
+  package var mayLackSettings = false
 
   package init() {}
 
@@ -24,13 +24,13 @@ package struct SettingsCopyFile: Equatable, Sendable {
       try root.contents(of: StoreName.settings, bytesMax: 2 * SettingsVersion.writtenBytesMax)
     }
     guard let bytes else { return }
-    isUnknown = bytes.isEmpty
-    if isUnknown { return }
+    mayLackSettings = bytes.isEmpty
+    if mayLackSettings { return }
     guard var reader = LayoutFile.body(of: bytes, after: Self.heading) else {
       throw ByteReader.Malformed("it is damaged")
     }
     version = try SettingsVersion(try reader.bytes(max: SettingsVersion.writtenBytesMax))
-    uses = try TokenUses(reading: &reader)
+    accessKeyUses = try TokenUses(reading: &reader)
     try reader.end()
   }
 
@@ -46,8 +46,8 @@ package struct SettingsCopyFile: Equatable, Sendable {
   package func write(in root: borrowing Directory) throws(SystemError) {
     var writer = ByteWriter()
     writer.write(version.bytes)
-    uses.write(to: &writer)
-    let bytes = isUnknown && version == .none ? [] : LayoutFile.framed(writer.bytes, after: Self.heading)
+    accessKeyUses.write(to: &writer)
+    let bytes = mayLackSettings && version == .none ? [] : LayoutFile.framed(writer.bytes, after: Self.heading)
     try root.replaceFile(
       StoreName.settings, by: StoreName.newSettings, bytes, spareBytes: bytes.count + Self.spareBytes)
   }

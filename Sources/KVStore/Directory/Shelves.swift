@@ -4,8 +4,8 @@ import KVLinux
 
 /// Access to the *shelves* `joining/` and `refused/`: directories that hold values under the same paths as `values/`,
 /// but whose values are not served.
-package struct Shelves: Sendable {
-  private static let asideNameMax = 200
+package struct HoldingDirectories: Sendable {
+  private static let asideNameCharactersMax = 200
   static let refusalBytesMax = 256
 
   let dataDirectory: DataDirectory
@@ -75,7 +75,7 @@ package struct Shelves: Sendable {
   }
 
   /// Returns the number of values in `refused/` for each reason.
-  package func refusals() throws(SystemError) -> [String: Int] {
+  package func refusalCountsByReason() throws(SystemError) -> [String: Int] {
     var counts: [String: Int] = [:]
     for group in try groups(in: StoreName.refused) {
       guard var walk = try walk(group, in: StoreName.refused) else { continue }
@@ -109,7 +109,7 @@ package struct Shelves: Sendable {
     _ key: Key, _ name: String, from place: Walk.Place, to target: borrowing Directory
   ) throws(SystemError) -> Directory {
     let path = ValuePath(key: key, slot: key.slot)
-    var directory = try target.existing(path.directories[0])
+    var directory = try target.requireSubdirectory(path.directories[0])
     for name in path.directories.dropFirst() { directory = try directory.makeDurably(name) }
     if try directory.status(of: path.fileName) == nil {
       try place.directory.rename(name, to: path.fileName, in: directory)
@@ -123,8 +123,8 @@ package struct Shelves: Sendable {
   package func putAside(_ name: String, of key: Key? = nil, in place: Walk.Place) throws(SystemError) {
     guard let status = try place.directory.status(of: name) else { return }
     let aside = try dataDirectory.root.makeDurably(StoreName.aside)
-    let newName = "\(name.prefix(Self.asideNameMax)).\(status.inode)"
-    if let key { try MovedKey.write(key, of: name, in: place.directory, as: newName, in: aside) }
+    let newName = "\(name.prefix(Self.asideNameCharactersMax)).\(status.inode)"
+    if let key { try MovedFileKeyRecord.write(key, of: name, in: place.directory, as: newName, in: aside) }
     try place.directory.rename(name, to: newName, in: aside)
     try aside.sync()
     try place.directory.sync()
@@ -141,21 +141,21 @@ package struct Shelves: Sendable {
       }
       try? file.setAttribute(StoreName.refusalAttribute, Array("its disk was given up".utf8))
     }
-    _ = try move(key, name, from: place, to: dataDirectory.root.existing(StoreName.refused))
+    _ = try move(key, name, from: place, to: dataDirectory.root.requireSubdirectory(StoreName.refused))
   }
 }
 
 extension StoredValue {
   /// Whether an administrator has moved this value back from `refused/`, to be stored again.
   package var isAdopted: Bool {
-    [StoreName.refusalAttribute, StoreName.replacedAttribute].contains {
-      (try? file.attribute($0, bytesMax: Shelves.refusalBytesMax)) != nil
+    [StoreName.refusalAttribute, StoreName.replacedEntityTagAttribute].contains {
+      (try? file.attribute($0, bytesMax: HoldingDirectories.refusalBytesMax)) != nil
     }
   }
 
   /// Durably records the entity tag of the cluster's value that this value in `joining/` is to replace.
   package func noteReplaced(entityTag: String) throws(SystemError) {
-    try file.setAttribute(StoreName.replacedAttribute, Array(entityTag.utf8))
+    try file.setAttribute(StoreName.replacedEntityTagAttribute, Array(entityTag.utf8))
     try file.sync()
   }
 }

@@ -26,18 +26,18 @@ package struct Snapshot: ~Copyable, Sendable {
   private static let copiedBytesMax = 16 << 20
   /// The directories to link, in an order in which values move, so that a moving value is not missed. `quarantine/` is
   /// included because marks in `values/` refer to it.
-  private static let linkedNames = [
+  private static let linkedDirectoryNames = [
     StoreName.joining, StoreName.refused, StoreName.aside, StoreName.values, StoreName.quarantine,
   ]
 
   private let root: Directory
   private let path: String
   private let finishedName: String
-  private var begunName: String { "\(finishedName).new" }
+  private var unfinishedName: String { "\(finishedName).new" }
 
   /// Opens a data directory, as `DataDirectory=` names it. `backup` names a run of `kvctl backup`.
   package init(dataDirectory path: String, backup: BackupName? = nil) throws(StoreOpenError) {
-    let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
+    let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
     self.root = root
     self.path = path
@@ -49,37 +49,37 @@ package struct Snapshot: ~Copyable, Sendable {
 
   /// Returns whether a name in a data directory is that of a snapshot, finished or not.
   static func isSnapshot(_ name: String) -> Bool {
-    name == Self.name || name == "\(Self.name).new" || isOfBackup(name)
+    name == Self.name || name == "\(Self.name).new" || isBackupSnapshot(name)
   }
 
   /// Returns whether a name is that of a snapshot of `kvctl backup`. An administrator's own `snapshot-monday` does not
   /// match.
-  private static func isOfBackup(_ name: String) -> Bool {
+  private static func isBackupSnapshot(_ name: String) -> Bool {
     let rest = name.dropFirst(backupPrefix.count).dropLast(name.hasSuffix(".new") ? ".new".count : 0)
     return name.hasPrefix(backupPrefix) && BackupName(String(rest)) != nil
   }
 
   /// Removes this snapshot, whether it is finished or not.
   package borrowing func discard() throws(Failure) {
-    try naming { () throws(SystemError) in for name in [finishedName, begunName] { try discard(name) } }
+    try wrappingErrors { () throws(SystemError) in for name in [finishedName, unfinishedName] { try discard(name) } }
   }
 
   /// Removes the snapshots of all runs of `kvctl backup`.
   package borrowing func discardBackups() throws(Failure) {
-    try naming { () throws(SystemError) in
-      for name in try root.names() where Self.isOfBackup(name) { try discard(name) }
+    try wrappingErrors { () throws(SystemError) in
+      for name in try root.names() where Self.isBackupSnapshot(name) { try discard(name) }
     }
   }
 
   /// Discards any earlier snapshot of this name, links all values, and returns the number of linked files.
   package borrowing func begin() throws(Failure) -> Int {
-    guard try layout(in: root)?.next == nil else { throw Self.moved }
+    guard try layout(in: root)?.next == nil else { throw Self.layoutChangeFailure }
     try discard()
-    return try naming { () throws(SystemError) in
-      let target = try make(begunName, in: root)
+    return try wrappingErrors { () throws(SystemError) in
+      let target = try make(unfinishedName, in: root)
       // Copy these files first, so that the snapshot's recorded progress is never ahead of its values.
       for name in [
-        StoreName.identifier, StoreName.node, StoreName.layout, StoreName.alone, StoreName.growth, StoreName.label,
+        StoreName.identifier, StoreName.node, StoreName.layout, StoreName.standaloneMarker, StoreName.growth, StoreName.label,
         StoreName.disks, StoreName.settings,
       ] {
         try copy(name, to: target)
@@ -87,10 +87,10 @@ package struct Snapshot: ~Copyable, Sendable {
       try RestoreMark.set(in: target)
       try target.openFile(StoreName.restored)?.give(toOwnerOf: root)
       var count = 0
-      for name in Self.linkedNames {
+      for name in Self.linkedDirectoryNames {
         count += try link(name, in: root, to: target, [name]) { _ throws(SystemError) in true }
       }
-      count += try linkVersionsKeptMeanwhile(to: target)
+      count += try linkVersionsCreatedDuringFirstPass(to: target)
       try root.syncFileSystem()
       // Copy `format` last: it may have changed to allow compressed files, and its presence shows that this step is
       // complete.
@@ -102,12 +102,12 @@ package struct Snapshot: ~Copyable, Sendable {
   /// Links the parts that have arrived since `begin`, and renames the snapshot to its final name. Returns the number of
   /// added parts.
   package borrowing func finish(partRetention: Duration) throws(Failure) -> Int {
-    guard let target = try naming({ () throws(SystemError) in try root.directory(begunName) }),
+    guard let target = try wrappingErrors({ () throws(SystemError) in try root.directory(unfinishedName) }),
       (try? target.status(of: StoreName.format)) != nil, let first = try? target.status(of: StoreName.identifier)
     else {
       throw Failure(description: "\(path) has no snapshot to finish: run kvctl snapshot begin on every host first")
     }
-    let count = try naming { () throws(SystemError) in
+    let count = try wrappingErrors { () throws(SystemError) in
       try link(StoreName.values, in: root, to: target, [StoreName.values]) { path throws(SystemError) in
         Self.key(at: path)?.isPart == true
       }
@@ -117,11 +117,11 @@ package struct Snapshot: ~Copyable, Sendable {
         description:
           "the snapshot was begun longer ago than PartRetention=, and may lack parts: begin again on every host")
     }
-    guard try layout(in: root)?.version == layout(in: target)?.version else { throw Self.moved }
-    try naming { () throws(SystemError) in
+    guard try layout(in: root)?.version == layout(in: target)?.version else { throw Self.layoutChangeFailure }
+    try wrappingErrors { () throws(SystemError) in
       try copy(StoreName.format, to: target)
       try root.syncFileSystem()
-      try root.rename(begunName, to: finishedName, in: root)
+      try root.rename(unfinishedName, to: finishedName, in: root)
       try root.sync()
     }
     return count
@@ -129,12 +129,12 @@ package struct Snapshot: ~Copyable, Sendable {
 
   /// Links the old versions that were created during the first pass, and returns their number. If a key is replaced
   /// after its directory was read, the first pass links the new version and misses the earlier ones.
-  private borrowing func linkVersionsKeptMeanwhile(to target: borrowing Directory) throws(SystemError) -> Int {
+  private borrowing func linkVersionsCreatedDuringFirstPass(to target: borrowing Directory) throws(SystemError) -> Int {
     let format = Array(DataDirectory.versionsFormat.utf8)
     guard try root.contents(of: StoreName.format, bytesMax: Self.copiedBytesMax) == format else { return 0 }
     let linked = try make(StoreName.values, in: target)
     return try link(StoreName.values, in: root, to: target, [StoreName.values]) { path throws(SystemError) in
-      guard case (let key, let number?)? = Self.key(at: path)?.versionOf else { return false }
+      guard case (let key, let number?)? = Self.key(at: path)?.clientKeyAndVersion else { return false }
       let place = ValuePath(key: key, slot: key.slot)
       let current = try Self.attribute(at: (place.directories + [place.fileName])[...], in: linked)?.versionRecord
       return current.map { number < $0.number } ?? true
@@ -158,7 +158,7 @@ package struct Snapshot: ~Copyable, Sendable {
 
   /// The failure during a layout change, when a value could leave one host before its snapshot and reach another host
   /// after that host's snapshot.
-  private static let moved = Failure(
+  private static let layoutChangeFailure = Failure(
     description: "the list of hosts is changing, so a snapshot may lack values: begin again after kvctl status --wait")
 
   private borrowing func layout(in directory: borrowing Directory) throws(Failure) -> Layout? {
@@ -167,7 +167,7 @@ package struct Snapshot: ~Copyable, Sendable {
     }
   }
 
-  private borrowing func naming<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure) -> Result
+  private borrowing func wrappingErrors<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure) -> Result
   {
     try translatingError(
       { Failure(description: "data directory \(path): \($0)", isPermissionDenied: $0.isPermissionDenied) }, calls)
@@ -209,7 +209,7 @@ package struct Snapshot: ~Copyable, Sendable {
         count += try link(name, in: source, to: target, path + [name], where: isWanted)
       } else if try isWanted(path + [name]), try target.status(of: name) == nil {
         do throws(SystemError) { count += try Self.link(name, in: source, to: target) ? 1 : 0 } catch {
-          throw error.naming(path + [name])
+          throw error.addingPath(path + [name])
         }
       }
     }

@@ -5,7 +5,7 @@ import Synchronization
 package final class StoreFeatures: Sendable {
   private let dataDirectory: DataDirectory
   private let allowsVersions: Atomic<Bool>
-  private let copiesFlag = Atomic(false)
+  private let replicatedFlag = Atomic(false)
   private let packedFlag = Atomic(false)
 
   init(_ dataDirectory: DataDirectory) throws(SystemError) {
@@ -14,14 +14,14 @@ package final class StoreFeatures: Sendable {
   }
 
   /// Whether the layout gives each value several copies.
-  package var hasCopies: Bool {
-    get { copiesFlag.load(ordering: .relaxed) }
-    set { copiesFlag.store(newValue, ordering: .relaxed) }
+  package var isReplicated: Bool {
+    get { replicatedFlag.load(ordering: .relaxed) }
+    set { replicatedFlag.store(newValue, ordering: .relaxed) }
   }
 
   /// Whether the format allowed compressed files when the values were last counted. Only the usage counts rely on this
   /// flag.
-  var mayHavePacked: Bool {
+  var mayHaveCompressedFiles: Bool {
     get { packedFlag.load(ordering: .relaxed) }
     set { packedFlag.store(newValue, ordering: .relaxed) }
   }

@@ -9,7 +9,7 @@ struct StoreProgress: Equatable, Sendable {
   /// The store's `NodeRecord.bootCount`.
   let bootCount: UInt64
   /// The highest ballot counter that was used.
-  let used: UInt64
+  let highestBallotCounter: UInt64
   /// When the file `id` was created, or 0 if the file system does not record that. A copy of the store has a different
   /// time. Unlike the device number, which is all that XFS reports as its file system id, this time stays the same
   /// across reboots.
@@ -22,17 +22,17 @@ struct StoreProgress: Equatable, Sendable {
   func isAhead(of record: NodeRecord?) -> Bool {
     guard let record else { return true }
     guard record.bootCount == bootCount else { return record.bootCount < bootCount }
-    return isClosed ? record.horizon != used : record.horizon < used
+    return isClosed ? record.horizon != highestBallotCounter : record.horizon < highestBallotCounter
   }
 
   /// Returns whether a store whose `id` file was created at the given time is known to be a different copy.
-  func isOfOtherCopy(than createdAtNanoseconds: UInt64) -> Bool {
+  func describesDifferentStoreCopy(than createdAtNanoseconds: UInt64) -> Bool {
     createdAtNanoseconds != self.createdAtNanoseconds && min(createdAtNanoseconds, self.createdAtNanoseconds) > 0
   }
 
   /// The content of the `progress` file.
   var text: String {
-    "\(Self.heading)\nboots \(bootCount)\nused \(used)\ncreated \(createdAtNanoseconds)\n"
+    "\(Self.heading)\nboots \(bootCount)\nused \(highestBallotCounter)\ncreated \(createdAtNanoseconds)\n"
       + (isClosed ? "\(Self.closedLine)\n" : "")
   }
 }
@@ -44,7 +44,7 @@ extension StoreProgress {
     let numbers = lines.dropFirst().compactMap { $0.split(separator: " ").last.flatMap { UInt64($0) } }
     guard numbers.count == 3 else { return nil }
     self.init(
-      bootCount: numbers[0], used: numbers[1], createdAtNanoseconds: numbers[2],
+      bootCount: numbers[0], highestBallotCounter: numbers[1], createdAtNanoseconds: numbers[2],
       isClosed: lines.last == Self.closedLine[...])
     guard Array(self.text.utf8) == text else { return nil }
   }

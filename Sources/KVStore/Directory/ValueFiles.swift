@@ -18,16 +18,16 @@ package final class ValueFiles: Sendable {
   let dataDirectory: DataDirectory
   let syncs: Syncs
   /// The cache of the metadata that readers have read from files.
-  let knownValues: KnownValues
+  let valueFileCache: ValueFileCache
   let threads: StoreThreads?
   package let readFailures = ReadFailures()
   /// The changes that are visible to readers but may not be durable yet.
   let pendingSyncs = PendingSyncs()
   let locks = CommitLocks()
-  let damages = Atomic(0)
+  let damagedReadCounter = Atomic(0)
 
-  init(_ dataDirectory: DataDirectory, _ syncs: Syncs, _ knownValues: KnownValues, threads: StoreThreads?) {
-    (self.dataDirectory, self.syncs, self.knownValues) = (dataDirectory, syncs, knownValues)
+  init(_ dataDirectory: DataDirectory, _ syncs: Syncs, _ knownValues: ValueFileCache, threads: StoreThreads?) {
+    (self.dataDirectory, self.syncs, self.valueFileCache) = (dataDirectory, syncs, knownValues)
     self.threads = threads
   }
 
@@ -95,7 +95,7 @@ package final class ValueFiles: Sendable {
         if slot.group == group, isWanted(slot) { keys.append(key) }
       case .stray: continue
       // Skipping the entry would silently omit keys of the group.
-      case .unreadable(let path, let error): throw error.naming(path)
+      case .unreadable(let path, let error): throw error.addingPath(path)
       }
     }
     return keys.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }

@@ -91,7 +91,7 @@ extension Walk {
         if try !place.directory.isDeletion(name, status) { visit(key, slot) }
       case .stray: continue
       // Skipping the entry would silently make a count too low.
-      case .unreadable(let path, let error): throw error.naming(path)
+      case .unreadable(let path, let error): throw error.addingPath(path)
       }
     }
   }

@@ -9,7 +9,7 @@ import Synchronization
 /// the kernel has kept all writes.
 final class ChangingKeys: Sendable {
   /// The state that a killed process has left in the file.
-  struct Remains {
+  struct RecoveredState {
     let keys: [Key]
     /// The groups whose directories changed after that process last wrote to the file.
     let changedGroups: [Int]
@@ -28,14 +28,14 @@ final class ChangingKeys: Sendable {
   /// The maximum number of entries in the file, which is many times the size of a batch of index changes.
   private static let entriesMax = 4096
 
-  private let place: IndexPlace
+  private let place: IndexLocation
   private let mount: String
   private let file: File
   private let state = Mutex(State())
 
   /// Creates the file, without a valid header yet. Returns nil if the mount has no recognizable identity, or if the
   /// file cannot be created.
-  init?(in place: IndexPlace) {
+  init?(in place: IndexLocation) {
     guard let mount = place.mountIdentity else { return nil }
     do { file = try place.directory.createFile(Self.name) } catch { return nil }
     (self.place, self.mount) = (place, mount)
@@ -43,7 +43,7 @@ final class ChangingKeys: Sendable {
 
   /// Reads and removes the file that the previous process left. Returns nil if there is none, or if it does not certify
   /// the present index.
-  static func recoverState(in place: IndexPlace) throws(SystemError) -> Remains? {
+  static func recoverState(in place: IndexLocation) throws(SystemError) -> RecoveredState? {
     guard let file = try place.directory.openFile(name) else { return nil }
     // Remove the file first: if a damaged index crashes this process too, the next process starts a new index.
     _ = try place.directory.removeFile(name)
@@ -60,12 +60,12 @@ final class ChangingKeys: Sendable {
       let changedAt = try place.values.status(of: shard)?.changedAtNanoseconds ?? .max
       if changedAt > status.modifiedAtNanoseconds { changedGroups.append(group) }
     }
-    return Remains(keys: keys, changedGroups: changedGroups)
+    return RecoveredState(keys: keys, changedGroups: changedGroups)
   }
 
   /// Returns the header, which identifies the mount and the map's file. The latter is needed because an earlier release
   /// replaces the map's file after a kill but leaves `changing` in place.
-  private static func header(_ mount: String, _ place: IndexPlace) throws(SystemError) -> [UInt8] {
+  private static func header(_ mount: String, _ place: IndexLocation) throws(SystemError) -> [UInt8] {
     let inode = try place.directory.status(of: OrderedMap.fileName)?.inode ?? 0
     let createdAt = place.directory.createdAtNanoseconds(of: OrderedMap.fileName)
     return Array("kvnode changing 2 \(mount) \(inode) \(createdAt)\n".utf8)
@@ -73,7 +73,7 @@ final class ChangingKeys: Sendable {
 
   /// Records a key before its file changes, and returns the number of its entry. If the key cannot be recorded, removes
   /// `changing` and returns nil. Throws only if that removal fails, which would leave a file that lacks the key.
-  func announce(_ key: Key) throws(SystemError) -> Int? {
+  func recordBeforeChange(_ key: Key) throws(SystemError) -> Int? {
     let entry = state.withLock { state -> Int? in
       guard !state.isAbandoned else { return nil }
       if let entry = state.free.popLast() { return entry }

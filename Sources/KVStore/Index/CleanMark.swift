@@ -9,7 +9,7 @@ import Synchronization
 /// value or of the map.
 final class CleanMark: Sendable {
   /// The information in the mark that the previous process has left.
-  struct Remains {
+  struct RecoveredState {
     /// The groups whose directories have changed since the mark was written.
     let changedGroups: [Int]
     /// Whether the mark was written at a clean stop. False if the process was idle, and then crashed or lost power.
@@ -26,21 +26,21 @@ final class CleanMark: Sendable {
   private static let runningLine = "running"
   private static let bytesMax = 16 << 10
 
-  private let place: IndexPlace
+  private let place: IndexLocation
   /// Held while the file is written or removed, so that no change begins meanwhile.
   private let state = Mutex(State())
 
-  init(in place: IndexPlace) { self.place = place }
+  init(in place: IndexLocation) { self.place = place }
 
   /// Reads and removes the mark of the previous process. Returns nil if there is none, or if the map has changed or a
   /// backup was restored since.
-  func recoverState() throws(SystemError) -> Remains? {
+  func recoverState() throws(SystemError) -> RecoveredState? {
     guard let file = try place.directory.openFile(StoreName.cleanIndex) else { return nil }
     let (text, isRestored) = (try file.contents(bytesMax: Self.bytesMax), place.isRestored(since: try file.status()))
     try remove()
     let (found, expected) = (String(decoding: text, as: UTF8.self).split(separator: "\n"), try lines())
     guard !isRestored, found.count >= expected.count, found[0] == expected[0] else { return nil }
-    return Remains(
+    return RecoveredState(
       changedGroups: ValuePath.shards.indices.filter { found[$0 + 1] != expected[$0 + 1] },
       isOfStop: found.count == expected.count)
   }
@@ -84,12 +84,12 @@ final class CleanMark: Sendable {
   /// Returns the lines of the mark: the inode and change time of the map's file, and of each directory below `values/`.
   /// An operator who restores a backup over them or adds a file necessarily changes a line.
   private func lines() throws(SystemError) -> [String] {
-    var lines = ["\(Self.header) \(try Self.fact(of: OrderedMap.fileName, in: place.directory))"]
-    for shard in ValuePath.shards { lines.append(try Self.fact(of: shard, in: place.values)) }
+    var lines = ["\(Self.header) \(try Self.statusFingerprint(of: OrderedMap.fileName, in: place.directory))"]
+    for shard in ValuePath.shards { lines.append(try Self.statusFingerprint(of: shard, in: place.values)) }
     return lines
   }
 
-  private static func fact(of name: String, in directory: borrowing Directory) throws(SystemError) -> String {
+  private static func statusFingerprint(of name: String, in directory: borrowing Directory) throws(SystemError) -> String {
     guard let status = try directory.status(of: name) else { return "none" }
     return "\(status.inode) \(status.changedAtNanoseconds)"
   }

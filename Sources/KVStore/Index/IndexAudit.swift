@@ -50,16 +50,16 @@ package struct IndexAudit: Sendable {
   }
 
   private func auditedKeys(of group: Int, in map: IndexMap) throws(SystemError) -> Set<Key> {
-    let (states, slots) = try index.writing.withLock { _ throws(SystemError) in
+    let (states, slots) = try index.writeLock.withLock { _ throws(SystemError) in
       (try map.states(in: map.keys, prefix: [UInt8(group)]), try map.slotRecords(of: group))
     }
     guard states.reduce(0, { $0 ^ GroupDigest.hash($1) }) == slots.reduce(0, { $0 ^ $1.sums.digest }) else {
-      throw IndexSeal.damage
+      throw IndexEntryChecksum.mismatchError
     }
     for state in states {
-      let indexed = try map.map.withReadTransaction { look throws(SystemError) in try map.indexed(state.key, look) }
+      let indexed = try map.map.withReadTransaction { look throws(SystemError) in try map.indexedKey(state.key, look) }
       guard let record = indexed.record, !record.isTombstone, record.state.ballot != .none else { continue }
-      guard indexed.listed ?? indexed.marker != nil else { throw IndexSeal.damage }
+      guard indexed.listingEntry ?? indexed.deleteMarkerEntry != nil else { throw IndexEntryChecksum.mismatchError }
     }
     return Set(states.map(\.key))
   }

@@ -7,14 +7,14 @@ import Synchronization
 struct IndexComparison {
   /// The maximum number of files that are read while holding `ValueIndex.writing`, which blocks other index updates.
   private static let batchFilesMax = 64
-  private static let restMax = Duration.seconds(10)
+  private static let pauseMax = Duration.seconds(10)
 
   private typealias Found = (key: Key, place: Walk.Place, name: String)
 
   private let indexer: Indexer
   private let group: Int
   private let restFactor: Int
-  private var saved = SavedListing()
+  private var savedListing = SavedListing()
   private var seen: Set<Key> = []
   private var unreadable = UnreadableFiles()
   private var misplaced = StoreUsage.Count()
@@ -31,7 +31,7 @@ struct IndexComparison {
     indexer.detectExternalChanges(of: [group])
     let (map, known) = index.state.withLock { ($0.map, $0.groups[group]) }
     guard let map, let place = index.place else { return nil }
-    if known.record == nil { saved = SavedListing(group: group, in: place) }
+    if known.record == nil { savedListing = SavedListing(group: group, in: place) }
     let (began, packedAt) = (Instant.wallNanoseconds, indexer.packedAtNanoseconds)
     var failure: SystemError?
     do throws(SystemError) {
@@ -49,7 +49,7 @@ struct IndexComparison {
     finish(record, in: map, invalidationCount: known.invalidationCount)
     // `QuarantineWatch` reports a group that cannot be counted.
     try? indexer.count(shard: group)
-    await rest()
+    await pauseForOtherWork()
     return failure
   }
 
@@ -60,7 +60,7 @@ struct IndexComparison {
       switch entry {
       case .value(let key, let place, let name) where key.slot.group == group: batch.append((key, place, name))
       case .value(let key, let place, let name):
-        if let record = indexer.reading(of: key, name, in: place.directory).indexed.record {
+        if let record = indexer.readFile(of: key, name, in: place.directory).indexed.record {
           misplaced.add(record.count)
         }
       case .stray: continue
@@ -69,7 +69,7 @@ struct IndexComparison {
       guard batch.count >= Self.batchFilesMax else { continue }
       compare(batch)
       batch = []
-      await rest()
+      await pauseForOtherWork()
     }
     compare(batch)
   }
@@ -77,13 +77,13 @@ struct IndexComparison {
   private mutating func compare(_ batch: [Found]) {
     let indexed = index.use { map throws(SystemError) in
       try map.map.withReadTransaction { look throws(SystemError) in
-        try batch.map { found throws(SystemError) in try map.indexed(found.key, look) }
+        try batch.map { found throws(SystemError) in try map.indexedKey(found.key, look) }
       }
     }
     // Most files match the index, so read them first without blocking the index's writers.
     let differing = zip(batch, indexed ?? []).filter { found, indexed in
       guard indexed.record != nil else { return true }
-      return indexer.reading(of: found.key, found.name, in: found.place.directory, saved: saved).indexed
+      return indexer.readFile(of: found.key, found.name, in: found.place.directory, saved: savedListing).indexed
         != indexed
     }
     seen.formUnion(batch.map(\.key))
@@ -108,18 +108,18 @@ struct IndexComparison {
       let batch = Array(vanished[start...].prefix(Self.batchFilesMax))
       if areLost { for key in batch where indexer.hasVanished(key) { indexer.vanishedValues.add(key) } }
       _ = correct(batch)
-      await rest()
+      await pauseForOtherWork()
     }
   }
 
-  private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReading)] {
+  private func correct(_ keys: [Key]) -> [(key: Key, reading: FileReadResult)] {
     guard !keys.isEmpty else { return [] }
-    return index.writing.withLock { _ in indexer.write(keys.map { ($0, .unchanged) }, saved: saved) }
+    return index.writeLock.withLock { _ in indexer.write(keys.map { ($0, .unchanged) }, saved: savedListing) }
   }
 
   /// Marks the group as usable for queries, unless it became suspect or the map was replaced during the comparison.
   private func finish(_ record: GroupRecord, in map: IndexMap, invalidationCount: Int) {
-    index.writing.withLock { _ in
+    index.writeLock.withLock { _ in
       let isCurrent = index.state.withLock { state in
         guard state.map === map, state.groups[group].invalidationCount == invalidationCount else { return false }
         (state.groups[group].record, state.groups[group].isSuspect) = (record, false)
@@ -134,11 +134,11 @@ struct IndexComparison {
 
   /// Pauses in proportion to the preceding work, to leave the disk to other tasks. Only yields the thread while a task
   /// waits for this group or listings wait for the index.
-  private mutating func rest() async {
+  private mutating func pauseForOtherWork() async {
     if restFactor == 0 || index.comparisons.hasWaiters(group) || index.needsBuilding {
       if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
     } else {
-      let pause = min(Instant.now.since(workBegan) * restFactor, Self.restMax)
+      let pause = min(Instant.now.since(workBegan) * restFactor, Self.pauseMax)
       _ = await IOExecutor.current.wait(until: .after(pause))
     }
     workBegan = .now

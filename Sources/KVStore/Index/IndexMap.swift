@@ -7,9 +7,9 @@ struct IndexedKey: Equatable {
   /// The state of the key's file; nil if the key has no file.
   var record: KeyRecord?
   /// The key's listing entry; nil if the key has no value.
-  var listed: ListedValue?
+  var listingEntry: ListedValue?
   /// The entry of the key's current delete marker, if any, which is listed before the key's old versions.
-  var marker: ListedValue?
+  var deleteMarkerEntry: ListedValue?
 }
 
 /// The open LMDB database (the *map*) of an index, and its tables. docs/internals/formats.md describes them.
@@ -36,7 +36,7 @@ final class IndexMap: Sendable {
   let sums = Mutex<[[UInt8]: PrefixSum]>([:])
 
   /// Opens the map. If `isNew` is set, first removes any existing map.
-  init(in place: IndexPlace, isNew: Bool) throws(SystemError) {
+  init(in place: IndexLocation, isNew: Bool) throws(SystemError) {
     if isNew { try place.removeMap() }
     map = try OrderedMap(directory: place.path, initialBytes: Self.initialBytes, tablesMax: 7)
     (listing, keys, deletions) = (try map.table("listing"), try map.table("keys"), try map.table("deletions"))
@@ -51,21 +51,21 @@ final class IndexMap: Sendable {
     return try Self.decode(look.value(of: name, in: keys), name)
   }
 
-  func indexed(_ key: Key, _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> IndexedKey {
-    var indexed = IndexedKey(record: try record(of: key, look), listed: try listed(key.bytes, look))
-    if indexed.record?.isMarker == true { indexed.marker = try listed(key.oldVersionsStem, look) }
+  func indexedKey(_ key: Key, _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> IndexedKey {
+    var indexed = IndexedKey(record: try record(of: key, look), listingEntry: try listingEntry(key.bytes, look))
+    if indexed.record?.isMarker == true { indexed.deleteMarkerEntry = try listingEntry(key.oldVersionsStem, look) }
     return indexed
   }
 
-  private func listed(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue?
+  private func listingEntry(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue?
   {
     let name = IndexEntry.name(key)
-    return try Self.listed(look.value(of: name, in: listing), name)
+    return try Self.listingEntry(look.value(of: name, in: listing), name)
   }
 
-  static func listed(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> ListedValue? {
+  static func listingEntry(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> ListedValue? {
     guard let bytes else { return nil }
-    return IndexEntry.decode(name, try IndexSeal.opened(bytes, name: name))
+    return IndexEntry.decode(name, try IndexEntryChecksum.verifiedContent(bytes, name: name))
   }
 
   /// Visits the records whose names begin with a prefix, until `visit` returns false.
@@ -84,24 +84,24 @@ final class IndexMap: Sendable {
         return name.starts(with: prefix) && visit(name, record) ? .next : .stop
       }
     }
-    if isDamaged { throw IndexSeal.damage }
+    if isDamaged { throw IndexEntryChecksum.mismatchError }
   }
 
   static func decode<Record: IndexRecord>(_ bytes: [UInt8]?, _ name: [UInt8]) throws(SystemError) -> Record? {
     guard let bytes else { return nil }
-    var reader = ByteReader(try IndexSeal.opened(bytes, name: name))
-    do { return try Record(named: name, reading: &reader) } catch { throw IndexSeal.damage }
+    var reader = ByteReader(try IndexEntryChecksum.verifiedContent(bytes, name: name))
+    do { return try Record(named: name, reading: &reader) } catch { throw IndexEntryChecksum.mismatchError }
   }
 
   // MARK: Writing
 
   /// Sets all entries of a key, and updates the sums of its slot.
-  func set(_ indexed: IndexedKey, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
-    try list(indexed.listed, of: key, change)
+  func set(_ indexed: IndexedKey, of key: Key, _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError) {
+    try setListingEntry(indexed.listingEntry, of: key, change)
     let (slot, record) = (key.slot, indexed.record)
     let name = KeyRecord.name(key, slot)
     let old: KeyRecord? = try Self.decode(change.value(of: name, in: keys), name)
-    if indexed.marker != nil || old?.isMarker == true { try setEntry(indexed.marker, of: key.oldVersionsStem, change) }
+    if indexed.deleteMarkerEntry != nil || old?.isMarker == true { try setEntry(indexed.deleteMarkerEntry, of: key.oldVersionsStem, change) }
     guard old != record else { return }
     try put(record, name, in: keys, change)
     let isTombstone = record?.isTombstone == true
@@ -112,12 +112,12 @@ final class IndexMap: Sendable {
     try put(sums == SlotRecord() ? nil : sums, slot.indexName, in: slots, change)
   }
 
-  func list(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) {
+  func setListingEntry(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError) {
     let name = IndexEntry.name(key.bytes)
     _ = try change.remove(name, from: partLists)
     guard let entry = try setEntry(value, of: key.bytes, change), let value else { return }
     // A damaged or unreadable file has no checksum here, and may be a part list.
-    if value.checksum == nil || PartListLabel(parsing: value.contentType) != nil {
+    if value.checksum == nil || PartListMetadata(parsing: value.contentType) != nil {
       try change.put(name, entry, in: partLists)
     }
   }
@@ -125,17 +125,17 @@ final class IndexMap: Sendable {
   /// Sets or removes a `listing` entry, and returns the new entry. All changes of `listing` go through this function,
   /// which keeps `sums` up to date.
   @discardableResult
-  private func setEntry(_ value: ListedValue?, of key: [UInt8], _ change: borrowing OrderedMap.Change)
+  private func setEntry(_ value: ListedValue?, of key: [UInt8], _ change: borrowing OrderedMap.WriteTransaction)
     throws(SystemError) -> [UInt8]?
   {
-    try recharge(key, to: value, change)
+    try updateQuotaCharge(key, to: value, change)
     let name = IndexEntry.name(key)
-    let entry = value.map { IndexSeal.sealed(IndexEntry.encode($0), name: name) }
+    let entry = value.map { IndexEntryChecksum.appendingChecksum(IndexEntry.encode($0), name: name) }
     if let entry { try change.put(name, entry, in: listing) } else { _ = try change.remove(name, from: listing) }
     return entry
   }
 
-  func contains(_ key: Key, _ change: borrowing OrderedMap.Change) throws(SystemError) -> Bool {
+  func contains(_ key: Key, _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError) -> Bool {
     try change.value(of: KeyRecord.name(key, key.slot), in: keys) != nil
   }
 
@@ -146,11 +146,11 @@ final class IndexMap: Sendable {
   }
 
   func put(
-    _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table, _ change: borrowing OrderedMap.Change
+    _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table, _ change: borrowing OrderedMap.WriteTransaction
   ) throws(SystemError) {
     guard let record else { return _ = try change.remove(name, from: table) }
     var writer = ByteWriter()
     record.write(to: &writer)
-    try change.put(name, IndexSeal.sealed(writer.bytes, name: name), in: table)
+    try change.put(name, IndexEntryChecksum.appendingChecksum(writer.bytes, name: name), in: table)
   }
 }

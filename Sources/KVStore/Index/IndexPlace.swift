@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// The location of an index: its own directory, and the `values/` directory that it describes.
-final class IndexPlace: Sendable {
+final class IndexLocation: Sendable {
   /// The file that names the mount in which the index was last audited.
   private static let auditName = "audited"
 
@@ -24,7 +24,7 @@ final class IndexPlace: Sendable {
     } else {
       directory = try root.makeAndOpen(StoreName.index)
     }
-    values = try root.existing(StoreName.values)
+    values = try root.requireSubdirectory(StoreName.values)
     self.path = "\(elsewhere ?? path)/\(StoreName.index)"
     mountIdentity = root.mountIdentity
     auditText = Array("\(mountIdentity ?? String(Instant.wallNanoseconds))\n".utf8)

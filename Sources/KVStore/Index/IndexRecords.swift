@@ -139,5 +139,5 @@ extension StoreUsage.Count {
 
 extension Slot {
   /// The prefix of the names of this slot's records in the index.
-  var indexName: [UInt8] { [UInt8(group), UInt8(place)] }
+  var indexName: [UInt8] { [UInt8(group), UInt8(indexInGroup)] }
 }

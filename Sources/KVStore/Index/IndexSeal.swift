@@ -2,19 +2,19 @@ import KVLinux
 
 /// The checksum at the end of each index entry. LMDB has no checksums, so a flipped bit would otherwise corrupt
 /// listings and comparisons permanently.
-enum IndexSeal {
+enum IndexEntryChecksum {
   private static let byteCount = 4
 
   /// The error for an entry with a wrong checksum.
-  static let damage = SystemError.damaged(call: "an entry that is malformed")
+  static let mismatchError = SystemError.damaged(call: "an entry that is malformed")
 
   /// Returns `bytes` followed by the checksum of the name and the bytes.
-  static func sealed(_ bytes: [UInt8], name: [UInt8]) -> [UInt8] { bytes + checksum(name, bytes[...]) }
+  static func appendingChecksum(_ bytes: [UInt8], name: [UInt8]) -> [UInt8] { bytes + checksum(name, bytes[...]) }
 
   /// Verifies and removes the checksum that `sealed` has appended.
-  static func opened(_ bytes: [UInt8], name: [UInt8]) throws(SystemError) -> [UInt8] {
+  static func verifiedContent(_ bytes: [UInt8], name: [UInt8]) throws(SystemError) -> [UInt8] {
     let content = bytes.dropLast(byteCount)
-    guard Array(bytes.suffix(byteCount)) == checksum(name, content) else { throw damage }
+    guard Array(bytes.suffix(byteCount)) == checksum(name, content) else { throw mismatchError }
     return Array(content)
   }
 

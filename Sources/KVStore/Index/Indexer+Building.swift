@@ -6,7 +6,7 @@ import Synchronization
 extension Indexer {
   /// The longest time between two comparisons of a group. Regular comparisons find files that were added, changed or
   /// removed by hand.
-  private static let comparedAgeNanosecondsMax: Int64 = 7 * 24 * 3600 * 1_000_000_000
+  private static let comparisonIntervalNanosecondsMax: Int64 = 7 * 24 * 3600 * 1_000_000_000
 
   /// Compares all groups that are missing from the index or suspect, at full speed. An unreadable file does not prevent
   /// the others from being listed.
@@ -38,7 +38,7 @@ extension Indexer {
     let groups = index.state.withLock { $0.groups }
     let due = groups.indices.compactMap { number -> (comparedAt: Int64, number: Int)? in
       guard let record = groups[number].record else { return nil }
-      let isOld = abs(now - record.comparedAtNanoseconds) >= Self.comparedAgeNanosecondsMax
+      let isOld = abs(now - record.comparedAtNanoseconds) >= Self.comparisonIntervalNanosecondsMax
       let isDue = groups[number].isSuspect || isOld || record.packedAtNanoseconds != packedAt
       return isDue ? (groups[number].isSuspect ? .min : record.comparedAtNanoseconds, number) : nil
     }
@@ -55,7 +55,7 @@ extension Indexer {
 
   /// Brings the index up to date for a group, if possible. If the index still cannot answer queries, the caller reads
   /// the files.
-  package func prepare(of group: Int) async {
+  package func refreshIndex(of group: Int) async {
     await files.perform {
       update()
       detectExternalChanges(of: [group])
@@ -79,7 +79,7 @@ extension Indexer {
   /// Marks a group as suspect if one of its unreadable files or directories has become readable or is gone.
   package func retryUnreadable() {
     let groups = index.state.withLock { $0.groups }
-    index.suspect(groups.indices.filter { hasReadable(groups[$0].unreadable) })
+    index.markForComparison(groups.indices.filter { hasAnyBecomeReadable(groups[$0].unreadable) })
   }
 
   /// When `kvctl compress` last exchanged a file, in nanoseconds since 1970; 0 if it never has.

@@ -12,9 +12,9 @@ extension Indexer {
   )? {
     guard let status = try directory.status(of: name), try !directory.isDeletion(name, status) else { return nil }
     do throws(SystemError) {
-      if features.mayHavePacked, let file = try directory.openFile(name) {
+      if features.mayHaveCompressedFiles, let file = try directory.openFile(name) {
         let attribute = try ValueAttribute.read(file)
-        if let label = try PackedLabel.read(file, file.status(), attribute) {
+        if let label = try CompressedFileHeader.read(file, file.status(), attribute) {
           return (label.valueBytes, label.valueBytes - label.fileBytes)
         }
         // The file may be a compressed one whose label was damaged after it was counted.
@@ -29,7 +29,7 @@ extension Indexer {
 
   /// Recounts the values of a shard from the index, or from the files if the index cannot answer.
   package func count(shard number: Int) throws(SystemError) {
-    features.mayHavePacked = try DataDirectory.allowsPacked(dataDirectory.root)
+    features.mayHaveCompressedFiles = try DataDirectory.allowsPacked(dataDirectory.root)
     // A shard that changes during the count is counted again, up to a limit.
     for _ in 0..<Self.countAttemptsMax {
       let changeStamp = usage.changeStamp(shard: number)
@@ -50,10 +50,10 @@ extension Indexer {
         } catch {
           // A bad inode is reported through `readFailures`, and must not prevent its disk from being emptied.
           files.readFailures.note(.failed(error), of: key)
-          guard files.readFailures.isBad(key) else { throw error }
+          guard files.readFailures.isPersistentlyUnreadable(key) else { throw error }
         }
       case .stray: continue
-      case .unreadable(let path, let error): throw error.naming(path)
+      case .unreadable(let path, let error): throw error.addingPath(path)
       }
     }
     return count

@@ -30,7 +30,7 @@ extension Indexer {
   func indexedSummary(of group: Int) -> GroupSummary? {
     query(group) { map, _ throws(SystemError) in
       var digests = GroupDigest().slots
-      for (slot, sums) in try map.slotRecords(of: group) { digests[slot.place] = sums.digest }
+      for (slot, sums) in try map.slotRecords(of: group) { digests[slot.indexInGroup] = sums.digest }
       guard let digest = GroupDigest(slots: digests) else { preconditionFailure("each slot has a digest") }
       var summary = GroupSummary(digest: digest)
       try map.forEach(in: map.deletions, prefix: [UInt8(group)]) { (_, record: KeyRecord) in
@@ -60,7 +60,7 @@ extension Indexer {
   }
 
   /// Returns those of another disk's key states that are missing from this index or differ from it.
-  func unindexed(_ others: [KeyState], of group: Int) -> [KeyState]? {
+  func statesDifferingFromIndex(_ others: [KeyState], of group: Int) -> [KeyState]? {
     query(group) { map, _ throws(SystemError) in
       try map.map.withReadTransaction { look throws(SystemError) in
         var differing: [KeyState] = []
@@ -93,7 +93,7 @@ extension IndexMap {
   func slotRecords(of group: Int) throws(SystemError) -> [(slot: Slot, sums: SlotRecord)] {
     var records: [(slot: Slot, sums: SlotRecord)] = []
     try forEach(in: slots, prefix: [UInt8(group)]) { (name, sums: SlotRecord) in
-      records.append((Slot(group: group, place: Int(name[1])), sums))
+      records.append((Slot(group: group, indexInGroup: Int(name[1])), sums))
       return true
     }
     return records

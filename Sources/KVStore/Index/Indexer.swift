@@ -36,16 +36,16 @@ extension ValueIndex {
   /// Updates `ChangingKeys` after a batch was written, so that a start after a kill can reuse the map unless the map is
   /// on probation. The caller must hold `writing`.
   fileprivate func updateChangingKeys(after changes: IndexChanges) {
-    guard let changing else { return }
+    guard let changingKeys else { return }
     let isDue = state.withLock { state in
       guard state.map != nil, state.probationEnd.map({ Instant.now >= $0 }) ?? (changes.count > 0) else { return false }
       state.probationEnd = nil
       return true
     }
-    if isDue { changing.markValid() }
+    if isDue { changingKeys.markValid() }
     // The map may have failed just now, in which case it lacks this batch or the next.
-    if changes.count > 0 || isDue, failure != nil { changing.markInvalid() }
-    changing.release(changes.entries)
+    if changes.count > 0 || isDue, failure != nil { changingKeys.markInvalid() }
+    changingKeys.release(changes.entries)
   }
 
   /// Whether a full batch of changes is waiting to be written.
@@ -86,14 +86,14 @@ package final class Indexer: Sendable {
   /// before the call.
   package func update() {
     // After a failed sync, the files as the kernel shows them may differ from what is on the disk.
-    if files.syncs.failedReason != nil { try? index.changing?.abandon() }
-    let changed = index.writing.withLock { _ in
+    if files.syncs.failedReason != nil { try? index.changingKeys?.abandon() }
+    let changed = index.writeLock.withLock { _ in
       let changes = index.state.withLock { state in
         defer { state.changes = IndexChanges() }
         return state.changes
       }
       let unreadable = write(changes.keys.map { ($0.key, $0.value) }).filter { $0.reading.failure != nil }
-      index.suspectWhileWriting(unreadable.map(\.key.slot.group))
+      index.markForComparisonLocked(unreadable.map(\.key.slot.group))
       index.updateChangingKeys(after: changes)
       return Set(changes.keys.keys.map(\.slot.group))
     }
@@ -102,28 +102,28 @@ package final class Indexer: Sendable {
 
   /// Reads the files of the keys and updates their entries in one transaction. The caller must hold `index.writing`.
   func write(_ keys: [(Key, IndexChanges.Listing)], saved: SavedListing = SavedListing()) -> [(
-    key: Key, reading: FileReading
+    key: Key, reading: FileReadResult
   )] {
     guard !keys.isEmpty, index.state.withLock({ $0.map != nil }) else { return [] }
-    let readings = keys.map { (key: $0.0, reading: reading(of: $0.0, saved: saved)) }
+    let readings = keys.map { (key: $0.0, reading: readFile(of: $0.0, saved: saved)) }
     let groups = keys.map(\.0.slot.group)
     index.state.withLock { state in for group in groups { state.groups[group].unsavedCount += 1 } }
     index.change { map throws(SystemError) in
       try map.map.withWriteTransaction { change throws(SystemError) in
         for ((key, reading), (_, listing)) in zip(readings, keys) {
-          guard reading.failure != nil, !reading.isNoFile else {
+          guard reading.failure != nil, !reading.isNotRegularFile else {
             try map.set(reading.indexed, of: key, change)
             continue
           }
           // Keep the existing entries of an unreadable file. Add a record if there is none, or no comparison would
           // notice if the file disappeared.
           if try !map.contains(key, change) {
-            try map.set(IndexedKey(record: KeyRecord(unreadable: key), listed: reading.indexed.listed), of: key, change)
+            try map.set(IndexedKey(record: KeyRecord(unreadable: key), listingEntry: reading.indexed.listingEntry), of: key, change)
           }
-          if case .set(let listed) = listing { try map.list(listed, of: key, change) }
+          if case .set(let listed) = listing { try map.setListingEntry(listed, of: key, change) }
         }
-        for (key, _) in keys where key.namedSlot != nil && map.hasSums {
-          try map.recharge(upload: key, to: files.charge(ofUpload: key), change)
+        for (key, _) in keys where key.explicitSlot != nil && map.hasSums {
+          try map.updateQuotaCharge(upload: key, to: files.charge(ofUpload: key), change)
         }
       }
     }
@@ -133,7 +133,7 @@ package final class Indexer: Sendable {
   /// Marks as suspect each group whose directory has changed since the last call although this node changed nothing in
   /// it.
   package func detectExternalChanges(of groups: [Int] = Array(ValuePath.shards.indices)) {
-    index.suspect(
+    index.markForComparison(
       groups.filter { group in
         let stamp = usage.changeStamp(shard: group)
         let changedAt = (try? dataDirectory.values.status(of: ValuePath.shards[group]))?.changedAtNanoseconds ?? 0

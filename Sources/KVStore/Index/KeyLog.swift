@@ -28,7 +28,7 @@ final class KeyLog: Sendable {
   private let syncsInOrder: Bool
   private let postponed = Mutex<(keys: Set<Key>, groups: Set<Int>)>(([], []))
 
-  init(in place: IndexPlace, syncsInOrder: Bool) throws(SystemError) {
+  init(in place: IndexLocation, syncsInOrder: Bool) throws(SystemError) {
     directory = try place.directory.makeAndOpen(Self.directoryName)
     self.syncsInOrder = syncsInOrder
     // A backup may have copied a log and its values at different times.
@@ -115,15 +115,15 @@ final class KeyLog: Sendable {
   /// Encodes a log entry. The line has a newline at both ends, so that a torn write of a neighbouring line does not
   /// corrupt it.
   private static func line(_ entry: Entry, _ key: Key) -> [UInt8] {
-    [PercentLines.newline] + PercentLines.encode([IndexSeal.sealed([entry.rawValue] + key.bytes, name: [])])
+    [PercentLines.newline] + PercentLines.encode([IndexEntryChecksum.appendingChecksum([entry.rawValue] + key.bytes, name: [])])
   }
 
   private func replay(_ group: Int) throws(SystemError) -> Set<Key> {
     let bytes = try directory.contents(of: ValuePath.shards[group], bytesMax: Self.bytesMax) ?? []
-    guard bytes.count < Self.bytesMax else { throw IndexSeal.damage }
+    guard bytes.count < Self.bytesMax else { throw IndexEntryChecksum.mismatchError }
     var keys: Set<Key> = []
     for line in PercentLines.decode(bytes) {
-      guard let entry = try? IndexSeal.opened(line, name: []), let key = try? Key(entry.dropFirst()) else { continue }
+      guard let entry = try? IndexEntryChecksum.verifiedContent(line, name: []), let key = try? Key(entry.dropFirst()) else { continue }
       if entry[0] == Entry.added.rawValue { keys.insert(key) } else { keys.remove(key) }
     }
     return keys

@@ -24,7 +24,7 @@ package final class KeyLogWriter: Sendable {
 
   /// Whether keys are logged. With several copies, the other copies reveal a loss. With `Durability=relaxed`, a power
   /// cut may lose values anyway.
-  private var logsKeys: Bool { !features.hasCopies && files.syncs.isEnabled }
+  private var logsKeys: Bool { !features.isReplicated && files.syncs.isEnabled }
 
   /// Queues a key that has just received a value, so that the write does not wait for the log.
   func logLater(_ key: Key) {

@@ -21,13 +21,13 @@ struct SavedListing {
   init() {}
 
   /// Reads a group's saved listing, up to the first damaged entry.
-  init(group: Int, in place: IndexPlace) {
+  init(group: Int, in place: IndexLocation) {
     guard let directory = try? place.directory.directory(Self.directoryName),
       let bytes = try? directory.contents(of: ValuePath.shards[group], bytesMax: Self.bytesMax),
       bytes.starts(with: Self.header)
     else { return }
     var reader = ByteReader(Array(bytes.dropFirst(Self.header.count)))
-    while let sealed = try? reader.bytes(max: Self.entryBytesMax), let entry = try? IndexSeal.opened(sealed, name: []) {
+    while let sealed = try? reader.bytes(max: Self.entryBytesMax), let entry = try? IndexEntryChecksum.verifiedContent(sealed, name: []) {
       var fields = ByteReader(entry)
       guard let key = try? Key(fields.bytes(max: Key.bytesMax)), let ballot = try? fields.ballot(),
         let listed = try? fields.bytes(max: Self.entryBytesMax)
@@ -37,7 +37,7 @@ struct SavedListing {
   }
 
   /// Returns the saved listing entry of a key, or nil if none was saved for this state of its file.
-  func listed(_ state: KeyState) -> ListedValue? {
+  func listingEntry(_ state: KeyState) -> ListedValue? {
     guard let entry = entries[state.key], entry.ballot == state.ballot, state.hasBytes else { return nil }
     return IndexEntry.decode(IndexEntry.name(state.key.bytes), entry.bytes)
   }
@@ -47,7 +47,7 @@ struct SavedListing {
     fields.write(listed.key)
     fields.write(ballot)
     fields.write(IndexEntry.encode(listed))
-    writer.write(IndexSeal.sealed(fields.bytes, name: []))
+    writer.write(IndexEntryChecksum.appendingChecksum(fields.bytes, name: []))
   }
 }
 
@@ -92,9 +92,9 @@ extension Indexer {
       let keys = try map.states(in: map.keys, prefix: slot.indexName).map(\.key)
       try map.map.withReadTransaction { look throws(SystemError) in
         for key in keys {
-          let indexed = try map.indexed(key, look)
+          let indexed = try map.indexedKey(key, look)
           // A file without a checksum was added by hand, and its ballot does not distinguish its versions.
-          guard let state = indexed.record?.state, let listed = indexed.listed, listed.checksum != nil else { continue }
+          guard let state = indexed.record?.state, let listed = indexed.listingEntry, listed.checksum != nil else { continue }
           if state.ballot.counter < now - min(now, Self.savedAgeMicrosecondsMin) {
             SavedListing.write(listed, at: state.ballot, to: &writer)
           } else {

@@ -21,12 +21,12 @@ package final class SlotFiles: Sendable {
     }
     let digests = try await store.groupFiles.summary(of: group).digest.slots
     (answer.groupDigests, answer.slotDigests) = ([FNV1a.hash(numbers: digests)], digests)
-    guard !request.places.isEmpty else { return answer }
+    guard !request.slotIndices.isEmpty else { return answer }
     var wanted = SlotSet()
-    for place in request.places { wanted.insert(place) }
+    for place in request.slotIndices { wanted.insert(place) }
     let all = try await store.groupFiles.states(of: group, in: wanted, behind: nil, limit: .max).page
-    let states = Dictionary(grouping: all, by: \.key.slot.place)
-    for place in request.places {
+    let states = Dictionary(grouping: all, by: \.key.slot.indexInGroup)
+    for place in request.slotIndices {
       let (digest, keys) = await listing(of: states[place] ?? [], below: request.prefix)
       answer.slotDigests[place] = digest
       answer.listings.append(keys)
@@ -49,7 +49,7 @@ package final class SlotFiles: Sendable {
   private func listing(of states: [KeyState], below prefix: [UInt8]) async -> (UInt64?, [SlotKey]) {
     var digest: UInt64? = states.reduce(0) { $0 ^ GroupDigest.hash($1) }
     var keys: [SlotKey] = []
-    for (key, files) in Dictionary(grouping: states, by: { $0.key.versionOf?.key ?? $0.key })
+    for (key, files) in Dictionary(grouping: states, by: { $0.key.clientKeyAndVersion?.key ?? $0.key })
     where !key.isReserved && key.bytes.starts(with: prefix) {
       let isShort = files.count <= SlotKey.versionsMax
       let versions = isShort ? await store.files.perform { self.versions(of: key, in: files) } : nil
@@ -66,18 +66,18 @@ package final class SlotFiles: Sendable {
     for state in files {
       let head = try? store.files.open(state.key)?.head
       // Read the state after the fields: if it is unchanged, the fields belong to that state too.
-      let reading = store.groupFiles.indexer.reading(of: state.key, saved: SavedListing())
+      let reading = store.groupFiles.indexer.readFile(of: state.key, saved: SavedListing())
       guard reading.indexed.record?.state == state else { return nil }
-      guard var value = (reading.indexed.marker ?? reading.indexed.listed)?.whole else { continue }
+      guard var value = (reading.indexed.deleteMarkerEntry ?? reading.indexed.listingEntry)?.wholeValueEntry else { continue }
       value.key = key.bytes
-      if let number = state.key.versionOf?.number { value.numberIfUnrecorded(number) }
-      let details = head.map { ($0.whole ?? $0).fields.detailsHash }
+      if let number = state.key.clientKeyAndVersion?.number { value.addVersionRecordIfMissing(number) }
+      let details = head.map { ($0.wholeValueHead ?? $0).fields.detailsHash }
       versions.append(SlotKey.Version(ListedVersion(value, isCurrent: state.key == key), detailsHash: details ?? 0))
     }
     // Ignore an old-version key that has the current version's number.
     let current = versions.first(where: \.listed.isCurrent)?.listed.name
     return versions.filter { $0.listed.isCurrent || $0.listed.name != current }.sorted {
-      $0.listed.place < $1.listed.place
+      $0.listed.continuationCursor < $1.listed.continuationCursor
     }
   }
 }

@@ -15,7 +15,7 @@ package struct UnreadableFiles: Equatable, Sendable {
     var description: String { "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))) (\(error))" }
   }
 
-  private static let namedMax = 5
+  private static let reportedEntriesMax = 5
 
   /// The first `namedMax` unreadable entries.
   package private(set) var named: [Entry] = []
@@ -29,13 +29,13 @@ package struct UnreadableFiles: Equatable, Sendable {
   mutating func add(_ path: [String], _ error: SystemError, hidesKeys: Bool) {
     count += 1
     self.hidesKeys = self.hidesKeys || hidesKeys
-    if named.count < Self.namedMax { named.append(Entry(path: path, error: error)) }
+    if named.count < Self.reportedEntriesMax { named.append(Entry(path: path, error: error)) }
   }
 
   mutating func add(_ others: UnreadableFiles) {
     count += others.count
     hidesKeys = hidesKeys || others.hidesKeys
-    named += others.named.prefix(Self.namedMax - named.count)
+    named += others.named.prefix(Self.reportedEntriesMax - named.count)
   }
 
   /// The message for the administrator; nil if everything was readable.
@@ -51,7 +51,7 @@ package struct UnreadableFiles: Equatable, Sendable {
 
 extension Indexer {
   /// Returns whether one of the named files and directories has become readable or is gone.
-  func hasReadable(_ files: UnreadableFiles) -> Bool {
+  func hasAnyBecomeReadable(_ files: UnreadableFiles) -> Bool {
     files.named.contains { entry in
       do throws(SystemError) {
         try checkReadable(entry.path.dropFirst())

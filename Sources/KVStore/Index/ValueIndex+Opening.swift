@@ -12,7 +12,7 @@ extension ValueIndex {
 
   /// Reuses the index if the previous process stopped cleanly, was killed, or was idle. Otherwise starts an empty
   /// index, because the map's content is unknown after a power cut during changes.
-  func open(in place: IndexPlace) throws(SystemError) {
+  func open(in place: IndexLocation) throws(SystemError) {
     let remains = try ChangingKeys.recoverState(in: place)
     let clean = try cleanMark?.recoverState()
     if let changed = clean?.changedGroups ?? remains?.changedGroups, (try? resume(in: place, without: changed)) == true
@@ -26,7 +26,7 @@ extension ValueIndex {
 
   /// Reuses the previous process's map, except for the `changed` groups. Returns false if the map has no other complete
   /// group.
-  private func resume(in place: IndexPlace, without changed: [Int]) throws(SystemError) -> Bool {
+  private func resume(in place: IndexLocation, without changed: [Int]) throws(SystemError) -> Bool {
     let map = try IndexMap(in: place, isNew: false)
     try map.set(nil, ofGroups: changed)
     var records: [Int: GroupRecord] = [:]
@@ -41,14 +41,14 @@ extension ValueIndex {
       for (number, shard) in ValuePath.shards.enumerated() {
         state.groups[number].record = records[number]
         state.groups[number].isRearranged = changed.contains(number)
-        if !savedNames.contains(shard) { state.groups[number].unsavedCount = ValueIndex.allUnsaved }
+        if !savedNames.contains(shard) { state.groups[number].unsavedCount = ValueIndex.unsavedCountForcingSave }
       }
     }
     return true
   }
 
   /// Creates an empty map.
-  private func begin(in place: IndexPlace) throws(SystemError) {
+  private func begin(in place: IndexLocation) throws(SystemError) {
     let map = try IndexMap(in: place, isNew: true)
     try? place.beginAudit()
     try? place.noteAudited()
@@ -58,7 +58,7 @@ extension ValueIndex {
   /// Replaces a failed map with an empty one. A reader that still holds the old map can continue, because its file is
   /// only unlinked.
   func replaceFailedMap() throws(SystemError) {
-    try writing.withLock { _ throws(SystemError) in
+    try writeLock.withLock { _ throws(SystemError) in
       guard let place, failure != nil else { return }
       do throws(SystemError) { try begin(in: place) } catch {
         state.withLock { $0.condition = .failed(reason: "\(error)") }
@@ -76,7 +76,7 @@ extension ValueIndex {
     }
     guard let map, let cleanMark else { return }
     do throws(SystemError) {
-      try changing?.abandon()
+      try changingKeys?.abandon()
       // Remove any mark that was written while the store was idle, which the next start would read as a sign of a
       // crash.
       try cleanMark.beginChange()

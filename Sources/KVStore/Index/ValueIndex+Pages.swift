@@ -5,12 +5,12 @@ import Synchronization
 /// Reading pages of a listing from the index.
 extension ValueIndex {
   /// The maximum number of entries that are scanned for one page.
-  private static let passedMax = 20_000
+  private static let scannedEntriesMax = 20_000
 
   /// Returns a page of the listing, restricted to the keys that `isOwn` accepts.
   func page(_ request: ListRequest, isOwn: (Key) -> Bool) throws(Unusable) -> ListPage {
-    let opened = try usable()
-    let table = request.isOfPartLists ? opened.partLists : opened.listing
+    let opened = try requireUsableMap()
+    let table = request.listsPartListsOnly ? opened.partLists : opened.listing
     var gathering = ListPageBuilder(limit: request.limit)
     let start = request.from.lexicographicallyPrecedes(request.prefix) ? request.prefix : request.from
     var scan = Scan(request, stem: IndexEntry.stem(request.prefix))
@@ -18,13 +18,13 @@ extension ValueIndex {
     do throws(SystemError) {
       try opened.map.withReadTransaction { look throws(SystemError) in
         try look.forEach(in: table, from: IndexEntry.stem(start)) { name, bytes in
-          guard scan.isAfterPrevious(name), let entry = try? IndexSeal.opened(bytes, name: name),
+          guard scan.isAfterPrevious(name), let entry = try? IndexEntryChecksum.verifiedContent(bytes, name: name),
             let value = IndexEntry.decode(name, entry)
           else {
             damage = "an entry that is malformed, or in no order"
             return .stop
           }
-          return scan.step(name, value, isOwn, passedMax: Self.passedMax, into: &gathering)
+          return scan.step(name, value, isOwn, passedMax: Self.scannedEntriesMax, into: &gathering)
         }
       }
     } catch {
@@ -36,7 +36,7 @@ extension ValueIndex {
     throw .building(shardCount: 0)
   }
 
-  private func usable() throws(Unusable) -> IndexMap {
+  private func requireUsableMap() throws(Unusable) -> IndexMap {
     let (condition, groupCount) = state.withLock { ($0.condition, $0.listedGroupCount) }
     switch condition {
     case .open(let opened) where groupCount == Slot.groupCount: return opened
@@ -76,7 +76,7 @@ extension ValueIndex {
     ) -> OrderedMap.Step {
       let stem = IndexEntry.isLong(name) ? Array(name[..<IndexEntry.stemBytes]) : nil
       if !name.starts(with: prefixStem) { return .stop }
-      if !request.isOfReserved, Key.isReserved(name) { return Self.stepBehindReserved }
+      if !request.listsReservedKeys, Key.isReserved(name) { return Self.stepBehindReserved }
       if gathering.isFull || passedCount >= passedMax, stem == nil || stem != openStem {
         gathering.end(before: stem ?? value.key)
         return .stop

@@ -74,23 +74,23 @@ package final class ValueIndex: Sendable {
   }
 
   /// An `unsavedCount` that exceeds the size of any group, so that the group is due for saving.
-  static let allUnsaved = 1 << 30
+  static let unsavedCountForcingSave = 1 << 30
   private static let waitMax = Duration.seconds(30)
 
   /// Nil if the index's directory could not be created.
-  let place: IndexPlace?
+  let place: IndexLocation?
   let cleanMark: CleanMark?
   package let feed = ChangeFeed()
   let state = Mutex(State())
   /// Held from reading a file until its entries are in the map, so that an older reading never replaces a newer one.
-  let writing = Mutex(())
+  let writeLock = Mutex(())
   /// A lock for each group, so that only one task at a time compares the group with its files.
   let comparisons = KeyedLock<Int>()
 
   /// Opens the index of a data directory. If the data directory is read-only, `elsewhere` names the directory for the
   /// index.
   init(in root: borrowing Directory, path: String, elsewhere: String? = nil) {
-    do throws(SystemError) { place = try IndexPlace(in: root, path: path, elsewhere: elsewhere) } catch {
+    do throws(SystemError) { place = try IndexLocation(in: root, path: path, elsewhere: elsewhere) } catch {
       place = nil
       state.withLock { $0.condition = .failed(reason: "\(error)") }
     }
@@ -103,7 +103,7 @@ package final class ValueIndex: Sendable {
     state.withLock { $0.changing = changing }
   }
 
-  var changing: ChangingKeys? { state.withLock { $0.changing } }
+  var changingKeys: ChangingKeys? { state.withLock { $0.changing } }
 
   /// Records a failure of `map` and forgets all groups. Does nothing if `map` has already been replaced.
   func fail(_ condition: Condition, _ map: IndexMap) {
@@ -113,7 +113,7 @@ package final class ValueIndex: Sendable {
       state.forget(state.groups.indices)
       return true
     }
-    if isPresent { changing?.markInvalid() }
+    if isPresent { changingKeys?.markInvalid() }
   }
 
   /// Whether listings have to wait for `Indexer.build`.
@@ -137,7 +137,7 @@ package final class ValueIndex: Sendable {
 
   /// The reason why the index cannot be built. Unlike `failure`, this is nil for a broken map that only awaits its
   /// rebuild.
-  package var lastingFailure: String? {
+  package var persistentFailure: String? {
     state.withLock { if case .failed(let reason) = $0.condition { reason } else { nil } }
   }
 
@@ -147,12 +147,12 @@ package final class ValueIndex: Sendable {
   }
 
   /// Marks groups whose files may have changed without being noted. They are compared with their files soon.
-  package func suspect(_ groups: [Int]) {
-    if !groups.isEmpty { writing.withLock { _ in suspectWhileWriting(groups) } }
+  package func markForComparison(_ groups: [Int]) {
+    if !groups.isEmpty { writeLock.withLock { _ in markForComparisonLocked(groups) } }
   }
 
   /// Does the work of `suspect` for a caller that already holds `writing`.
-  func suspectWhileWriting(_ groups: [Int]) {
+  func markForComparisonLocked(_ groups: [Int]) {
     invalidate(groups) { state in
       for group in groups {
         state.groups[group].isSuspect = true
@@ -163,7 +163,7 @@ package final class ValueIndex: Sendable {
 
   /// Forgets groups in which many files were added or removed at once. Listings wait until the groups have been
   /// compared again.
-  func forget(_ groups: [Int]) { writing.withLock { _ in invalidate(groups) { $0.forget(groups) } } }
+  func forget(_ groups: [Int]) { writeLock.withLock { _ in invalidate(groups) { $0.forget(groups) } } }
 
   /// Applies `note` to the state, and removes the groups' records from the map so that the next process compares them
   /// too.

@@ -21,7 +21,7 @@ package final class VanishedValues: Sendable {
   private let shownPath: String
   private let state = Mutex(State())
   /// Held while the file is brought up to date.
-  private let recording = Mutex(())
+  private let fileLock = Mutex(())
 
   init(_ dataDirectory: DataDirectory, _ features: StoreFeatures, path: String) {
     (self.dataDirectory, self.features) = (dataDirectory, features)
@@ -43,13 +43,13 @@ package final class VanishedValues: Sendable {
   /// Queues a vanished key for `record`. Does nothing if values have several copies, because repair then restores the
   /// file.
   func add(_ key: Key) {
-    if features.hasCopies { return }
+    if features.isReplicated { return }
     state.withLock { if $0.unrecorded.count < Self.countMax { $0.unrecorded.append(key) } }
   }
 
   /// Writes the queued keys to the file, and updates `problem` from the file. Returns false if that fails.
   @discardableResult
-  package func record() -> Bool { recording.withLock { _ in (try? record(in: dataDirectory.root)) != nil } }
+  package func record() -> Bool { fileLock.withLock { _ in (try? record(in: dataDirectory.root)) != nil } }
 
   /// Adds the queued keys to the file, or detects that the file was deleted. After an error, the keys stay queued for
   /// the next call.

@@ -17,7 +17,7 @@ package struct Adoption: ~Copyable, Sendable {
   }
 
   /// The state of a value that was put into `joining/`. `taken` means that the cluster has stored it.
-  package enum Fate: Equatable, Sendable {
+  package enum ImportStatus: Equatable, Sendable {
     case waiting
     case refused(reason: String)
     case taken
@@ -59,7 +59,7 @@ package struct Adoption: ~Copyable, Sendable {
   }
 
   /// Returns a group's values in `refused/`.
-  package borrowing func refused(of group: Int) throws(SystemError) -> [Refused] {
+  package borrowing func refusedValues(of group: Int) throws(SystemError) -> [Refused] {
     var found: [Refused] = []
     var walk = try root.walk(group, in: StoreName.refused)
     while let entry = walk?.next() {
@@ -78,7 +78,7 @@ package struct Adoption: ~Copyable, Sendable {
   }
 
   private static func reason(_ file: borrowing File) throws(SystemError) -> String {
-    let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: Shelves.refusalBytesMax)
+    let reason = try file.attribute(StoreName.refusalAttribute, bytesMax: HoldingDirectories.refusalBytesMax)
     return reason.map { PrintableText.escape($0) } ?? "unknown reason"
   }
 
@@ -97,14 +97,14 @@ package struct Adoption: ~Copyable, Sendable {
     guard let (place, name) = try root.place(of: key, in: StoreName.refused),
       let file = try place.directory.openFile(name)
     else { return false }
-    if newKey != key { try checkFree(newKey) }
+    if newKey != key { try checkNotPendingOrRefused(newKey) }
     if replacing {
-      try file.setAttribute(StoreName.replacedAttribute, [])
+      try file.setAttribute(StoreName.replacedEntityTagAttribute, [])
     } else {
-      try file.removeAttribute(StoreName.replacedAttribute)
+      try file.removeAttribute(StoreName.replacedEntityTagAttribute)
       // A power cut may have lost the reason attribute, by which the node distinguishes an adopted value from a stale
       // one.
-      if try file.attribute(StoreName.refusalAttribute, bytesMax: Shelves.refusalBytesMax) == nil {
+      if try file.attribute(StoreName.refusalAttribute, bytesMax: HoldingDirectories.refusalBytesMax) == nil {
         try? file.setAttribute(StoreName.refusalAttribute, Array("unknown reason".utf8))
       }
     }
@@ -125,7 +125,7 @@ package struct Adoption: ~Copyable, Sendable {
     do throws(SystemError) {
       let status = try source.status()
       guard status.isRegular else { throw .notRegularFile(call: "open") }
-      try checkFree(key)
+      try checkNotPendingOrRefused(key)
       let file = try staging.createFile(name)
       let sharedTo = file.shareBlocks(of: source, 0..<status.byteCount, at: 0)
       guard space.freeBytes - (status.byteCount - sharedTo) >= reserve.bytes(filesystemBytes: space.totalBytes) else {
@@ -146,7 +146,7 @@ package struct Adoption: ~Copyable, Sendable {
 
   /// Throws if the key already has a value in `joining/` or `refused/`, because one of the two values would be
   /// overlooked.
-  private borrowing func checkFree(_ key: Key) throws(SystemError) {
+  private borrowing func checkNotPendingOrRefused(_ key: Key) throws(SystemError) {
     for name in [StoreName.joining, StoreName.refused] where try root.place(of: key, in: name) != nil {
       throw .nameTaken(call: name)
     }
@@ -206,7 +206,7 @@ package struct Adoption: ~Copyable, Sendable {
   }
 
   /// Returns the present state of a value that was put into `joining/`.
-  package borrowing func fate(of key: Key) throws(SystemError) -> Fate {
+  package borrowing func importStatus(of key: Key) throws(SystemError) -> ImportStatus {
     if try root.place(of: key, in: StoreName.joining) != nil { return .waiting }
     guard let (place, name) = try root.place(of: key, in: StoreName.refused),
       let file = try place.directory.openFile(name)

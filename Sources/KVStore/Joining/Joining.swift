@@ -5,22 +5,22 @@ import KVLinux
 /// Sets apart the values that this disk stored before its host joined a cluster and that the host cannot simply keep.
 /// They are held in `joining/` until the cluster has stored them.
 package struct Joining: Sendable {
-  let shelves: Shelves
+  let holdingDirectories: HoldingDirectories
   let indexer: Indexer
   let keyLog: KeyLog?
 
-  var dataDirectory: DataDirectory { shelves.dataDirectory }
+  var dataDirectory: DataDirectory { holdingDirectories.dataDirectory }
 
   /// Durably moves the values of all slots that are not kept to `joining/`, and returns whether any may have moved. The
   /// caller must already have stopped this node from committing values alone in their groups.
-  package func leaveForCluster(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
+  package func moveValuesToJoining(keeping isKept: (Slot) -> Bool) throws(SystemError) -> Bool {
     var hasMoved = false
     for group in ValuePath.shards.indices {
       let slots = Slot.all(inGroup: group)
       let keptCount = slots.count(where: isKept)
       guard keptCount < slots.count, try dataDirectory.values.hasFiles(of: group) else { continue }
       if !hasMoved { _ = try dataDirectory.root.makeDurably(StoreName.joining) }
-      let joining = try dataDirectory.root.existing(StoreName.joining)
+      let joining = try dataDirectory.root.requireSubdirectory(StoreName.joining)
       keyLog?.discard(group)
       // If no slot of the group is kept, one exchange of directories moves all its values.
       if try keptCount > 0 ? true : !exchange(group, with: joining) {
@@ -33,7 +33,7 @@ package struct Joining: Sendable {
   }
 
   /// Moves all values from `joining/` back to `values/`. This is only valid while the host has not joined a cluster.
-  package func returnFromJoining() throws(SystemError) {
+  package func moveValuesBackFromJoining() throws(SystemError) {
     guard let joining = try dataDirectory.root.directory(StoreName.joining) else { return }
     for group in ValuePath.shards.indices where try joining.hasFiles(of: group) {
       if try !exchange(group, with: joining) {
@@ -41,7 +41,7 @@ package struct Joining: Sendable {
       }
     }
     try finishMoves()
-    try shelves.pruneJoining()
+    try holdingDirectories.pruneJoining()
   }
 
   /// Exchanges a group's directories in `values/` and `joining/`. Returns false if neither is empty, or if the file
@@ -60,19 +60,19 @@ package struct Joining: Sendable {
     var walk = try Walk(values: source, shard: ValuePath.shards[group])
     while let entry = walk.next() {
       guard case .value(let key, let place, let name) = entry, isMoved(key.slot) else { continue }
-      _ = try shelves.move(key, name, from: place, to: target)
+      _ = try holdingDirectories.move(key, name, from: place, to: target)
     }
   }
 
   /// Makes all moves durable, including those of an earlier call that failed, and resets the key logs, caches, index
   /// and counts of the affected groups.
   private func finishMoves() throws(SystemError) {
-    let groups = try shelves.groups(in: StoreName.joining)
+    let groups = try holdingDirectories.groups(in: StoreName.joining)
     guard !groups.isEmpty else { return }
     // Keys may have been logged while their files were moved.
     for group in groups { keyLog?.discard(group) }
     try dataDirectory.root.syncFileSystem()
-    indexer.files.knownValues.removeAll()
+    indexer.files.valueFileCache.removeAll()
     indexer.index.forget(groups)
     for group in groups {
       indexer.usage.noteChange(shard: group)

@@ -3,7 +3,7 @@ import KVLinux
 
 /// Counts of the *stranded* values in a data directory: values whose keys belong to other nodes. A change of the peer
 /// list has left them behind, and no request finds them.
-package struct Stranded: Equatable, Sendable {
+package struct StrandedValueCounts: Equatable, Sendable {
   /// The number of stranded values by the name of the node that owns their keys. Nodes without any are omitted.
   package private(set) var countsByOwner: [String: Int] = [:]
   /// The number of all values in the directory, stranded or not.
@@ -12,7 +12,7 @@ package struct Stranded: Equatable, Sendable {
   package init() {}
 
   /// Sums the counts of several disks. Returns nil if `counts` is empty.
-  package init?(sumOf counts: [Stranded]) {
+  package init?(sumOf counts: [StrandedValueCounts]) {
     guard !counts.isEmpty else { return nil }
     valueCount = counts.reduce(0) { $0 + $1.valueCount }
     for count in counts { countsByOwner.merge(count.countsByOwner, uniquingKeysWith: +) }
@@ -38,7 +38,7 @@ package struct Stranded: Equatable, Sendable {
   package mutating func add(
     shard number: Int, of indexer: Indexer, otherOwner: (Slot) -> String?
   ) async throws(SystemError) {
-    await indexer.prepare(of: number)
+    await indexer.refreshIndex(of: number)
     guard let slots = indexer.indexedSlots(of: number) else {
       return try add(shard: number, of: indexer.dataDirectory.values, otherOwner: otherOwner)
     }
@@ -54,14 +54,14 @@ package struct Stranded: Equatable, Sendable {
   /// holds no store.
   package static func count(
     dataDirectory path: String, otherOwner: (Slot) -> String?
-  ) throws(SystemError) -> Stranded? {
+  ) throws(SystemError) -> StrandedValueCounts? {
     let root: Directory
     do throws(SystemError) { root = try Directory(path: path) } catch {
       if error.isAbsent { return nil }
       throw error
     }
     guard let values = try root.directory(StoreName.values) else { return nil }
-    var stranded = Stranded()
+    var stranded = StrandedValueCounts()
     for (number, shard) in ValuePath.shards.enumerated() where try values.status(of: shard) != nil {
       try stranded.add(shard: number, of: values, otherOwner: otherOwner)
     }

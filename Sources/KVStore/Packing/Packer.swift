@@ -33,14 +33,14 @@ package struct Packer: ~Copyable {
     var deferred: [PackingSelection.Candidate] = []
     for shard in ValuePath.shards.indices {
       for candidate in selection.candidates(in: shard, progress.report) {
-        if await !hadSpace(rewriting: candidate.key) { deferred.append(candidate) }
+        if await !foundEnoughSpace(rewriting: candidate.key) { deferred.append(candidate) }
         progress.finishValue(of: candidate.valueBytes)
       }
       summary.withoutSpace += max(deferred.count - Self.deferredMax, 0)
       deferred = Array(deferred.sorted { $0.valueBytes < $1.valueBytes }.prefix(Self.deferredMax))
     }
     for candidate in deferred {
-      if await !hadSpace(rewriting: candidate.key) { summary.withoutSpace += 1 }
+      if await !foundEnoughSpace(rewriting: candidate.key) { summary.withoutSpace += 1 }
     }
     if selection.goal == .unpack, selection.prefix.isEmpty { restoreFormat() }
     return summary
@@ -54,7 +54,7 @@ package struct Packer: ~Copyable {
     }
   }
 
-  private mutating func hadSpace(rewriting key: Key) async -> Bool {
+  private mutating func foundEnoughSpace(rewriting key: Key) async -> Bool {
     do throws(StoreError) { try await rewrite(key) } catch {
       if case .full = error { return false }
       progress.report(PackingSelection.Problem(key, error))
@@ -67,15 +67,15 @@ package struct Packer: ~Copyable {
       return summary.changed += 1
     }
     let file = try directory.createFile()
-    var newLabel: PackedLabel?
-    if value.label == nil {
+    var newLabel: CompressedFileHeader?
+    if value.compressionLabel == nil {
       newLabel = try await pack(value, into: file)
       guard newLabel != nil else { return summary.incompressible += 1 }
     } else {
       try await unpack(value, into: file)
     }
     file.startWriteBack(offset: 0, byteCount: 0)
-    guard try await PlainReader(newLabel).checksum(of: file) == value.head.checksum else {
+    guard try await DecompressingReader(newLabel).checksum(of: file) == value.head.checksum else {
       throw .damaged(detail: "its bytes do not have the recorded checksum")
     }
     do throws(SystemError) {
@@ -92,7 +92,7 @@ package struct Packer: ~Copyable {
   }
 
   /// Writes the compressed file and returns its label. Returns nil if compression saves too little.
-  private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) -> PackedLabel?
+  private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) -> CompressedFileHeader?
   {
     let (expectedBytes, readBytes) = try sampler.estimate(value)
     await progress.read(readBytes)
@@ -103,11 +103,11 @@ package struct Packer: ~Copyable {
     let table = SeekTable(valueBytes: valueBytes)
     // The seek table grows with the value, so it is collected in a temporary file rather than in memory.
     let entries = try directory.createFile()
-    var (end, entriesEnd) = (PackedLabel.byteCount, 0)
+    var (end, entriesEnd) = (CompressedFileHeader.byteCount, 0)
     try append(table.header[...], to: entries, at: &entriesEnd)
     for number in 0..<table.frameCount {
       var frame: ArraySlice<UInt8> = []
-      let count = try PlainReader(nil).read(value.file, table.content(ofFrame: number)) {
+      let count = try DecompressingReader(nil).read(value.file, table.content(ofFrame: number)) {
         frame = sampler.encoder.frame(of: $0)
       }
       try append(frame, to: file, at: &end)
@@ -116,9 +116,9 @@ package struct Packer: ~Copyable {
       await progress.rewrote(count)
     }
     try append(table.footer[...], to: entries, at: &entriesEnd)
-    let label = PackedLabel(valueBytes: valueBytes, framesEnd: end, checksum: checksum)
+    let label = CompressedFileHeader(valueBytes: valueBytes, framesEnd: end, checksum: checksum)
     for start in stride(from: 0, to: entriesEnd, by: ThreadBuffer.byteCount) {
-      let piece = try PlainReader(nil).bytes(entries, start..<min(start + ThreadBuffer.byteCount, entriesEnd))
+      let piece = try DecompressingReader(nil).bytes(entries, start..<min(start + ThreadBuffer.byteCount, entriesEnd))
       try append(piece[...], to: file, at: &end)
     }
     try label.encoded.withBytes { bytes throws(StoreError) in try directory.write(bytes, to: file, at: 0) }
@@ -126,7 +126,7 @@ package struct Packer: ~Copyable {
   }
 
   private func unpack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) {
-    guard let label = value.label else { return }
+    guard let label = value.compressionLabel else { return }
     try directory.checkFreeSpace(for: label.valueBytes)
     let unpacker = Unpacker(label)
     var end = 0

@@ -14,9 +14,9 @@ struct PackingDirectory: ~Copyable {
 
   /// Locks `packing/`, and removes any file that a killed packer has left there.
   init(path: String, reserve: DiskAmount) throws(StoreOpenError) {
-    let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
-    let packing = try StoreOpenError.naming(path) { () throws(SystemError) in try root.makeAndOpen(StoreName.packing) }
-    let isClaimed = try StoreOpenError.naming("\(path)/\(StoreName.packing)") { () throws(SystemError) in
+    let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
+    let packing = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.makeAndOpen(StoreName.packing) }
+    let isClaimed = try StoreOpenError.wrappingErrors("\(path)/\(StoreName.packing)") { () throws(SystemError) in
       try packing.give(toOwnerOf: root)
       try packing.checkWritable()
       guard try packing.lock() else { return false }
@@ -59,7 +59,7 @@ struct PackingDirectory: ~Copyable {
   func replace(
     _ value: borrowing StoredValue, at place: Walk.Place, _ name: String, by file: borrowing File
   ) throws(SystemError) -> Bool {
-    let attributes = try value.file.ownAttributes()
+    let attributes = try value.file.ownerSettableAttributes()
     // Set the attributes in the same order as a commit does, which puts the short attribute into the inode.
     for (name, bytes) in attributes.sorted(by: { $0.key < $1.key }) { try file.setAttribute(name, bytes) }
     try file.copyStatus(of: value.file)
@@ -68,7 +68,7 @@ struct PackingDirectory: ~Copyable {
     try file.sync()
     let isReplaced = try place.directory.withExclusiveLock { () throws(SystemError) in
       // The node changes a file's attributes, for votes and fields, only under the shared lock.
-      guard try value.file.ownAttributes() == attributes,
+      guard try value.file.ownerSettableAttributes() == attributes,
         try value.file.status().modifiedAtNanoseconds == value.status.modifiedAtNanoseconds
       else { return false }
       return try place.directory.exchange(name, ifInode: value.status.inode, with: Self.newName, in: packing)

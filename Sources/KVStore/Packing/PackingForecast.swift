@@ -26,7 +26,7 @@ struct PackingSampler {
     var (readBytes, packedBytes) = (0, 0)
     for number in 0..<count {
       let start = max(0, valueBytes * (2 * number + 1) / (2 * count) - Self.sampleBytes / 2)
-      readBytes += try PlainReader(nil).read(value.file, start..<start + Self.sampleBytes) { sample in
+      readBytes += try DecompressingReader(nil).read(value.file, start..<start + Self.sampleBytes) { sample in
         packedBytes += encoder.frame(of: sample).count
       }
     }

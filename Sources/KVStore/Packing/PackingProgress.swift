@@ -30,7 +30,7 @@ package final class PackingProgress {
   /// Counts bytes that were read, and waits until the rate limit allows more.
   nonisolated(nonsending) func read(_ byteCount: Int) async {
     var pace = self.pace
-    _ = await pace.moved(byteCount)
+    _ = await pace.throttle(byteCount)
     self.pace = pace
   }
 

@@ -30,7 +30,7 @@ package struct PackingSelection {
 
   /// Selects the values whose keys start with `prefix` and to which the goal applies.
   package init(dataDirectory path: String, _ goal: Goal, prefix: [UInt8] = []) throws(StoreOpenError) {
-    let root = try StoreOpenError.naming(path) { () throws(SystemError) in try Directory(path: path) }
+    let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
     (self.path, self.goal, self.prefix) = (path, goal, prefix)
     self.root = Walk.Place(root, [])
@@ -83,11 +83,11 @@ package struct PackingSelection {
   }
 
   private func selects(_ value: borrowing StoredValue) -> Bool {
-    guard case .pack(let storedBeforeNanoseconds) = goal else { return value.label != nil }
+    guard case .pack(let storedBeforeNanoseconds) = goal else { return value.compressionLabel != nil }
     // A value without a checksum could not be verified. Another hard link, such as a backup's, would keep the
     // uncompressed file's space in use.
-    guard value.label == nil, value.attribute != nil, value.status.linkCount == 1 else { return false }
-    guard (PackingSampler.blockBytes + 1...PackedLabel.valueBytesMax).contains(value.head.byteCount) else {
+    guard value.compressionLabel == nil, value.attribute != nil, value.status.linkCount == 1 else { return false }
+    guard (PackingSampler.blockBytes + 1...CompressedFileHeader.valueBytesMax).contains(value.head.byteCount) else {
       return false
     }
     return value.storedAtNanoseconds < storedBeforeNanoseconds

@@ -7,29 +7,29 @@ package final class Unpacker {
   /// The maximum number of seek table entries that are read at a time.
   private static let entriesMax = 8192
 
-  private let label: PackedLabel
+  private let label: CompressedFileHeader
   private let decoder = ZstdDecoder()
   /// The number of the frame that the decoder holds, and the file offset at which that frame ends.
   private var current: (number: Int, end: Int)?
 
-  package init(_ label: PackedLabel) { self.label = label }
+  package init(_ label: CompressedFileHeader) { self.label = label }
 
   /// Returns the value's bytes from the start of `offsets`, up to the end of the range or of the frame. Returns no
   /// bytes at the end of the value.
   package func piece(of file: borrowing File, _ offsets: Range<Int>) throws(StoreError) -> ArraySlice<UInt8> {
     guard !offsets.isEmpty, offsets.lowerBound < label.valueBytes else { return [] }
-    let number = offsets.lowerBound / PackedLabel.frameContentBytes
+    let number = offsets.lowerBound / CompressedFileHeader.frameContentBytes
     if current?.number != number {
       let isWhole = try StoreError.reading { () throws(SystemError) in try decode(number, of: file) }
       guard isWhole else { throw .damaged(detail: "it cannot be decompressed at byte \(offsets.lowerBound)") }
     }
-    return decoder.content.dropFirst(offsets.lowerBound % PackedLabel.frameContentBytes).prefix(offsets.count)
+    return decoder.content.dropFirst(offsets.lowerBound % CompressedFileHeader.frameContentBytes).prefix(offsets.count)
   }
 
   private func decode(_ number: Int, of file: borrowing File) throws(SystemError) -> Bool {
     let before = current.take().flatMap { $0.number < number ? $0 : nil }
     if before == nil, try !hasTable(file) { return false }
-    guard let frame = try locate(number, after: before ?? (-1, PackedLabel.byteCount), in: file),
+    guard let frame = try locate(number, after: before ?? (-1, CompressedFileHeader.byteCount), in: file),
       try decoder.decode(file, frame, contentBytes: label.table.content(ofFrame: number).count)
     else { return false }
     current = (number, frame.upperBound)
@@ -63,14 +63,14 @@ package final class Unpacker {
   }
 }
 
-extension PackedLabel {
+extension CompressedFileHeader {
   /// Reads the label of a compressed file. Returns nil if the file is plain, or if its label contradicts its attribute.
   /// A file with the attribute's length is always plain, whatever it starts with, and is not read.
   package static func read(
     _ file: borrowing File, _ status: File.Status, _ attribute: ValueAttribute?
-  ) throws(SystemError) -> PackedLabel? {
+  ) throws(SystemError) -> CompressedFileHeader? {
     guard attribute?.valueBytes != status.byteCount, status.isRegular, status.byteCount >= byteCount,
-      let label = PackedLabel(decoding: try file.bytes(0..<byteCount))
+      let label = CompressedFileHeader(decoding: try file.bytes(0..<byteCount))
     else { return nil }
     guard let attribute else { return label }
     return label.valueBytes == attribute.valueBytes && label.checksum == attribute.checksum ? label : nil
@@ -79,8 +79,8 @@ extension PackedLabel {
 
 extension ValueAttribute {
   /// Returns whether a file has the correct length for this value, whether plain or compressed.
-  func fits(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> Bool {
-    let label = try PackedLabel.read(file, status, self)
+  func matchesFileLength(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> Bool {
+    let label = try CompressedFileHeader.read(file, status, self)
     return status.byteCount == label?.fileBytes ?? valueBytes
   }
 }

@@ -8,20 +8,20 @@ extension IndexMap {
 
   /// Updates the sums for a listing entry that is about to be set to `value` or removed. Call this before changing the
   /// entry.
-  func recharge(_ storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.Change)
+  func updateQuotaCharge(_ storedKey: [UInt8], to value: ListedValue?, _ change: borrowing OrderedMap.WriteTransaction)
     throws(SystemError)
   {
     guard hasSums, let key = Charge.clientKey(in: storedKey),
       sums.withLock({ $0.keys.contains { key.starts(with: $0) } }), let slot = try? Key(storedKey).slot
     else { return }
     let name = IndexEntry.name(storedKey)
-    let old = try Self.listed(change.value(of: name, in: listing), name)
+    let old = try Self.listingEntry(change.value(of: name, in: listing), name)
     replace(old.flatMap(Charge.init), by: value.flatMap(Charge.init), name, slot)
   }
 
   /// Records the charge of an upload's file. Call this after updating its listing entry. If the file could not be read,
   /// its previous charge is kept.
-  func recharge(upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.Change)
+  func updateQuotaCharge(upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.WriteTransaction)
     throws(SystemError)
   {
     let name = IndexEntry.name(key.bytes)
@@ -43,13 +43,13 @@ extension IndexMap {
   }
 
   /// Returns up to `limit` listing entries after the name `start` that may count towards a prefix's quota.
-  func chargeable(to prefix: [UInt8], after start: [UInt8], limit: Int) throws(SystemError) -> [ListedValue] {
+  func entriesChargeable(to prefix: [UInt8], after start: [UInt8], limit: Int) throws(SystemError) -> [ListedValue] {
     let stems = Charge.storedPrefixes(of: prefix).map(IndexEntry.stem).sorted { $0.lexicographicallyPrecedes($1) }
     var (values, lastName, isDamaged) = ([ListedValue](), [UInt8](), false)
     try map.withReadTransaction { look throws(SystemError) in
       try look.forEach(in: listing, from: start) { name, bytes in
         guard lastName.lexicographicallyPrecedes(name), !name.lexicographicallyPrecedes(start),
-          let value = try? Self.listed(bytes, name)
+          let value = try? Self.listingEntry(bytes, name)
         else {
           isDamaged = true
           return .stop
@@ -62,7 +62,7 @@ extension IndexMap {
         return values.count < limit ? .next : .stop
       }
     }
-    if isDamaged { throw IndexSeal.damage }
+    if isDamaged { throw IndexEntryChecksum.mismatchError }
     return values
   }
 

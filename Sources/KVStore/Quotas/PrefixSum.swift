@@ -4,8 +4,8 @@ import KVCore
 /// The slots whose values one disk counts towards quotas, under one layout.
 package struct CountedSlots: Sendable {
   /// The member that stands for a host without a layout.
-  package static let loneMember = Member(0)
-  package static let all = CountedSlots(layout: nil, member: loneMember)
+  package static let standaloneMember = Member(0)
+  package static let all = CountedSlots(layout: nil, member: standaloneMember)
 
   fileprivate let layout: Layout?
   fileprivate let member: Member
@@ -15,7 +15,7 @@ package struct CountedSlots: Sendable {
   /// Returns the first member that counts a slot, under which the slot's bytes are summed. Returns nil if this disk
   /// does not count the slot.
   fileprivate func firstOwner(of slot: Slot) -> Member? {
-    guard let counters = layout?.counters(of: slot) else { return member }
+    guard let counters = layout?.countingMembers(of: slot) else { return member }
     return counters.contains(member) ? counters.first : nil
   }
 }

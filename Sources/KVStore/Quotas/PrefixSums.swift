@@ -15,9 +15,9 @@ package struct PrefixSums: Sendable {
   private var index: ValueIndex { indexer.index }
 
   /// Maintains sums for exactly these prefixes from now on. The sum of a new prefix must be computed with `fill`.
-  package func keep(_ prefixes: [[UInt8]]) {
+  package func setTrackedPrefixes(_ prefixes: [[UInt8]]) {
     guard index.use({ $0.sums.withLock { Set($0.keys) } != Set(prefixes) }) == true else { return }
-    index.writing.withLock { _ in
+    index.writeLock.withLock { _ in
       index.change { map throws(SystemError) in
         // The charges of uploads were not maintained while there were no sums, so discard them.
         if !map.hasSums {
@@ -31,14 +31,14 @@ package struct PrefixSums: Sendable {
   }
 
   /// Adds the next batch of entries to a new prefix's sum. Returns false once no entries are left.
-  package func fill(_ prefix: [UInt8]) -> Bool {
-    index.writing.withLock { _ in
+  package func sumNextBatch(_ prefix: [UInt8]) -> Bool {
+    index.writeLock.withLock { _ in
       index.use { map throws(SystemError) in
         guard let start = map.sums.withLock({ $0[prefix]?.filledUpTo }) else { return false }
-        let entries = try map.chargeable(to: prefix, after: start, limit: Self.batchEntriesMax)
+        let entries = try map.entriesChargeable(to: prefix, after: start, limit: Self.batchEntriesMax)
         for entry in entries {
           guard let key = try? Key(entry.key),
-            let charge = key.namedSlot == nil ? Charge(entry) : try charge(ofUpload: key, in: map),
+            let charge = key.explicitSlot == nil ? Charge(entry) : try charge(ofUpload: key, in: map),
             charge.key.starts(with: prefix)
           else { continue }
           map.sums.withLock { $0[prefix]?.add(charge.bytes, at: key.slot) }
@@ -53,7 +53,7 @@ package struct PrefixSums: Sendable {
   package func sums(of prefixes: [[UInt8]], in slots: CountedSlots) async -> [OwnerSums?] {
     await indexer.files.perform {
       indexer.update()
-      return index.writing.withLock { _ in
+      return index.writeLock.withLock { _ in
         let isWhole = !index.needsBuilding && !index.unreadable.hidesKeys
         let map = isWhole ? index.state.withLock { $0.map } : nil
         return prefixes.map { prefix in map?.sums.withLock { $0[prefix]?.sums(of: slots) } }
@@ -65,7 +65,7 @@ package struct PrefixSums: Sendable {
     if let known = try map.charge(ofUpload: key) { return known }
     let read = indexer.files.charge(ofUpload: key)
     index.change { map throws(SystemError) in
-      try map.map.withWriteTransaction { change throws(SystemError) in try map.recharge(upload: key, to: read, change) }
+      try map.map.withWriteTransaction { change throws(SystemError) in try map.updateQuotaCharge(upload: key, to: read, change) }
     }
     return try map.charge(ofUpload: key)
   }
@@ -85,10 +85,10 @@ extension ValueFiles {
       let head = value.head
       guard UploadRecord.isStored(under: key) else { return Charge(part: head) }
       // A leased upload is not charged here, because the host that receives it has claimed its whole size.
-      guard head.fields.contentType != UploadRecord.leaseType, head.byteCount <= UploadRecord.writtenBytesMax else {
+      guard head.fields.contentType != UploadRecord.leaseType, head.byteCount <= UploadRecord.encodedBytesMax else {
         return nil
       }
-      let bytes = try PlainReader(value.label).bytes(value.file, 0..<head.byteCount)
+      let bytes = try DecompressingReader(value.compressionLabel).bytes(value.file, 0..<head.byteCount)
       return (try? UploadRecord(parsing: bytes)).flatMap(Charge.init)
     }
   }

@@ -12,7 +12,7 @@ import Synchronization
 /// Both are valid as long as the file's status is unchanged, so a change by hand or by a check is noticed almost
 /// immediately. This node's own changes are also announced explicitly, because two changes may fall into one tick of
 /// the file system's clock: `changing` drops the key's entries, and nothing that was read before it returns is cached.
-final class KnownValues: Sendable {
+final class ValueFileCache: Sendable {
   /// The cached metadata of one file, which is valid while the file has `status`.
   struct Record: Sendable {
     let status: File.Status
@@ -21,7 +21,7 @@ final class KnownValues: Sendable {
     /// The metadata for responses to readers; nil if the file was only read for votes.
     let head: ValueHead?
     /// The label of a compressed file; nil for a plain file.
-    var label: PackedLabel?
+    var label: CompressedFileHeader?
   }
 
   /// A snapshot of a key's change counter, taken before its file is read, for detecting concurrent changes.
@@ -39,7 +39,7 @@ final class KnownValues: Sendable {
   static let openBytesMax = 64 << 10
   /// The minimum age of a file's last change for it to be kept open. File timestamps advance in steps of milliseconds,
   /// or of seconds on some file systems, so two changes within one step cannot be distinguished.
-  private static let settledNanoseconds: Int64 = 3_000_000_000
+  private static let unchangedAgeNanosecondsMin: Int64 = 3_000_000_000
 
   private struct State {
     var records = RecentlyUsed<Record>(countMax: countMax)
@@ -52,11 +52,11 @@ final class KnownValues: Sendable {
 
   private let state: Mutex<State>
   /// How long an open value counts as unchanged after its status was last checked.
-  private let trust: Duration
+  private let revalidationInterval: Duration
 
-  init(openCountMax: Int, trust: Duration = .milliseconds(1)) {
+  init(openCountMax: Int, revalidationInterval: Duration = .milliseconds(1)) {
     state = Mutex(State(open: RecentlyUsed(countMax: openCountMax)))
-    self.trust = trust
+    self.revalidationInterval = revalidationInterval
   }
 
   private static func bucket(of key: Key) -> Int { Int(UInt(bitPattern: key.hashValue) % UInt(bucketCount)) }
@@ -104,7 +104,7 @@ final class KnownValues: Sendable {
   /// Returns the key's value, if it is being kept open and its file is unchanged.
   func openValue(of key: Key) -> OpenValue? {
     guard let found = state.withLock({ $0.open.find(key) }) else { return nil }
-    if found.isCurrent(trust: trust) { return found }
+    if found.isCurrent(trust: revalidationInterval) { return found }
     _ = state.withLock { $0.open.remove(key) }
     return nil
   }
@@ -113,8 +113,8 @@ final class KnownValues: Sendable {
   /// at `nanoseconds`. Later changes by other processes are detected at the next lookup.
   func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
     let status = value.status
-    guard value.label == nil, status.byteCount <= Self.openBytesMax, status.linkCount > 0,
-      status.changedAtNanoseconds < nanoseconds - Self.settledNanoseconds
+    guard value.compressionLabel == nil, status.byteCount <= Self.openBytesMax, status.linkCount > 0,
+      status.changedAtNanoseconds < nanoseconds - Self.unchangedAgeNanosecondsMin
     else { return }
     let kept = OpenValue(value)
     _ = state.withLock { $0.records.find(key)?.status == status ? $0.open.insert(kept, key) : kept }
@@ -130,7 +130,7 @@ final class KnownValues: Sendable {
 
   /// Runs a change of a key's file or attributes, and invalidates the key's entries. This may close a file, so the
   /// calling thread must be allowed to block on the disk.
-  func changing<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
+  func withInvalidation<Result, Failure>(_ key: Key, _ change: () throws(Failure) -> Result) throws(Failure) -> Result {
     let bucket = Self.bucket(of: key)
     _ = state.withLock { state in
       state.buckets[bucket].changeCount += 1

@@ -5,15 +5,15 @@ import Synchronization
 /// A small, recently read value whose file is kept open, so that further reads need no path lookup.
 package final class OpenValue: Sendable {
   package let value: StoredValue
-  private let firstPrepared = AtomicLazyReference<PreparedValue>()
+  private let preparedStorage = AtomicLazyReference<PreparedValue>()
   /// When the file was last found unchanged, on the monotonic clock; 0 if it has not been checked since it was cached.
-  private let seenAtNanoseconds = Atomic<Int64>(0)
+  private let validatedAtNanoseconds = Atomic<Int64>(0)
 
   init(_ value: consuming StoredValue) { self.value = value }
 
   /// The value's prepared response data, which is created on first use.
   package var prepared: PreparedValue {
-    firstPrepared.load() ?? firstPrepared.storeIfNil(PreparedValue(value))
+    preparedStorage.load() ?? preparedStorage.storeIfNil(PreparedValue(value))
   }
 
   /// Returns whether the file is unchanged. Overwriting or deleting a value unlinks its file, and any other change
@@ -21,10 +21,10 @@ package final class OpenValue: Sendable {
   /// skipped for the duration `trust`.
   func isCurrent(trust: Duration) -> Bool {
     let now = Instant.now
-    let seenAtNanoseconds = seenAtNanoseconds.load(ordering: .relaxed)
+    let seenAtNanoseconds = validatedAtNanoseconds.load(ordering: .relaxed)
     if seenAtNanoseconds > 0, now.since(Instant(nanoseconds: seenAtNanoseconds)) < trust { return true }
     guard (try? value.file.status()) == value.status else { return false }
-    self.seenAtNanoseconds.store(now.nanoseconds, ordering: .relaxed)
+    self.validatedAtNanoseconds.store(now.nanoseconds, ordering: .relaxed)
     return true
   }
 }
@@ -40,7 +40,7 @@ package final class PreparedValue: Sendable {
 
   fileprivate init(_ value: borrowing StoredValue) {
     var head = value.head
-    head.prepare(now: .now)
+    head.cacheHeaderFields(now: .now)
     self.head = head
     bytes = head.byteCount <= Self.bytesMax ? value.cachedBytes(0..<head.byteCount) : nil
   }

@@ -3,11 +3,11 @@ import KVLinux
 
 /// Reads a value's uncompressed bytes, whether or not its file is compressed. Only one task may use it, and its calls
 /// may block on disk I/O.
-package struct PlainReader {
+package struct DecompressingReader {
   private let unpacker: Unpacker?
 
   /// Creates a reader for a compressed file with the given label, or for a plain file if `label` is nil.
-  package init(_ label: PackedLabel?) { unpacker = label.map(Unpacker.init) }
+  package init(_ label: CompressedFileHeader?) { unpacker = label.map(Unpacker.init) }
 
   /// Passes up to 1 MiB from the start of `offsets` to `use`, and returns the number of bytes. Returns 0 at the end of
   /// the value.

@@ -11,52 +11,52 @@ package struct RecentlyUsed<Value> {
 
   private let countMax: Int
   private var slots: [Slot?] = []
-  private var places: [Key: Int] = [:]
-  private var hand = 0
+  private var slotIndexByKey: [Key: Int] = [:]
+  private var clockHand = 0
 
   package init(countMax: Int) { self.countMax = countMax }
 
-  func contains(_ key: Key) -> Bool { places[key] != nil }
+  func contains(_ key: Key) -> Bool { slotIndexByKey[key] != nil }
 
   /// Returns a key's value, and marks it as recently used.
   package mutating func find(_ key: Key) -> Value? {
-    guard let place = places[key] else { return nil }
+    guard let place = slotIndexByKey[key] else { return nil }
     slots[place]?.isReferenced = true
     return slots[place]?.value
   }
 
   /// Inserts a value, and returns the value that it replaced or evicted, if any.
   package mutating func insert(_ value: Value, _ key: Key) -> Value? {
-    let place = places[key] ?? freePlace()
+    let place = slotIndexByKey[key] ?? nextSlotIndex()
     let old = slots[place]
-    if let old, old.key != key { places[old.key] = nil }
+    if let old, old.key != key { slotIndexByKey[old.key] = nil }
     slots[place] = Slot(key: key, value: value)
-    places[key] = place
+    slotIndexByKey[key] = place
     return old?.value
   }
 
   mutating func remove(_ key: Key) -> Value? {
-    guard let place = places.removeValue(forKey: key) else { return nil }
+    guard let place = slotIndexByKey.removeValue(forKey: key) else { return nil }
     defer { slots[place] = nil }
     return slots[place]?.value
   }
 
   /// Empties the cache and returns the removed values.
   mutating func removeAll() -> [Value] {
-    defer { (slots, places, hand) = ([], [:], 0) }
+    defer { (slots, slotIndexByKey, clockHand) = ([], [:], 0) }
     return slots.compactMap { $0?.value }
   }
 
-  private mutating func freePlace() -> Int {
+  private mutating func nextSlotIndex() -> Int {
     if slots.count < countMax {
       slots.append(nil)
       return slots.count - 1
     }
-    while slots[hand]?.isReferenced == true {
-      slots[hand]?.isReferenced = false
-      hand = (hand + 1) % countMax
+    while slots[clockHand]?.isReferenced == true {
+      slots[clockHand]?.isReferenced = false
+      clockHand = (clockHand + 1) % countMax
     }
-    defer { hand = (hand + 1) % countMax }
-    return hand
+    defer { clockHand = (clockHand + 1) % countMax }
+    return clockHand
   }
 }

@@ -5,19 +5,19 @@ import Synchronization
 /// Reading values, either from the disk or without blocking from what is cached in memory.
 extension ValueFiles {
   /// How often a value was found damaged when it was opened.
-  package var damagedCount: Int { damages.load(ordering: .relaxed) }
+  package var damagedCount: Int { damagedReadCounter.load(ordering: .relaxed) }
 
   /// Opens a key's value for reading. Returns nil if there is none. A value that is later overwritten or deleted stays
   /// readable for the requests that have opened it.
   package func open(_ key: Key) throws(StoreError) -> StoredValue? {
-    let changeStamp = knownValues.changeStamp(of: key)
+    let changeStamp = valueFileCache.changeStamp(of: key)
     guard let place = try openPlace(of: key), let value = try value(in: place) else { return nil }
-    guard knownValues.isUnchanged(since: changeStamp) else {
+    guard valueFileCache.isUnchanged(since: changeStamp) else {
       // The key has changed meanwhile, so the fields may not match the attribute that was read before them. Read again
       // under the lock.
       return try locks.withLock(for: key) { () throws(StoreError) in Handoff(try self.value(in: place)) }.take()
     }
-    knownValues.keep(value.record, of: key, since: changeStamp)
+    valueFileCache.keep(value.record, of: key, since: changeStamp)
     return value
   }
 
@@ -37,7 +37,7 @@ extension ValueFiles {
     do throws(StoreError) {
       return try StoredValue.read(file, status, of: place.key)
     } catch {
-      if case .damaged = error { damages.add(1, ordering: .relaxed) }
+      if case .damaged = error { damagedReadCounter.add(1, ordering: .relaxed) }
       throw error
     }
   }
@@ -64,21 +64,21 @@ extension ValueFiles {
 
   /// Opens a value if that takes no disk I/O and the value is durable. Nil does not mean that there is no value.
   package func openCached(_ key: Key) -> StoredValue? {
-    guard knownValues.contains(key) else { return nil }
+    guard valueFileCache.contains(key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     guard let file = dataDirectory.values.openCachedFile(path.directories + [path.fileName]),
-      let status = try? file.status(), let record = knownValues.record(of: key, status), !pendingSyncs.contains(key)
+      let status = try? file.status(), let record = valueFileCache.record(of: key, status), !pendingSyncs.contains(key)
     else { return nil }
     return StoredValue(file, record, of: key)
   }
 
   /// Returns a small value that `keepOpen` has kept open, if it is unchanged. Nil does not mean that there is no value.
-  package func openAgain(_ key: Key) -> OpenValue? { knownValues.openValue(of: key) }
+  package func cachedOpenValue(_ key: Key) -> OpenValue? { valueFileCache.openValue(of: key) }
 
   /// Returns a whole value of at most `bytesMax` bytes, if that needs no disk I/O. Nil does not mean that there is no
   /// value.
   package func readCached(_ key: Key, bytesMax: Int) -> (head: ValueHead, bytes: [UInt8])? {
-    if let kept = openAgain(key) {
+    if let kept = cachedOpenValue(key) {
       let (head, offsets) = (kept.prepared.head, 0..<kept.prepared.head.byteCount)
       guard offsets.count <= bytesMax else { return nil }
       return (kept.prepared.bytes(offsets) ?? kept.value.cachedBytes(offsets)).map { (head, $0) }
@@ -94,6 +94,6 @@ extension ValueFiles {
 
   /// Keeps a small value open after a read, to speed up further reads.
   package func keepOpen(_ value: consuming StoredValue, of key: Key, openedAt nanoseconds: Int64) {
-    knownValues.keepOpen(value, of: key, openedAt: nanoseconds)
+    valueFileCache.keepOpen(value, of: key, openedAt: nanoseconds)
   }
 }

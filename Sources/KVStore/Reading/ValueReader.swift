@@ -10,7 +10,7 @@ package struct StoredValue: ~Copyable, Sendable {
   /// The key under which the value was opened, if it is known.
   package let key: Key?
   /// The label of a compressed file; nil for a plain file.
-  package let label: PackedLabel?
+  package let compressionLabel: CompressedFileHeader?
   /// The metadata for responses to readers. Its checksum is nil if the file was not written by kvnode, and the value is
   /// then served unverified.
   package private(set) var head: ValueHead
@@ -22,14 +22,14 @@ package struct StoredValue: ~Copyable, Sendable {
   let status: File.Status
 
   /// The value's metadata, for caching in `KnownValues`.
-  var record: KnownValues.Record {
-    KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
+  var record: ValueFileCache.Record {
+    ValueFileCache.Record(status: status, attribute: attribute, head: head, label: compressionLabel)
   }
 
   /// Creates a value from an open file and its cached metadata. Returns nil if the record has no head.
-  init?(_ file: consuming File, _ record: KnownValues.Record, of key: Key?) {
+  init?(_ file: consuming File, _ record: ValueFileCache.Record, of key: Key?) {
     guard let head = record.head else { return nil }
-    (self.head, attribute, status, label) = (head, record.attribute, record.status, record.label)
+    (self.head, attribute, status, compressionLabel) = (head, record.attribute, record.status, record.label)
     self.key = key
     self.file = file
   }
@@ -45,7 +45,7 @@ package struct StoredValue: ~Copyable, Sendable {
 
   /// Replaces the metadata in memory, so that this value represents another version with the same bytes. The file does
   /// not change.
-  mutating func describe(as attribute: ValueAttribute, _ fields: ValueFields) {
+  mutating func overrideMetadata(as attribute: ValueAttribute, _ fields: ValueFields) {
     self.attribute = attribute
     head = ValueHead(RegisterValue(attribute), fields)
   }
@@ -68,29 +68,29 @@ package struct StoredValue: ~Copyable, Sendable {
 
   /// Reads a small range of the value into memory.
   package func bytes(_ offsets: Range<Int>) throws(StoreError) -> [UInt8] {
-    try PlainReader(label).bytes(file, offsets)
+    try DecompressingReader(compressionLabel).bytes(file, offsets)
   }
 
   /// Returns a range of the value without disk I/O. Returns nil if the file is compressed or the range is not in the
   /// page cache.
-  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { label == nil ? file.cachedBytes(offsets) : nil }
+  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { compressionLabel == nil ? file.cachedBytes(offsets) : nil }
 
   private static func readMetadata(
     _ file: borrowing File, _ status: File.Status, _ key: Key?
-  ) throws(StoreError) -> KnownValues.Record {
+  ) throws(StoreError) -> ValueFileCache.Record {
     let attribute: ValueAttribute?
-    let label: PackedLabel?
+    let label: CompressedFileHeader?
     var fields: ValueFields?
     let markedName: [UInt8]?
     do throws(SystemError) {
-      markedName = try Quarantine.markedName(file, status)
+      markedName = try Quarantine.quarantinedFileName(file, status)
       attribute = try ValueAttribute.read(file, of: key)
-      label = try PackedLabel.read(file, status, attribute)
+      label = try CompressedFileHeader.read(file, status, attribute)
       fields = try ValueFields.read(file)
     } catch {
       throw .failed(error)
     }
-    if markedName == Quarantine.noRoomName { throw .damaged(detail: "this host had no free space for its bytes") }
+    if markedName == Quarantine.noSpaceName { throw .damaged(detail: "this host had no free space for its bytes") }
     if let markedName { throw .damaged(detail: "it lies in quarantine/\(PrintableText.escape(markedName))") }
     if let fileBytes = label?.fileBytes ?? attribute?.valueBytes, fileBytes != status.byteCount {
       throw .damaged(detail: "the file has \(status.byteCount) of \(fileBytes) bytes")
@@ -102,7 +102,7 @@ package struct StoredValue: ~Copyable, Sendable {
       modifiedAt: HTTPDate(nanosecondsSince1970: modifiedAtNanoseconds),
       fields: fields ?? ValueFields())
     head.versionRecord = attribute?.versionRecord
-    return KnownValues.Record(status: status, attribute: attribute, head: head, label: label)
+    return ValueFileCache.Record(status: status, attribute: attribute, head: head, label: label)
   }
 }
 
@@ -158,9 +158,9 @@ extension Directory {
 ///
 /// The kernel normally knows best what to cache. The exception is a value that would fill much of the memory: caching
 /// it evicts many other values, and it does not stay cached long enough to be useful.
-package struct ReadBehind {
+package struct PageCacheDropBehind {
   /// Pages are dropped only if the range to send is larger than the memory divided by this number.
-  private static let memoryParts = 4
+  private static let memoryDivisor = 4
   /// How far the dropping stays behind the reader, because pages that are still in a socket's buffer cannot be dropped.
   package static let lagBytes = 32 << 20
   /// The minimum number of bytes that are dropped at a time.
@@ -170,12 +170,12 @@ package struct ReadBehind {
   private var droppedTo: Int
 
   package init(offsets: Range<Int>, memoryBytes: Int) {
-    isNeeded = offsets.count > memoryBytes / Self.memoryParts
+    isNeeded = offsets.count > memoryBytes / Self.memoryDivisor
     droppedTo = offsets.lowerBound
   }
 
   /// Records that the reader has reached `offset`, and returns the range that can be dropped now, if any.
-  package mutating func advanced(to offset: Int) -> Range<Int>? {
+  package mutating func rangeToDropAfterAdvancing(to offset: Int) -> Range<Int>? {
     guard isNeeded, offset - Self.lagBytes - droppedTo >= Self.stepBytes else { return nil }
     defer { droppedTo = offset - Self.lagBytes }
     return droppedTo..<offset - Self.lagBytes

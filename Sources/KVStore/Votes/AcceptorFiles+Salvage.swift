@@ -7,7 +7,7 @@ extension AcceptorFiles {
   /// be stored, or if the disk's later version lacks bytes that this one has. The caller must hold the key's lock in
   /// `Registers.keyLocks`.
   func putSalvaged(_ version: AcceptedValue, of key: Key, for reason: ChangeReason) async throws(StoreError) -> Bool {
-    let own = try await blobs.records.held(key)
+    let own = try await blobs.records.acceptedValue(key)
     try await files.pendingSyncs.wait(for: key)
     try files.syncs.checkWritable()
     if let own, own.ballot >= version.ballot {
@@ -22,7 +22,7 @@ extension AcceptorFiles {
     }
     guard version.hasBytes else {
       let attribute = try raisingFormatIfNeeded(ValueAttribute(version))
-      let name = try freeSpace.freeingSpace { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
+      let name = try freeSpace.retryingIfDiskFull { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
       return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
     }
     guard try blobs.isStaged(version.registerValue, key, trustingTwin: false) else { return false }

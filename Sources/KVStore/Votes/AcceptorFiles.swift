@@ -45,12 +45,12 @@ package final class AcceptorFiles: Sendable {
     case (.place, .deletion):
       let name = "\(StoreName.blob(held.registerValue.blob, of: key))-deletion"
       defer { _ = try? dataDirectory.staging.removeFile(name) }
-      _ = try freeSpace.freeingSpace { () throws(SystemError) in try stageEmptyFile(name) }
+      _ = try freeSpace.retryingIfDiskFull { () throws(SystemError) in try stageEmptyFile(name) }
       return try await rename(name, attribute, to: key, over: before, for: reason)
     case (.place, .value) where held.hasBytes:
       return try await recordBallot(attribute, of: key, over: before, for: reason)
     case (.place, .value):
-      let markedName = blobs.quarantinedName(of: held.registerValue, key) ?? Quarantine.noRoomName
+      let markedName = blobs.quarantinedName(of: held.registerValue, key) ?? Quarantine.noSpaceName
       return try await putMark(attribute, of: key, naming: markedName, over: before, for: reason)
     }
   }
@@ -58,7 +58,7 @@ package final class AcceptorFiles: Sendable {
   /// Returns `attribute` unchanged, after raising the store's format if the attribute has a version record.
   func raisingFormatIfNeeded(_ attribute: ValueAttribute) throws(StoreError) -> ValueAttribute {
     if attribute.versionRecord != nil {
-      try freeSpace.freeingSpace { () throws(SystemError) in try features.allowVersions() }
+      try freeSpace.retryingIfDiskFull { () throws(SystemError) in try features.allowVersions() }
     }
     return attribute
   }
@@ -82,11 +82,11 @@ package final class AcceptorFiles: Sendable {
     func create(_ record: ValueAttribute) throws(SystemError) -> File {
       guard space.hasInodeForMark else { throw .full(call: "openat") }
       let mark = try stageEmptyFile(name)
-      try mark.setAttribute(StoreName.markAttribute, markedName)
+      try mark.setAttribute(StoreName.quarantineMarkAttribute, markedName)
       try mark.setAttribute(StoreName.markedRecordAttribute, record.encoded)
       return mark
     }
-    guard markedName == Quarantine.noRoomName, freeSpace.reserve.lacksInodes(space) else {
+    guard markedName == Quarantine.noSpaceName, freeSpace.reserve.lacksInodes(space) else {
       return SharedFile(try create(attribute))
     }
     return try sharedMarks.stage(attribute, of: key, as: name, in: dataDirectory.staging, create: create)
@@ -99,7 +99,7 @@ package final class AcceptorFiles: Sendable {
   ) async throws(StoreError) -> Bool {
     let name = "\(StoreName.blob(attribute.blob, of: key))-mark"
     defer { _ = try? dataDirectory.staging.removeFile(name) }
-    let mark = try freeSpace.freeingSpace { () throws(SystemError) in
+    let mark = try freeSpace.retryingIfDiskFull { () throws(SystemError) in
       try stageMark(attribute, of: key, naming: markedName, as: name)
     }
     let modifiedAt: HTTPDate
@@ -146,7 +146,7 @@ package final class AcceptorFiles: Sendable {
       do throws(StoreError) {
         var markedName: [UInt8]?
         let made = try changes.change(key, in: place, for: reason) { () throws(StoreError) in
-          let present = try present(in: place)
+          let present = try currentFileState(in: place)
           guard present.ballot == before, try isStaged() else { return nil }
           markedName = present.markedName
           return .replace(staged: name, listed: listed)
@@ -164,14 +164,14 @@ package final class AcceptorFiles: Sendable {
 
   /// Returns the ballot of the file in `place`, or nil if there is no file or attribute. For a mark, also returns the
   /// name of its value in quarantine.
-  private func present(in place: borrowing ValueFiles.Place) throws(StoreError) -> (
+  private func currentFileState(in place: borrowing ValueFiles.Place) throws(StoreError) -> (
     ballot: Ballot?, markedName: [UInt8]?
   ) {
     do throws(SystemError) {
       guard let file = try place.directory.openFile(place.path.fileName) else { return (nil, nil) }
       let status = try file.status()
-      if let markedName = try Quarantine.markedName(file, status) {
-        return (try blobs.records.heldInQuarantine(markedName, file, status, of: place.key).ballot, markedName)
+      if let markedName = try Quarantine.quarantinedFileName(file, status) {
+        return (try blobs.records.quarantinedAcceptedValue(markedName, file, status, of: place.key).ballot, markedName)
       }
       return (try ValueAttribute.read(file, of: place.key)?.ballot, nil)
     } catch {
@@ -198,7 +198,7 @@ package final class AcceptorFiles: Sendable {
       guard let file = try dataDirectory.quarantine.openFile(name), let damaged = try ValueAttribute.read(file),
         damaged.blob == attribute.blob, damaged.checksum == attribute.checksum
       else { return }
-      try MovedKey.remove(of: name, in: dataDirectory.quarantine)
+      try MovedFileKeyRecord.remove(of: name, in: dataDirectory.quarantine)
       _ = try dataDirectory.quarantine.removeFile(name)
     } catch { return }
   }
@@ -255,7 +255,7 @@ package final class AcceptorFiles: Sendable {
       try syncs.checkWritable()
       guard let place = try files.openPlace(of: key) else { return false }
       let made = try changes.change(key, in: place, for: reason, removing: ballot) { () throws(StoreError) in
-        try present(in: place).ballot == ballot ? edit : nil
+        try currentFileState(in: place).ballot == ballot ? edit : nil
       }
       guard let made else { return false }
       try await changes.makeDurable(made, in: place)

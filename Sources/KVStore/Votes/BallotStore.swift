@@ -25,21 +25,21 @@ package final class BallotStore: Sendable {
   }
 
   private let root: Directory
-  private let memory: HostStoreRecord?
+  private let hostRecord: HostStoreRecord?
   /// Whether the disk is read-only, in which case it can neither count this start nor raise its horizon.
   private let isReadOnly: Bool
-  private let provisional = Member(.random(in: 0x8000...(.max)))
+  private let provisionalMember = Member(.random(in: 0x8000...(.max)))
   private let member = Mutex(Member(0))
   private let state: Mutex<State>
   /// Held while the file `node` is written.
-  private let writing = Mutex(())
+  private let writeLock = Mutex(())
 
   /// Loads the previous process's record, counts this start and raises the horizon. Like every method that may write
   /// the record, this must be called on the disk threads.
-  init(in root: borrowing Directory, path: String, memory: HostStoreRecord? = nil, isReadOnly: Bool = false)
+  init(in root: borrowing Directory, path: String, hostRecord: HostStoreRecord? = nil, isReadOnly: Bool = false)
     throws(StoreOpenError)
   {
-    (self.memory, self.isReadOnly) = (memory, isReadOnly)
+    (self.hostRecord, self.isReadOnly) = (hostRecord, isReadOnly)
     let found = try NodeRecord.read(in: root, path)
     let horizon = found?.horizon ?? 0
     let record = NodeRecord(
@@ -54,7 +54,7 @@ package final class BallotStore: Sendable {
       throw .unusable(path: path, error)
     }
     var acceptor = Acceptor(horizon: horizon, horizonStep: Self.horizonStepMicroseconds)
-    acceptor.raised(to: record.horizon)
+    acceptor.recordHorizonRaised(to: record.horizon)
     state = Mutex(
       State(
         record: record, acceptor: acceptor, floors: Floors(horizon: horizon), usedAtRaise: horizon,
@@ -65,7 +65,7 @@ package final class BallotStore: Sendable {
 
   /// The counter at or below which the disk takes no part in rounds: the horizon found at startup, or the one set after
   /// a restore.
-  package var begunAbove: UInt64 { state.withLock { $0.begunAbove } }
+  package var ignoredRoundCounterMax: UInt64 { state.withLock { $0.begunAbove } }
   /// The record as it was last written to the file `node`.
   package var record: NodeRecord { state.withLock { $0.record } }
 
@@ -75,20 +75,20 @@ package final class BallotStore: Sendable {
     guard !isReadOnly else { return .unrecorded }
     return state.withLock { state in
       DiskProgress(
-        bootCount: state.record.bootCount, begunAbove: state.begunAbove,
-        used: min(state.acceptor.highest, state.record.horizon), accepted: accepted.counter)
+        bootCount: state.record.bootCount, ballotCounterAtStart: state.begunAbove,
+        highestUsedCounter: min(state.acceptor.highest, state.record.horizon), acceptedLayoutCounter: accepted.counter)
     }
   }
 
   /// Durably records that the disk was restored to an earlier state, so that its votes do not count even after a
   /// restart.
-  package func withhold() throws(SystemError) { try write { $0.record.isWithheld = true } }
+  package func withholdVotes() throws(SystemError) { try write { $0.record.isWithheld = true } }
 
   /// Raises the horizon above any counter that may have been promised or used before the disk was restored, and refuses
   /// all rounds at or below it. Clock differences smaller than the horizon step are harmless.
   package func skipBallotsAfterRestore(_ remembered: DiskProgress) throws(SystemError) {
     try write { state in
-      let used = max(state.acceptor.highest, remembered.used, Instant.wallMicroseconds)
+      let used = max(state.acceptor.highest, remembered.highestUsedCounter, Instant.wallMicroseconds)
       state.record.horizon = max(state.record.horizon, used + Self.horizonStepMicroseconds)
     }
     state.withLock { state in
@@ -101,7 +101,7 @@ package final class BallotStore: Sendable {
 
   /// Makes the disk's votes count again, and raises its boot count above `remembered` so that other hosts see that it
   /// has progressed.
-  package func renew(after remembered: DiskProgress) throws(SystemError) {
+  package func resumeVoting(after remembered: DiskProgress) throws(SystemError) {
     try write { state in
       state.record.bootCount = max(state.record.bootCount, remembered.bootCount) + 1
       state.record.isWithheld = false
@@ -110,7 +110,7 @@ package final class BallotStore: Sendable {
 
   /// Increments the boot count if the disk has voted since the last call. An earlier copy of the disk's files can then
   /// be recognized, because other hosts have seen a higher count than the copy has.
-  package func noteVotes() throws(SystemError) {
+  package func advanceBootCountIfVoted() throws(SystemError) {
     let hasVoted = state.withLock { state in
       defer { state.hasVoted = false }
       // A restored disk must not raise its count past the one that other hosts remember.
@@ -132,18 +132,18 @@ package final class BallotStore: Sendable {
   }
 
   /// Returns a ballot higher than all earlier ones, for a value that this node stores without a vote.
-  package func stamp() throws(SystemError) -> Ballot {
+  package func nextSoleOwnerBallot() throws(SystemError) -> Ballot {
     while true {
-      if let ballot = stampAtOnce() { return ballot }
+      if let ballot = nextSoleOwnerBallotWithoutIO() { return ballot }
       try raiseHorizon()
     }
   }
 
   /// Returns a ballot like `stamp`, without disk I/O. Returns nil if the horizon must be raised first.
-  package func stampAtOnce() -> Ballot? {
+  package func nextSoleOwnerBallotWithoutIO() -> Ballot? {
     let member = member.withLock { $0 }
     let wall = Instant.wallMicroseconds
-    return state.withLock { $0.acceptor.stamp(for: member, wallMicroseconds: wall) }
+    return state.withLock { $0.acceptor.singleOwnerBallot(for: member, wallMicroseconds: wall) }
   }
 
   /// Sets the disk's member number in the cluster's layout, which later ballots carry.
@@ -151,23 +151,23 @@ package final class BallotStore: Sendable {
 
   /// Returns a ballot for a round that this node coordinates, without disk I/O. Returns nil if the horizon must be
   /// raised first.
-  package func ballotAtOnce(above highest: Ballot) -> Ballot? {
-    let (ballot, before) = draw(above: highest)
+  package func ballotWithoutIO(above highest: Ballot) -> Ballot? {
+    let (ballot, before) = allocateBallot(above: highest)
     return before.isEmpty ? ballot : nil
   }
 
   /// Returns a ballot above `highest` for a round that this node coordinates, and raises the horizon if necessary.
   package func ballot(above highest: Ballot) throws(SystemError) -> Ballot {
-    let (ballot, before) = draw(above: highest)
+    let (ballot, before) = allocateBallot(above: highest)
     if !before.isEmpty { try extendHorizon(ballot.counter) }
     return ballot
   }
 
   /// Draws a ballot, and returns it with the effects that must precede its use. A disk without a member number uses a
   /// random provisional one for rounds about the first layout, because no two rounds may share a ballot.
-  private func draw(above highest: Ballot) -> (ballot: Ballot, before: [Acceptor.Effect]) {
+  private func allocateBallot(above highest: Ballot) -> (ballot: Ballot, before: [Acceptor.Effect]) {
     let number = member.withLock { $0 }
-    let member = number == Member(0) ? provisional : number
+    let member = number == Member(0) ? provisionalMember : number
     let wall = Instant.wallMicroseconds
     return state.withLock { $0.acceptor.ballot(for: member, above: highest, wallMicroseconds: wall) }
   }
@@ -185,7 +185,7 @@ package final class BallotStore: Sendable {
   }
 
   /// Returns the response to a read or a PREPARE, or nil if something must be written first.
-  func answerAtOnce(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?) -> RegisterResponse? {
+  func respondWithoutIO(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?) -> RegisterResponse? {
     state.withLock { state in
       if case .prepare(let ballot) = request {
         guard state.acceptor.canPromiseAtOnce(ballot) else { return nil }
@@ -206,13 +206,13 @@ package final class BallotStore: Sendable {
   func forget(_ key: Key, upTo ballot: Ballot?) {
     state.withLock { state in
       state.acceptor.forget(key)
-      state.floors.forget(group: UInt8(key.slot.group), upTo: ballot ?? .last(of: state.acceptor.highest))
+      state.floors.raiseFloor(group: UInt8(key.slot.group), upTo: ballot ?? .last(of: state.acceptor.highest))
     }
   }
 
   /// Returns whether a higher ballot than `ballot` was promised for the key.
-  func outbids(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
-    state.withLock { $0.acceptor.outbids(ballot, key, group: group) }
+  func hasPromiseAbove(_ ballot: Ballot, _ key: Key, group: UInt8) -> Bool {
+    state.withLock { $0.acceptor.hasPromisedAbove(ballot, key, group: group) }
   }
 
   /// Returns the highest ballot that the disk may have forgotten in a group.
@@ -224,7 +224,7 @@ package final class BallotStore: Sendable {
   /// Records that a counter is in use, and durably raises the horizon if the counter exceeds it.
   package func extendHorizon(_ counter: UInt64) throws(SystemError) {
     let horizon = state.withLock { state in
-      state.acceptor.saw(counter)
+      state.acceptor.observeCounter(counter)
       state.hasVoted = true
       return state.record.horizon
     }
@@ -252,11 +252,11 @@ package final class BallotStore: Sendable {
 
   /// Writes the disk's progress to the state directory, if there is one.
   package func rememberProgress(isClosed: Bool = false) throws(SystemError) {
-    guard let memory else { return }
+    guard let hostRecord else { return }
     let history = progress()
-    try memory.remember(
+    try hostRecord.remember(
       StoreProgress(
-        bootCount: history.bootCount, used: isClosed ? record.horizon : history.used,
+        bootCount: history.bootCount, highestBallotCounter: isClosed ? record.horizon : history.highestUsedCounter,
         createdAtNanoseconds: root.createdAtNanoseconds(of: StoreName.identifier), isClosed: isClosed))
   }
 
@@ -270,14 +270,14 @@ package final class BallotStore: Sendable {
 
   /// Changes the record, and makes the change durable before it takes effect in memory.
   private func write(_ change: (inout State) -> Void) throws(SystemError) {
-    try writing.withLock { _ throws(SystemError) in
+    try writeLock.withLock { _ throws(SystemError) in
       var changed = state.withLock { $0 }
       change(&changed)
       try Self.write(changed.record, in: root)
       state.withLock { state in
         state.record = changed.record
         state.usedAtRaise = changed.usedAtRaise
-        state.acceptor.raised(to: changed.record.horizon)
+        state.acceptor.recordHorizonRaised(to: changed.record.horizon)
       }
     }
   }

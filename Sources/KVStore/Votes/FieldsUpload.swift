@@ -58,14 +58,14 @@ extension StagedBlobs {
     _ change: FieldsChange, of key: Key, as blob: BlobID
   ) throws(StoreError) -> (descriptor: RegisterValue, fields: ValueFields)? {
     try files.syncs.checkWritable()
-    guard !key.isOldVersion, let value = try valueWith(change.checksum, change.byteCount, of: key),
+    guard !key.isOldVersion, let value = try openValueMatching(change.checksum, change.byteCount, of: key),
       value.status.linkCount == 1,
       var attribute = value.attribute, let fields = change.fields(replacing: value.head.fields)
     else { return nil }
     attribute.committedAtNanoseconds = change.storedAt(replacing: attribute, clock)
     (attribute.blob, attribute.requestToken, attribute.versionRecord) = (blob, nil, nil)
     let sealed = FieldsUpload(key: key, attribute: attribute, fields: fields)
-    try freeSpace.freeingSpace { () throws(SystemError) in
+    try freeSpace.retryingIfDiskFull { () throws(SystemError) in
       _ = try sealed.write(FieldsUpload.name(blob, of: key), in: dataDirectory.staging)
     }
     return (RegisterValue(attribute), fields)
@@ -77,15 +77,15 @@ extension StagedBlobs {
     let sealed = try StoreError.reading { () throws(SystemError) in
       try FieldsUpload.read(FieldsUpload.name(blob, of: key), in: dataDirectory.staging)
     }
-    guard let sealed, var value = try valueWith(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key) else {
+    guard let sealed, var value = try openValueMatching(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key) else {
       return nil
     }
-    value.describe(as: sealed.attribute, sealed.fields)
+    value.overrideMetadata(as: sealed.attribute, sealed.fields)
     return value
   }
 
   /// Opens the key's value if it has the given checksum and length and is not known to be damaged.
-  private func valueWith(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
+  private func openValueMatching(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
     do throws(StoreError) {
       guard let value = try files.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
       else {

@@ -24,7 +24,7 @@ extension GroupFiles {
       }
     }
     // Sync even if nothing moved now, because an earlier call may have moved values and then failed.
-    changed.formUnion(try groups.intersection(shelves.groups(in: StoreName.refused)))
+    changed.formUnion(try groups.intersection(holdingDirectories.groups(in: StoreName.refused)))
     if !changed.isEmpty, !dataDirectory.isReadOnly { try dataDirectory.root.syncFileSystem() }
   }
 }

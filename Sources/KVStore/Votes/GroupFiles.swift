@@ -6,15 +6,15 @@ import KVLinux
 package final class GroupFiles: Sendable {
   let indexer: Indexer
   let acceptor: AcceptorFiles
-  let shelves: Shelves
+  let holdingDirectories: HoldingDirectories
   let keyLog: KeyLog?
   private let changes: KeyChanges
   /// A cache of the group summaries that had to be computed from the files.
   let summaries = GroupSummaries()
 
-  init(_ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: Shelves, _ keyLog: KeyLog?) {
+  init(_ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: HoldingDirectories, _ keyLog: KeyLog?) {
     (self.indexer, self.acceptor, self.changes) = (indexer, acceptor, changes)
-    (self.shelves, self.keyLog) = (shelves, keyLog)
+    (self.holdingDirectories, self.keyLog) = (shelves, keyLog)
   }
 
   var files: ValueFiles { indexer.files }
@@ -43,20 +43,20 @@ package final class GroupFiles: Sendable {
   /// added by hand.
   package func keys(of group: Int, where isWanted: (Slot) -> Bool) async throws(SystemError) -> [Key] {
     try await files.perform { () async throws(SystemError) in
-      await indexer.prepare(of: group)
+      await indexer.refreshIndex(of: group)
       if let states = indexer.indexedStates(of: group, where: isWanted) { return states.map(\.key) }
       return try files.walkKeys(of: group, where: isWanted)
     }
   }
 
   /// Runs `call`, and adds the path of the key's file to any system error.
-  func naming<Result>(
+  func addingPathToErrors<Result>(
     _ key: Key, _ call: () async throws(StoreError) -> Result
   ) async throws(StoreError) -> Result {
     do throws(StoreError) { return try await call() } catch {
       guard case .failed(let error) = error else { throw error }
       let path = ValuePath(key: key, slot: key.slot)
-      throw .failed(error.naming(["values"] + path.directories + [path.fileName]))
+      throw .failed(error.addingPath(["values"] + path.directories + [path.fileName]))
     }
   }
 
@@ -93,12 +93,12 @@ package final class GroupFiles: Sendable {
     } catch {
       throw .failed(error)
     }
-    return try await indexer.records.held(key)
+    return try await indexer.records.acceptedValue(key)
   }
 
   /// Creates `aside/` in advance, if there is space. A disk that is full when it needs the directory could not adopt a
   /// layout.
-  package func prepareAside() { _ = try? dataDirectory.root.makeAndOpen(StoreName.aside) }
+  package func createAsideDirectory() { _ = try? dataDirectory.root.makeAndOpen(StoreName.aside) }
 
   /// Durably moves the values of a group's missed slots to `aside/`, where they are kept but not served, and returns
   /// the number of affected files. Other hosts owned these keys in the meantime and may have deleted some.
@@ -117,7 +117,7 @@ package final class GroupFiles: Sendable {
         if ValuePath(key: key, slot: slot).directories.count > 1 { try place.directory.sync() }
         count += 1
       case .stray: continue
-      case .unreadable(let path, let error): throw error.naming(path)
+      case .unreadable(let path, let error): throw error.addingPath(path)
       }
     }
     if dataDirectory.isReadOnly { return count }
@@ -143,15 +143,15 @@ extension Directory {
   /// fitted. An unreadable file is moved, because it may be a value.
   func move(_ name: String, of key: Key, toAside aside: borrowing Directory) throws(SystemError) {
     guard let status = try status(of: name) else { return }
-    guard (try? isDeletion(name, status)) != true, !lackedRoom(name, status) else { return _ = try removeFile(name) }
-    let newName = try StoreName.nameAside(name, status, in: self, aside)
-    try MovedKey.write(key, of: name, in: self, as: newName, in: aside)
+    guard (try? isDeletion(name, status)) != true, !isNoSpaceMark(name, status) else { return _ = try removeFile(name) }
+    let newName = try StoreName.asideFileName(name, status, in: self, aside)
+    try MovedFileKeyRecord.write(key, of: name, in: self, as: newName, in: aside)
     try rename(name, to: newName, in: aside)
   }
 
-  private func lackedRoom(_ name: String, _ status: File.Status) -> Bool {
+  private func isNoSpaceMark(_ name: String, _ status: File.Status) -> Bool {
     guard status.byteCount == 0, let file = try? openFile(name) else { return false }
-    return (try? Quarantine.markedName(file, status)) == Quarantine.noRoomName
+    return (try? Quarantine.quarantinedFileName(file, status)) == Quarantine.noSpaceName
   }
 }
 
@@ -159,13 +159,13 @@ extension StoreName {
   private static let asideCharactersMax = 200
 
   /// Returns the name in `aside/` for a value's file, which includes its upload.
-  static func nameAside(_ name: String, _ blob: BlobID) -> String {
+  static func asideFileName(_ name: String, _ blob: BlobID) -> String {
     "\(name.prefix(asideCharactersMax)).\(blob.member.number)-\(blob.counter)"
   }
 
   /// Chooses the name for a file that is about to be moved to `aside/`. Uses the inode instead of the upload if the
   /// upload is unknown or that name is taken.
-  fileprivate static func nameAside(
+  fileprivate static func asideFileName(
     _ name: String, _ status: File.Status, in source: borrowing Directory, _ aside: borrowing Directory
   ) throws(SystemError) -> String {
     let byInode = "\(name.prefix(asideCharactersMax)).\(status.inode)"
@@ -173,7 +173,7 @@ extension StoreName {
     guard let opened = try? source.openFile(name), let attribute = (try? ValueAttribute.read(opened)) ?? nil else {
       return byInode
     }
-    let byUpload = nameAside(name, attribute.blob)
+    let byUpload = asideFileName(name, attribute.blob)
     return try aside.status(of: byUpload) == nil ? byUpload : byInode
   }
 }

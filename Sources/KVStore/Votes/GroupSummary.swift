@@ -24,22 +24,22 @@ package struct GroupSummary: Sendable {
 
 /// A cache of the summaries that were computed from the files. An entry is valid until its group changes.
 final class GroupSummaries: Sendable {
-  private struct Kept {
+  private struct CacheEntry {
     let summary: GroupSummary
     let changeStamp: StoreUsage.ChangeStamp
   }
 
-  private let kept = Mutex<[Int: Kept]>([:])
+  private let entriesByGroup = Mutex<[Int: CacheEntry]>([:])
 
   func summary(of group: Int, _ usage: StoreUsage) -> GroupSummary? {
-    guard let kept = kept.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.changeStamp) else {
+    guard let kept = entriesByGroup.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.changeStamp) else {
       return nil
     }
     return kept.summary
   }
 
   func keep(_ summary: GroupSummary, of group: Int, since changeStamp: StoreUsage.ChangeStamp) {
-    kept.withLock { $0[group] = Kept(summary: summary, changeStamp: changeStamp) }
+    entriesByGroup.withLock { $0[group] = CacheEntry(summary: summary, changeStamp: changeStamp) }
   }
 }
 
@@ -48,7 +48,7 @@ extension GroupFiles {
   /// Returns a group's summary. The files are read only if neither the index nor the cache has it.
   package func summary(of group: Int) async throws(StoreError) -> GroupSummary {
     try await files.perform { () async throws(StoreError) in
-      await indexer.prepare(of: group)
+      await indexer.refreshIndex(of: group)
       if let summary = indexer.indexedSummary(of: group) ?? summaries.summary(of: group, indexer.usage) {
         return summary
       }
@@ -68,7 +68,7 @@ extension GroupFiles {
         case .value(let key, let place, let name):
           guard key.slot.group == group else { continue }
           do throws(StoreError) {
-            guard let held = try await held(name, in: place.directory, of: key) else { continue }
+            guard let held = try await acceptedValue(name, in: place.directory, of: key) else { continue }
             summary.add(key, held)
           } catch {
             isWhole = false
@@ -76,7 +76,7 @@ extension GroupFiles {
           if IOExecutor.isTimeSliceOver { await IOExecutor.pause() }
         case .stray: continue
         // Skipping the entry would make the group appear to have fewer keys.
-        case .unreadable(let path, let error): throw error.naming(path)
+        case .unreadable(let path, let error): throw error.addingPath(path)
         }
       }
     } catch {
@@ -86,13 +86,13 @@ extension GroupFiles {
     return summary
   }
 
-  private func held(_ name: String, in directory: borrowing Directory, of key: Key) async throws(StoreError)
+  private func acceptedValue(_ name: String, in directory: borrowing Directory, of key: Key) async throws(StoreError)
     -> AcceptedValue?
   {
     let file: File?
     do throws(SystemError) { file = try directory.openFile(name) } catch { throw .failed(error) }
     guard let file else { return nil }
-    return try await indexer.records.held(file, of: key)
+    return try await indexer.records.acceptedValue(file, of: key)
   }
 
   /// Returns the keys for which this disk is behind the given states of another disk. Unreadable keys are included, so
@@ -100,8 +100,8 @@ extension GroupFiles {
   package func keys(of group: Int, laggingBehind others: [KeyState]) async -> [Key] {
     await files.perform {
       var keys: [Key] = []
-      for other in indexer.unindexed(others, of: group) ?? others {
-        if (try? await other.isAhead(of: indexer.records.held(other.key))) ?? true { keys.append(other.key) }
+      for other in indexer.statesDifferingFromIndex(others, of: group) ?? others {
+        if (try? await other.isAhead(of: indexer.records.acceptedValue(other.key))) ?? true { keys.append(other.key) }
         // Note the key, so that the index is corrected if it caused the difference.
         indexer.index.note(other.key)
         if indexer.index.isBehind { indexer.update() }
@@ -115,7 +115,7 @@ extension GroupFiles {
     of group: Int, in slots: SlotSet, behind last: Key?, limit: Int
   ) async throws(StoreError) -> (page: [KeyState], isLast: Bool) {
     try await files.perform { () async throws(StoreError) in
-      await indexer.prepare(of: group)
+      await indexer.refreshIndex(of: group)
       if let states = indexer.indexedStates(of: group, where: slots.contains) {
         let rest = states.drop { state in last.map { !$0.bytes.lexicographicallyPrecedes(state.key.bytes) } ?? false }
         return (Array(rest.prefix(limit)), rest.count <= limit)
@@ -124,7 +124,7 @@ extension GroupFiles {
       for key in try keys(of: group, behind: last, where: { slots.contains($0) }) {
         guard page.count < limit else { return (page, false) }
         // Unreadable files are omitted, as they are from the summary.
-        guard let held = (try? await indexer.records.held(key)) ?? nil else { continue }
+        guard let held = (try? await indexer.records.acceptedValue(key)) ?? nil else { continue }
         page.append(KeyState(key: key, ballot: held.ballot, hasBytes: held.hasBytes))
       }
       return (page, true)

@@ -13,7 +13,7 @@ extension RegisterValue {
 }
 
 extension AcceptedValue {
-  fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: PackedLabel?) {
+  fileprivate init(_ attribute: ValueAttribute, _ status: File.Status, _ label: CompressedFileHeader?) {
     self.init(
       ballot: attribute.ballot, registerValue: RegisterValue(attribute),
       hasBytes: status.byteCount == label?.fileBytes ?? attribute.valueBytes)
@@ -35,44 +35,44 @@ package final class KeyRecords: Sendable {
   let files: ValueFiles
   private let features: StoreFeatures
   private let index: ValueIndex
-  private let gates: OwnershipFence
+  private let ownershipFence: OwnershipFence
 
   init(_ files: ValueFiles, _ features: StoreFeatures, _ index: ValueIndex, _ gates: OwnershipFence) {
     (self.files, self.features, self.index) = (files, features, index)
-    self.gates = gates
+    self.ownershipFence = gates
   }
 
   var dataDirectory: DataDirectory { files.dataDirectory }
 
   /// Returns the version that the disk holds of a key, or nil if it holds none. A file that was not written by kvnode
   /// first gets its attribute.
-  package func held(_ key: Key) async throws(StoreError) -> AcceptedValue? {
+  package func acceptedValue(_ key: Key) async throws(StoreError) -> AcceptedValue? {
     try await files.perform { () async throws(StoreError) in
-      if case .held(let held) = try recorded(key) { return held }
+      if case .held(let held) = try recordedState(key) { return held }
       guard let file = try openFile(of: key) else { return nil }
-      return try await held(file, of: key)
+      return try await acceptedValue(file, of: key)
     }
   }
 
   /// The voting state that is recorded in a key's file.
-  enum Recorded {
+  enum RecordedState {
     case held(AcceptedValue?)
     /// The file was not written by kvnode, and has no attribute yet.
     case nothing(File.Status)
   }
 
   /// Returns the recorded state of a key, without writing a missing attribute.
-  func recorded(_ key: Key) throws(StoreError) -> Recorded {
+  func recordedState(_ key: Key) throws(StoreError) -> RecordedState {
     let recorded = try files.notingFailure(of: key) { () throws(StoreError) in try readRecord(of: key) }
-    guard case .held(var held?) = recorded, disownsBytes(of: key) else { return recorded }
+    guard case .held(var held?) = recorded, treatsBytesAsLost(of: key) else { return recorded }
     held.hasBytes = false
     return .held(held)
   }
 
   /// Returns whether the disk votes as if a key's bytes were lost, because its only copy is unreadable but still in
   /// place. A move then transfers a mark instead of the bytes.
-  private func disownsBytes(of key: Key) -> Bool {
-    guard !features.hasCopies, files.readFailures.isBad(key), gates.isShared(key.slot.group)
+  private func treatsBytesAsLost(of key: Key) -> Bool {
+    guard !features.isReplicated, files.readFailures.isPersistentlyUnreadable(key), ownershipFence.isShared(key.slot.group)
     else {
       return false
     }
@@ -81,11 +81,11 @@ package final class KeyRecords: Sendable {
     return true
   }
 
-  private func readRecord(of key: Key) throws(StoreError) -> Recorded {
-    let changeStamp = files.knownValues.changeStamp(of: key)
+  private func readRecord(of key: Key) throws(StoreError) -> RecordedState {
+    let changeStamp = files.valueFileCache.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     let recorded = try StoreError.reading { () throws(SystemError) in
-      try self.recorded(file, file.status(), of: key) { files.knownValues.keep($0, of: key, since: changeStamp) }
+      try self.recordedState(file, file.status(), of: key) { files.valueFileCache.keep($0, of: key, since: changeStamp) }
     }
     // The file may have been truncated by something other than this node. Update the index, so that comparisons show
     // it.
@@ -94,8 +94,8 @@ package final class KeyRecords: Sendable {
   }
 
   /// Returns the recorded state of a key, or nil if determining it would need disk I/O.
-  func recordedAtOnce(_ key: Key) -> Recorded? {
-    guard !disownsBytes(of: key) else { return nil }
+  func recordedStateWithoutIO(_ key: Key) -> RecordedState? {
+    guard !treatsBytesAsLost(of: key) else { return nil }
     let path = ValuePath(key: key, slot: key.slot)
     switch dataDirectory.values.lookUpCached(path.directories + [path.fileName]) {
     case .unknown: return nil
@@ -105,14 +105,14 @@ package final class KeyRecords: Sendable {
       return .held(nil)
     case .found(let file):
       // Reading the attribute may need disk I/O, so use only a cached record.
-      guard let status = try? file.status(), let record = files.knownValues.record(of: key, status) else { return nil }
+      guard let status = try? file.status(), let record = files.valueFileCache.record(of: key, status) else { return nil }
       return record.attribute.map { .held(AcceptedValue($0, status, record.label)) }
     }
   }
 
   /// Returns whether the key has no file. Takes the key's lock, so that no change is in progress.
   func isAbsent(_ key: Key) -> Bool {
-    files.locks.withLock(for: key) { if case .held(nil)? = try? recorded(key) { true } else { false } }
+    files.locks.withLock(for: key) { if case .held(nil)? = try? recordedState(key) { true } else { false } }
   }
 
   private func openFile(of key: Key) throws(StoreError) -> File? {
@@ -123,29 +123,29 @@ package final class KeyRecords: Sendable {
   }
 
   /// Returns the recorded state of an open file, and passes its metadata to `keep` for caching.
-  func recorded(
-    _ file: borrowing File, _ status: File.Status, of key: Key, _ keep: (KnownValues.Record) -> Void = { _ in }
-  ) throws(SystemError) -> Recorded {
+  func recordedState(
+    _ file: borrowing File, _ status: File.Status, of key: Key, _ keep: (ValueFileCache.Record) -> Void = { _ in }
+  ) throws(SystemError) -> RecordedState {
     guard status.isRegular else { return .held(nil) }
     // A mark is not cached, because its state may depend on the file in quarantine.
-    if let markedName = try Quarantine.markedName(file, status) {
-      return .held(try heldInQuarantine(markedName, file, status, of: key))
+    if let markedName = try Quarantine.quarantinedFileName(file, status) {
+      return .held(try quarantinedAcceptedValue(markedName, file, status, of: key))
     }
     guard let attribute = try ValueAttribute.read(file, of: key) else { return .nothing(status) }
-    let label: PackedLabel?
-    do throws(SystemError) { label = try PackedLabel.read(file, status, attribute) } catch {
+    let label: CompressedFileHeader?
+    do throws(SystemError) { label = try CompressedFileHeader.read(file, status, attribute) } catch {
       guard error.isDiskFault else { throw error }
       // As with any other bad sector, the attribute still holds the vote, and the value can be replaced.
       files.readFailures.note(.failed(error), of: key)
       return .held(AcceptedValue(ballot: attribute.ballot, registerValue: RegisterValue(attribute), hasBytes: true))
     }
-    keep(KnownValues.Record(status: status, attribute: attribute, head: nil, label: label))
+    keep(ValueFileCache.Record(status: status, attribute: attribute, head: nil, label: label))
     return .held(AcceptedValue(attribute, status, label))
   }
 
   /// Returns the version that an open file holds, and first writes its attribute if it has none.
-  func held(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedValue? {
-    switch try StoreError.reading({ () throws(SystemError) in try recorded(file, file.status(), of: key) }) {
+  func acceptedValue(_ file: borrowing File, of key: Key) async throws(StoreError) -> AcceptedValue? {
+    switch try StoreError.reading({ () throws(SystemError) in try recordedState(file, file.status(), of: key) }) {
     case .held(let held): held
     case .nothing(let status): try await writeMissingAttribute(file, status)
     }
@@ -154,7 +154,7 @@ package final class KeyRecords: Sendable {
   /// Returns the version that a mark stands for, because the disk's vote must outlive the bytes. If an older mark has
   /// no copy of the attribute and an operator has removed the quarantined file, the version is derived from the mark's
   /// time.
-  func heldInQuarantine(
+  func quarantinedAcceptedValue(
     _ markedName: [UInt8], _ markFile: borrowing File, _ mark: File.Status, of key: Key
   ) throws(SystemError) -> AcceptedValue {
     for name in [SharedMarks.attributeName(of: key), StoreName.markedRecordAttribute] {
@@ -167,7 +167,7 @@ package final class KeyRecords: Sendable {
     if let file = try dataDirectory.quarantine.openFile(name), let attribute = try ValueAttribute.read(file) {
       return AcceptedValue(ballot: attribute.ballot, registerValue: RegisterValue(attribute), hasBytes: false)
     }
-    let (upload, ballot) = versions(ofUnrecorded: mark)
+    let (upload, ballot) = derivedBlobAndBallot(ofUnrecorded: mark)
     let registerValue = RegisterValue(
       blob: upload, kind: .value, valueBytes: 0, committedAtNanoseconds: mark.modifiedAtNanoseconds,
       checksum: ValueChecksum(high: 0, low: 0))
@@ -177,9 +177,9 @@ package final class KeyRecords: Sendable {
   /// Returns the upload id and the ballot for a file without attributes. With several copies, such a file must lose
   /// against every real write, however new it is. Its ballot then counts milliseconds instead of microseconds, which
   /// still orders such files among themselves.
-  func versions(ofUnrecorded status: File.Status) -> (BlobID, Ballot) {
+  func derivedBlobAndBallot(ofUnrecorded status: File.Status) -> (BlobID, Ballot) {
     let (upload, ballot) = ValueAttribute.implicitBlobAndBallot(committedAtNanoseconds: status.modifiedAtNanoseconds)
-    guard features.hasCopies else { return (upload, ballot) }
+    guard features.isReplicated else { return (upload, ballot) }
     return (upload, Ballot(counter: max(ballot.counter / 1000, 1), member: ballot.member))
   }
 
@@ -188,9 +188,9 @@ package final class KeyRecords: Sendable {
   private func writeMissingAttribute(_ file: borrowing File, _ status: File.Status) async throws(StoreError)
     -> AcceptedValue
   {
-    let label = try StoreError.reading { () throws(SystemError) in try PackedLabel.read(file, status, nil) }
-    let checksum = if let label { label.checksum } else { try await PlainReader(nil).checksum(of: file) }
-    let (upload, ballot) = versions(ofUnrecorded: status)
+    let label = try StoreError.reading { () throws(SystemError) in try CompressedFileHeader.read(file, status, nil) }
+    let checksum = if let label { label.checksum } else { try await DecompressingReader(nil).checksum(of: file) }
+    let (upload, ballot) = derivedBlobAndBallot(ofUnrecorded: status)
     let attribute = ValueAttribute(
       valueBytes: label?.valueBytes ?? status.byteCount, committedAtNanoseconds: status.modifiedAtNanoseconds,
       checksum: checksum, blob: upload, ballot: ballot)

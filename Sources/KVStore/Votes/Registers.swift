@@ -74,33 +74,33 @@ package final class Registers: Sendable {
 
   /// Answers a read or a PREPARE without disk I/O. Returns nil if I/O is needed, another request holds the key's lock,
   /// or the layout has changed. May be called on any thread.
-  package func answerAtOnce(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
+  package func respondWithoutIO(_ request: RegisterRequest, _ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
     switch request {
-    case .read, .prepare: answerWithoutWrite(request, key, isCurrent) { records.recordedAtOnce($0) }
+    case .read, .prepare: answerWithoutWrite(request, key, isCurrent) { records.recordedStateWithoutIO($0) }
     case .accept, .learn, .purge: nil
     }
   }
 
   /// Answers a read without disk I/O, as `answerAtOnce` does.
-  package func readAtOnce(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
-    answerAtOnce(.read, key, isCurrent: isCurrent)
+  package func readWithoutIO(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
+    respondWithoutIO(.read, key, isCurrent: isCurrent)
   }
 
   /// Answers a read from the key's file, without waiting for other requests. Returns nil if another request holds the
   /// key's lock, the file still needs its attribute, or the layout has changed.
-  func readNow(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
-    answerWithoutWrite(.read, key, isCurrent) { key throws(StoreError) in try records.recorded(key) }
+  func readIfUncontended(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
+    answerWithoutWrite(.read, key, isCurrent) { key throws(StoreError) in try records.recordedState(key) }
   }
 
   /// Answers reads of several keys, as the single-key overload does. Uses only a few threads, because other requests
   /// need the disk too. `isCurrent` receives a key's index in `keys`.
-  package func readNow(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterResponse?] {
+  package func readIfUncontended(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterResponse?] {
     await withTaskGroup(of: [(Int, RegisterResponse?)].self) { group in
       for first in 0..<min(Self.readThreadsMax, keys.count) {
         group.addTask(executorPreference: files.threads?.disk) {
           var answers: [(Int, RegisterResponse?)] = []
           for index in stride(from: first, to: keys.count, by: Self.readThreadsMax) {
-            answers.append((index, self.readNow(keys[index]) { isCurrent(index) }))
+            answers.append((index, self.readIfUncontended(keys[index]) { isCurrent(index) }))
           }
           return answers
         }
@@ -114,7 +114,7 @@ package final class Registers: Sendable {
   /// Returns a page of the versions that the disk holds of a group's keys after `last`, and whether it is the last
   /// page. Each key is read under its lock, so that no vote is reported before it is durable. Without
   /// `namesUnreadable`, a bad file fails the whole page.
-  package func held(
+  package func acceptedValuesPage(
     of group: Int, behind last: Key?, limit: Int, namesUnreadable: Bool = false, where isWanted: (Slot) -> Bool
   ) async throws(StoreError) -> (page: [HeldKey], isLast: Bool) {
     try await files.perform { () async throws(StoreError) in
@@ -124,10 +124,10 @@ package final class Registers: Sendable {
         // The key may have been removed since it was listed. Later keys then fill the page, because an empty page would
         // not show which keys are absent.
         do throws(StoreError) {
-          guard let held = try await heldUnderLock(key) else { continue }
+          guard let held = try await acceptedValueUnderLock(key) else { continue }
           page.append(HeldKey(key: key, ballot: held.ballot, registerValue: held.registerValue))
         } catch {
-          guard namesUnreadable, error.isDiskFault, files.readFailures.isBad(key) else { throw error }
+          guard namesUnreadable, error.isDiskFault, files.readFailures.isPersistentlyUnreadable(key) else { throw error }
           page.append(HeldKey(unreadable: key))
         }
       }
@@ -144,19 +144,19 @@ package final class Registers: Sendable {
 
   /// Returns the ballot of the version that the disk holds of a key, or the group's floor if it holds none. Returns nil
   /// on an error.
-  package func heldBallot(of key: Key) async -> Ballot? {
+  package func acceptedBallot(of key: Key) async -> Ballot? {
     await files.perform {
       do throws(StoreError) {
-        return try unlessSyncFailed(await heldUnderLock(key))?.ballot ?? votes.floor(of: UInt8(key.slot.group))
+        return try unlessSyncFailed(await acceptedValueUnderLock(key))?.ballot ?? votes.floor(of: UInt8(key.slot.group))
       } catch { return nil }
     }
   }
 
-  private func heldUnderLock(_ key: Key) async throws(StoreError) -> AcceptedValue? {
+  private func acceptedValueUnderLock(_ key: Key) async throws(StoreError) -> AcceptedValue? {
     let held = await keyLocks.withLock(of: key) { () async -> Result<AcceptedValue?, StoreError> in
       do throws(StoreError) {
-        let held = try await self.groupFiles.naming(key) { () async throws(StoreError) in
-          try await self.records.held(key)
+        let held = try await self.groupFiles.addingPathToErrors(key) { () async throws(StoreError) in
+          try await self.records.acceptedValue(key)
         }
         // This node may have stored a value alone just before the key got other owners, so wait until that is durable.
         try await self.files.pendingSyncs.wait(for: key)
@@ -171,14 +171,14 @@ package final class Registers: Sendable {
   /// if that is not possible.
   private func answerWithoutWrite(
     _ request: RegisterRequest, _ key: Key, _ isCurrent: () -> Bool,
-    _ recorded: (Key) throws(StoreError) -> KeyRecords.Recorded?
+    _ recorded: (Key) throws(StoreError) -> KeyRecords.RecordedState?
   ) -> RegisterResponse? {
     noticeFailedSync()
     return keyLocks.withReadLock(at: key) { () -> RegisterResponse? in
       guard isCurrent() else { return nil }
       do throws(StoreError) {
         guard case .held(let held)? = try recorded(key), !files.pendingSyncs.contains(key) else { return nil }
-        return votes.answerAtOnce(request, key, group: UInt8(key.slot.group), held)
+        return votes.respondWithoutIO(request, key, group: UInt8(key.slot.group), held)
       } catch {
         return .unable
       }
@@ -198,7 +198,7 @@ package final class Registers: Sendable {
     for _ in 1...Self.attemptsMax {
       do throws(StoreError) {
         guard isCurrent() else { return nil }
-        let held = try await records.held(key)
+        let held = try await records.acceptedValue(key)
         // This node may have stored a value alone just before the key got other owners, so wait until that is durable.
         try await files.pendingSyncs.wait(for: key)
         noticeFailedSync()

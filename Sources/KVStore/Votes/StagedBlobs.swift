@@ -26,9 +26,9 @@ package final class StagedBlobs: Sendable {
   let records: KeyRecords
   let verifier: Verifier
   let freeSpace: FreeSpace
-  let clock: StampClock
+  let clock: TimestampClock
 
-  init(_ staging: StagingArea, _ records: KeyRecords, _ verifier: Verifier, _ freeSpace: FreeSpace, _ clock: StampClock)
+  init(_ staging: StagingArea, _ records: KeyRecords, _ verifier: Verifier, _ freeSpace: FreeSpace, _ clock: TimestampClock)
   {
     (self.staging, self.records, self.verifier) = (staging, records, verifier)
     (self.freeSpace, self.clock) = (freeSpace, clock)
@@ -39,33 +39,33 @@ package final class StagedBlobs: Sendable {
 
   /// Returns whether a version's bytes are staged. If necessary, stages a verified copy from the version's other key or
   /// from `aside/`.
-  package func findBytes(of registerValue: RegisterValue, _ key: Key) async throws(StoreError) -> Bool {
+  package func stageLocalBytes(of registerValue: RegisterValue, _ key: Key) async throws(StoreError) -> Bool {
     try await files.perform { () async throws(StoreError) in
       if try isStaged(registerValue, key, trustingTwin: false) { return true }
       if (try? await stageVerifiedTwin(registerValue, of: key)) == true { return true }
-      return (try? await recall(registerValue, of: key)) == true
+      return (try? await restageFromAside(registerValue, of: key)) == true
     }
   }
 
   /// Moves an upload from `aside/` back into the staging area, if its bytes match the descriptor, so that it need not
   /// be fetched from another host. Returns false if there is no such intact file.
-  func recall(_ registerValue: RegisterValue, of key: Key) async throws(StoreError) -> Bool {
+  func restageFromAside(_ registerValue: RegisterValue, of key: Key) async throws(StoreError) -> Bool {
     guard registerValue.kind == .value else { return false }
     do throws(SystemError) {
-      let name = StoreName.nameAside(ValuePath(key: key, slot: key.slot).fileName, registerValue.blob)
+      let name = StoreName.asideFileName(ValuePath(key: key, slot: key.slot).fileName, registerValue.blob)
       guard let aside = try dataDirectory.root.directory(StoreName.aside), let file = try aside.openFile(name),
-        try MovedKey.read(of: name, in: aside) == key,
+        try MovedFileKeyRecord.read(of: name, in: aside) == key,
         let attribute = try ValueAttribute.read(file), attribute.checksum == registerValue.checksum,
-        attribute.valueBytes == registerValue.valueBytes, try attribute.fits(file, file.status())
+        attribute.valueBytes == registerValue.valueBytes, try attribute.matchesFileLength(file, file.status())
       else { return false }
-      let label = try PackedLabel.read(file, file.status(), attribute)
+      let label = try CompressedFileHeader.read(file, file.status(), attribute)
       if label != nil, try !DataDirectory.allowsPacked(dataDirectory.root) { return false }
-      guard (try? await PlainReader(label).checksum(of: file)) == registerValue.checksum else { return false }
-      try MovedKey.remove(of: name, in: aside)
+      guard (try? await DecompressingReader(label).checksum(of: file)) == registerValue.checksum else { return false }
+      try MovedFileKeyRecord.remove(of: name, in: aside)
       try file.removeAttribute(StoreName.quarantinedKeyAttribute)
       let stagedName = StoreName.blob(registerValue.blob, of: key)
       try aside.rename(name, to: stagedName, in: dataDirectory.staging)
-      staging.recalled.withLock { _ = $0.insert(stagedName) }
+      staging.restagedFileNames.withLock { _ = $0.insert(stagedName) }
       return true
     } catch {
       throw .failed(error)
@@ -81,7 +81,7 @@ package final class StagedBlobs: Sendable {
     {
       return true
     }
-    if trustingTwin, hasTwin(registerValue, of: key) { return true }
+    if trustingTwin, hasBytesUnderTwinKey(registerValue, of: key) { return true }
     do throws(SystemError) {
       guard let file = try dataDirectory.staging.openFile(StoreName.blob(registerValue.blob, of: key)),
         let attribute = try ValueAttribute.read(file)
@@ -165,7 +165,7 @@ package final class StagedBlobs: Sendable {
     guard let value = try files.open(key) else { return nil }
     // A read-only disk cannot write a missing attribute, so derive the upload id from the file's status.
     let found =
-      value.attribute?.blob ?? (dataDirectory.isReadOnly ? records.versions(ofUnrecorded: value.status).0 : nil)
+      value.attribute?.blob ?? (dataDirectory.isReadOnly ? records.derivedBlobAndBallot(ofUnrecorded: value.status).0 : nil)
     guard found == blob else { return nil }
     return value
   }

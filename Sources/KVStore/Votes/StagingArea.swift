@@ -11,7 +11,7 @@ package final class StagingArea: Sendable {
   private let dataDirectory: DataDirectory
   private let requestCounts = Mutex<[BlobID: Int]>([:])
   /// The names of the staged files that were recalled from `aside/` and still exist.
-  let recalled = Mutex<Set<String>>([])
+  let restagedFileNames = Mutex<Set<String>>([])
   /// The names of unneeded files whose removal has failed and will be retried.
   let discarded = Mutex<Set<String>>([])
 
@@ -52,9 +52,9 @@ package final class StagingArea: Sendable {
   /// Updates `waiting` with the uploads that are staged now. A file whose status cannot be read is left for the next
   /// call.
   package func scan(for waiting: inout WaitingUploads, at now: Instant) throws(SystemError) {
-    let recalledBefore = recalled.withLock { $0 }
+    let recalledBefore = restagedFileNames.withLock { $0 }
     let names = try dataDirectory.staging.names().filter { $0.hasPrefix(StoreName.uploadPrefix) }
-    recalled.withLock { $0.subtract(recalledBefore.subtracting(names)) }
+    restagedFileNames.withLock { $0.subtract(recalledBefore.subtracting(names)) }
     var files: [String: File.Status] = [:]
     for name in names { files[name] = try? dataDirectory.staging.status(of: name) }
     waiting.update(at: files, now)
@@ -67,7 +67,7 @@ package final class StagingArea: Sendable {
     discarded.withLock { names in names = names.filter { (try? dataDirectory.staging.removeFile($0)) == nil }
     }
     // A file from `aside/` may be the last intact copy of a decided value, which repair has yet to put in place.
-    let names = waiting.expired(at: now, kept: recalled.withLock { $0 })
+    let names = waiting.expired(at: now, kept: restagedFileNames.withLock { $0 })
     return names.count { (try? dataDirectory.staging.removeFile($0)) == true }
   }
 }

@@ -20,7 +20,7 @@ final class UploadFetches: Sendable {
   }
 
   /// The state that the requests for one upload share.
-  private struct Interest {
+  private struct FetchState {
     var requestCount = 0
     /// The number of failed fetches from each source.
     var failureCounts: [Member: Int] = [:]
@@ -29,7 +29,7 @@ final class UploadFetches: Sendable {
 
   private let staging: StagingArea
   private let fetchLocks = KeyedLock<Upload>()
-  private let interests = Mutex<[Upload: Interest]>([:])
+  private let fetchStates = Mutex<[Upload: FetchState]>([:])
 
   init(_ staging: StagingArea) { self.staging = staging }
 
@@ -60,21 +60,21 @@ final class UploadFetches: Sendable {
 
   /// Returns the number of requests that need an upload that is being fetched.
   func requestCount(for registerValue: RegisterValue, of key: Key) -> Int {
-    interests.withLock { $0[Upload(id: registerValue.blob, key: key)]?.requestCount ?? 0 }
+    fetchStates.withLock { $0[Upload(id: registerValue.blob, key: key)]?.requestCount ?? 0 }
   }
 
   /// Registers a request for an upload, and returns how many fetches of it from `source` have failed so far. Returns
   /// nil if a further upload would exceed `countMax`.
   private func join(_ upload: Upload, _ source: Member) -> Int? {
-    interests.withLock { interests in
+    fetchStates.withLock { interests in
       guard interests[upload] != nil || interests.count < Self.countMax else { return nil }
-      interests[upload, default: Interest()].requestCount += 1
+      interests[upload, default: FetchState()].requestCount += 1
       return interests[upload]?.failureCounts[source, default: 0]
     }
   }
 
   private func leave(_ upload: Upload) {
-    let isLeftOver = interests.withLock { interests in
+    let isLeftOver = fetchStates.withLock { interests in
       guard var interest = interests[upload] else { return false }
       interest.requestCount -= 1
       interests[upload] = interest.requestCount > 0 ? interest : nil
@@ -85,11 +85,11 @@ final class UploadFetches: Sendable {
   }
 
   private func failureCount(of upload: Upload, _ source: Member) -> Int {
-    interests.withLock { $0[upload]?.failureCounts[source] ?? 0 }
+    fetchStates.withLock { $0[upload]?.failureCounts[source] ?? 0 }
   }
 
-  private func change(_ upload: Upload, _ change: (inout Interest) -> Void) {
-    interests.withLock { interests in
+  private func change(_ upload: Upload, _ change: (inout FetchState) -> Void) {
+    fetchStates.withLock { interests in
       if var interest = interests[upload] {
         change(&interest)
         interests[upload] = interest

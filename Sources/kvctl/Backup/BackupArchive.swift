@@ -18,7 +18,7 @@ struct BackupArchive {
   private(set) var complete: [BackupName] = []
   private(set) var unfinished: [BackupName] = []
   private var marked: [Mark: Set<BackupName>] = [:]
-  private var inventoried: Set<BackupName> = []
+  private var backupsWithInventory: Set<BackupName> = []
   private var isPrivate = false
   /// Whether the directory itself is a copy of a store.
   private var isStore = false
@@ -53,7 +53,7 @@ struct BackupArchive {
       return
     }
     guard let name = BackupName(names[1]) else { return isStore = isStore || entry.isFile }
-    if names.last == BackupInventory.name { inventoried.insert(name) }
+    if names.last == BackupInventory.name { backupsWithInventory.insert(name) }
     if names.last == BackupManifest.name { complete = (complete + [name]).sorted() }
     unfinished = Set(unfinished + [name]).subtracting(complete).sorted()
   }
@@ -84,7 +84,7 @@ struct BackupArchive {
   func contents(of file: String, in name: BackupName) throws(CommandError) -> [UInt8] {
     try ExternalProgram.withTemporaryDirectory { path throws(CommandError) in
       try Rsync.run(["--max-size=\(BackupManifest.bytesMax)", "\(place[name])\(file)", "\(path)/file"])
-      return try CommandError.naming("\(place[name])\(file)") { () throws(SystemError) in
+      return try CommandError.wrappingFileError("\(place[name])\(file)") { () throws(SystemError) in
         try File(path: "\(path)/file").contents(bytesMax: BackupManifest.bytesMax)
       }
     }
@@ -100,7 +100,7 @@ struct BackupArchive {
 
   /// Fetches a backup's inventory. Returns nil for a backup made by 0.10.0, which has none.
   func inventory(of name: BackupName) throws(CommandError) -> BackupInventory? {
-    guard inventoried.contains(name) else { return nil }
+    guard backupsWithInventory.contains(name) else { return nil }
     guard let inventory = BackupInventory(parsing: try contents(of: BackupInventory.name, in: name)) else {
       throw CommandError(
         .failure,
@@ -168,6 +168,6 @@ struct BackupArchive {
   /// Syncs the file system of a local target, because rsync syncs files but not directories.
   private func sync() throws(CommandError) {
     guard let path = place.localPath else { return }
-    try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).syncFileSystem() }
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in try Directory(path: path).syncFileSystem() }
   }
 }

@@ -48,7 +48,7 @@ final class BackupHosts: Sendable {
   /// Logs in to one host at a time, so that prompts do not share the terminal. If ssh prompts at every login, for
   /// example for a password, the steps also run on one host at a time.
   func logIn() throws(CommandError) {
-    guard let shell, Terminal.isPresent else { return }
+    guard let shell, Terminal.hasControllingTerminal else { return }
     for peer in others {
       do throws(CommandError) {
         if try !shell.logIn(at: peer) { state.withLock { $0.concurrentMax = 1 } }
@@ -87,7 +87,7 @@ final class BackupHosts: Sendable {
       _ = try shell.run(BackupStepCommand._commandName, at: peer, input: step.bytes) { _ in
         isDone
       } start: { command, input throws(SystemError) in
-        try ChildProcess(running: command, input: input, silenceMax: ExternalProgram.silenceMax) { line in
+        try ChildProcess(running: command, input: input, silenceMax: ExternalProgram.outputTimeout) { line in
           guard let report = BackupStep.Report(line: line) else { return }
           if case .done = report { isDone = true }
           show(report, of: host)
@@ -107,7 +107,7 @@ final class BackupHosts: Sendable {
       case .progress(let doneBytes, let totalBytes):
         state.progress[host] = (doneBytes, totalBytes)
         state.bar.totalBytes = state.progress.values.reduce(0) { $0 + $1.totalBytes }
-        state.bar.moved(state.progress.values.reduce(0) { $0 + $1.doneBytes } - state.bar.doneBytes)
+        state.bar.addTransferredBytes(state.progress.values.reduce(0) { $0 + $1.doneBytes } - state.bar.doneBytes)
       case .chosen(let name): state.findings.chosen[host] = name
       case .held(let name): state.findings.held.insert(name)
       case .depleted(let name): state.findings.depleted.insert(name)

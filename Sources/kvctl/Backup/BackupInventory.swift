@@ -11,7 +11,7 @@ struct BackupInventory: Equatable, Sendable {
   }
 
   static let name = "inventory"
-  private static let opening = "kvnode inventory 1"
+  private static let headerLine = "kvnode inventory 1"
 
   /// The digests by store number.
   var stores: [Int: Digests] = [:]
@@ -22,14 +22,14 @@ struct BackupInventory: Equatable, Sendable {
     let lines =
       stores.sorted { $0.key < $1.key }.map { "store \($0) \(hexadecimal($1.attributes)) \(hexadecimal($1.ownFiles))" }
       + sample.fingerprints.map { "value \(hexadecimal($0))" }
-    return BackupManifest.sealed([Self.opening] + lines)
+    return BackupManifest.checksummedFile([Self.headerLine] + lines)
   }
 }
 
 extension BackupInventory {
   /// Parses an inventory. Returns nil if it is damaged or was written by a later release.
   init?(parsing bytes: [UInt8]) {
-    guard let lines = BackupManifest.lines(ofSealed: bytes, after: Self.opening) else { return nil }
+    guard let lines = BackupManifest.lines(ofSealed: bytes, after: Self.headerLine) else { return nil }
     for words in lines.map({ $0.split(separator: " ") }) {
       let numbers = words.dropFirst().compactMap { UInt64($0, radix: 16) }
       if words.first == "store", words.count == 4, numbers.count == 3, let number = Int(words[1]) {

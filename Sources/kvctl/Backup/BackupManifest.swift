@@ -28,7 +28,7 @@ struct BackupManifest: Sendable {
 
   static let name = "manifest"
   static let bytesMax = 4 << 20
-  private static let opening = "kvnode backup 1"
+  private static let headerLine = "kvnode backup 1"
 
   /// The ids of the cluster and of the host's store.
   var origins: Set<String> = []
@@ -39,7 +39,7 @@ struct BackupManifest: Sendable {
   static func digest(_ bytes: [UInt8]) -> String { Hexadecimal.digits(SHA256.digest(bytes)) }
 
   var bytes: [UInt8] {
-    var lines = [Self.opening] + origins.sorted().map { "origin \($0)" }
+    var lines = [Self.headerLine] + origins.sorted().map { "origin \($0)" }
     lines += peers.map { "peer \(ClusterList.line($0))" }
     for store in stores {
       let figures = [
@@ -48,11 +48,11 @@ struct BackupManifest: Sendable {
       lines.append("store \(figures.map(String.init).joined(separator: " ")) \(store.label) \(store.path)")
     }
     lines += settings.map { "file \($0.readers) \($0.digest) \($0.path)" }
-    return Self.sealed(lines)
+    return Self.checksummedFile(lines)
   }
 
   /// Returns a text file with `lines`, followed by a line with their checksum.
-  static func sealed(_ lines: [String]) -> [UInt8] {
+  static func checksummedFile(_ lines: [String]) -> [UInt8] {
     [UInt8](lines: lines + ["sha256 \(digest([UInt8](lines: lines)))"])
   }
 
@@ -68,7 +68,7 @@ struct BackupManifest: Sendable {
 extension BackupManifest {
   /// Parses a manifest. Returns nil if it is damaged or was written by a later release.
   init?(parsing bytes: [UInt8]) {
-    guard let lines = Self.lines(ofSealed: bytes, after: Self.opening) else { return nil }
+    guard let lines = Self.lines(ofSealed: bytes, after: Self.headerLine) else { return nil }
     for line in lines {
       let kind = line.prefix { $0 != " " }
       guard read(String(line.dropFirst(kind.count + 1)), as: kind) else { return nil }
@@ -91,7 +91,7 @@ extension BackupManifest {
     case "file":
       let words = text.split(separator: " ", maxSplits: 2).map(String.init)
       guard words.count == 3, let readers = [HostFile.Readers.all, .node, .root].first(where: { "\($0)" == words[0] }),
-        Self.staysBelow(words[2].utf8)
+        Self.isFreeOfTraversal(words[2].utf8)
       else { return false }
       settings.append(Setting(path: words[2], readers: readers, digest: words[1]))
     default: return false
@@ -101,7 +101,7 @@ extension BackupManifest {
 
   /// Returns whether `path` has no NUL byte and no `..` component. The check works on bytes, as the kernel does,
   /// because a slash followed by a combining mark is a single `Character`.
-  private static func staysBelow(_ path: String.UTF8View) -> Bool {
+  private static func isFreeOfTraversal(_ path: String.UTF8View) -> Bool {
     !path.contains(0) && !path.split(separator: UInt8(ascii: "/")).contains { $0.elementsEqual("..".utf8) }
   }
 }

@@ -41,7 +41,7 @@ struct BackupPlace: Sendable, CustomStringConvertible {
 
   /// Fails if this location is inside one of `paths`, the directories that a backup copies and a restore replaces.
   func check(isOutside paths: [String]) throws(CommandError) {
-    guard let existing = existingPath else { return }
+    guard let existing = nearestExistingPath else { return }
     for path in paths.compactMap(Process.resolvedPath) where "\(existing)/".hasPrefix("\(path)/") {
       throw CommandError(.failure, "\(self) is inside \(path); keep backups elsewhere")
     }
@@ -50,14 +50,14 @@ struct BackupPlace: Sendable, CustomStringConvertible {
   /// Returns the first of `paths` that is on the same file system as this location, and so would be lost together with
   /// the backup.
   func firstOnSameFileSystem(among paths: [String]) throws(CommandError) -> String? {
-    guard let existing = existingPath else { return nil }
-    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    guard let existing = nearestExistingPath else { return nil }
+    let mounts = try CommandError.wrappingFileError("the list of mounts") { () throws(SystemError) in try MountTable() }
     let device = mounts.mount(holding: existing)?.device
     return paths.first { Process.resolvedPath($0).flatMap(mounts.mount(holding:))?.device == device }
   }
 
   /// The directory or its nearest ancestor that exists, without symbolic links. Nil if it is on another host.
-  private var existingPath: String? {
+  private var nearestExistingPath: String? {
     guard let names = localPath?.split(separator: "/") else { return nil }
     return (0...names.count).reversed().lazy.compactMap {
       Process.resolvedPath("/" + names.prefix($0).joined(separator: "/"))

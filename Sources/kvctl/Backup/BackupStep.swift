@@ -41,8 +41,8 @@ struct BackupStep: Sendable {
   /// Whether the run includes all hosts of the cluster.
   var hasAllHosts = true
   /// `held` is the backup to hold, unless another is held already. `released` is the backup to stop holding.
-  var held: BackupName?
-  var released: BackupName?
+  var backupToHold: BackupName?
+  var backupToRelease: BackupName?
   /// The hosts that get new addresses in a restore.
   var addresses: [Peer] = []
   var acceptsLostAttributes = false
@@ -86,12 +86,12 @@ struct BackupStep: Sendable {
     object.add("began", beganAtSeconds)
     // 0.10.0 reads only `keep`, and would remove the backups that are kept for their age.
     object.add("keep", retention.isByAge ? Int(Int32.max) : retention.lastCount)
-    if !retention.isExact { object.add("last", retention.lastCount) }
+    if !retention.keepsOnlyLastCount { object.add("last", retention.lastCount) }
     object.add("days", retention.dayCount)
     object.add("weeks", retention.weekCount)
     object.add("all_hosts", hasAllHosts ? 1 : 0)
-    if let held { object.add("held", "\(held)") }
-    if let released { object.add("released", "\(released)") }
+    if let backupToHold { object.add("held", "\(backupToHold)") }
+    if let backupToRelease { object.add("released", "\(backupToRelease)") }
     object.add("addresses", addresses.map(ClusterList.line).joined(separator: ","))
     object.add("without_attributes", acceptsLostAttributes ? 1 : 0)
     if let command { object.add("command", command.line) }
@@ -112,9 +112,9 @@ extension BackupStep {
       kind: kind, host: host, place: try BackupPlace(parsing: object.string("place") ?? ""), name: backup("name"),
       beganAtSeconds: began,
       retention: Retention(
-        lastCount: lastCount, dayCount: count("days"), weekCount: count("weeks"), isExact: object.integer("last") == nil
+        lastCount: lastCount, dayCount: count("days"), weekCount: count("weeks"), keepsOnlyLastCount: object.integer("last") == nil
       ),
-      hasAllHosts: object.integer("all_hosts") != 0, held: backup("held"), released: backup("released"),
+      hasAllHosts: object.integer("all_hosts") != 0, backupToHold: backup("held"), backupToRelease: backup("released"),
       addresses: try (object.string("addresses") ?? "").split(separator: ",").map(String.init).map(
         ClusterList.peer(parsing:)),
       acceptsLostAttributes: count("without_attributes") == 1,

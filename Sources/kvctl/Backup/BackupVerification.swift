@@ -6,7 +6,7 @@ import KVStore
 /// Reads one host's backup in full, and compares every file with its checksum. It changes nothing.
 struct BackupVerification {
   /// The maximum number of damaged files to list by name for each store.
-  private static let namedMax = 20
+  private static let listedDamagedFilesMax = 20
 
   let host: String
   let archive: BackupArchive
@@ -36,7 +36,7 @@ struct BackupVerification {
     var (census, faults, damagedCount, unverifiedCount) = (StoreCensus(), [String](), 0, 0)
     try StoreFiles.forEach(in: place, needsValues: true) { path, file, status throws(SystemError) in
       _ = try census.add(path, file, status)
-      defer { bar.moved(status.byteCount) }
+      defer { bar.addTransferredBytes(status.byteCount) }
       // Quarantined files are known to be damaged. Tombstones and the markers of quarantined files are empty.
       guard path.count > 1, path[0] != StoreName.quarantine, status.byteCount > 0 else { return }
       guard let contents = try RecordedContents(of: file, status, key: StoreCensus.key(at: path)) else {
@@ -44,13 +44,13 @@ struct BackupVerification {
       }
       guard let fault = contents.fault(of: file, status) else { return }
       damagedCount += 1
-      if damagedCount <= Self.namedMax { faults.append("\(place)\(path.joined(separator: "/")): \(fault)") }
+      if damagedCount <= Self.listedDamagedFilesMax { faults.append("\(place)\(path.joined(separator: "/")): \(fault)") }
     }
-    if damagedCount > Self.namedMax { faults.append("\(place) has \(Counted(damagedCount, "damaged file"))") }
+    if damagedCount > Self.listedDamagedFilesMax { faults.append("\(place) has \(Counted(damagedCount, "damaged file"))") }
     do throws(CommandError) { try census.verify(against: store, recorded, in: place) } catch {
       faults.append(error.message)
     }
-    if census.hasLostAttributes(recorded: recorded) { faults.append(StoreCensus.lossOfAttributes(in: place)) }
+    if census.hasLostAttributes(recorded: recorded) { faults.append(StoreCensus.lostAttributesMessage(in: place)) }
     guard faults.isEmpty else { throw CommandError(.checksumMismatch, faults.joined(separator: "\n")) }
     let rest = unverifiedCount > 0 ? "; \(Counted(unverifiedCount, "file has", "files have")) no checksum" : ""
     return "\(Quantity.values(census.liveCount)), \(Quantity.bytes(store.distinctBytes))\(rest)"

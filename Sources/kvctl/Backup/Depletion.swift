@@ -2,7 +2,7 @@ import KVStore
 
 /// Detects mass deletions: checks whether many values in a host's latest backups are missing from the new one, because
 /// they were deleted or overwritten.
-struct Depletion {
+struct MassDeletionCheck {
   /// The number of earlier backups to compare with. A deletion that was in progress during the last backup is only
   /// visible in comparison with the one before.
   private static let comparedCount = 2
@@ -23,10 +23,10 @@ struct Depletion {
   }
 
   /// Records that the new backup contains the value with `fingerprint`.
-  mutating func noteSurvivor(_ fingerprint: UInt64) { missing.remove(fingerprint) }
+  mutating func markPresent(_ fingerprint: UInt64) { missing.remove(fingerprint) }
 
   /// The latest backup of which at least a tenth of the values are missing from the new one.
-  var lastDepleted: BackupName? { samples.last { $0.sample.hasLostATenth(missing) }?.name }
+  var lastBackupBeforeMassDeletion: BackupName? { samples.last { $0.sample.hasLostATenth(missing) }?.name }
 
   /// Samples the values of a backup made by 0.10.0, which has no inventory.
   private static func drawSample(of name: BackupName, in archive: BackupArchive) throws(CommandError) -> ValueSample {

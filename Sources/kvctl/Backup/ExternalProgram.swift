@@ -6,7 +6,7 @@ import KVLinux
 enum ExternalProgram {
   /// How long a program may produce no output. Linking, listing or removing millions of files on a rotating disk takes
   /// hours.
-  static let silenceMax = Duration.seconds(12 * 3600)
+  static let outputTimeout = Duration.seconds(12 * 3600)
 
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
   {
@@ -18,7 +18,7 @@ enum ExternalProgram {
     -> ChildProcess
   {
     do throws(SystemError) {
-      return try ChildProcess(running: arguments, input: input, silenceMax: silenceMax, onLine: onLine)
+      return try ChildProcess(running: arguments, input: input, silenceMax: outputTimeout, onLine: onLine)
     } catch {
       throw CommandError(.failure, "\(arguments[0]): \(error.isAbsent ? "it is not installed" : error.reason)")
     }

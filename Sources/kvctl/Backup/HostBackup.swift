@@ -21,7 +21,7 @@ struct HostBackup {
   {
     guard let name = step.name else { throw CommandError(.usage, "the backup has no name") }
     (self.step, self.name, self.directory, self.report) = (step, name, directory, report)
-    configuration = try ConfigurationOption.read(directory.isStandard ? nil : directory.main)
+    configuration = try ConfigurationOption.read(directory.isStandard ? nil : directory.mainFilePath)
     guard configuration.nodeName == step.host else {
       throw CommandError(.failure, "this host is \(configuration.nodeName)")
     }
@@ -29,7 +29,7 @@ struct HostBackup {
 
   func begin() throws(CommandError) {
     let stores = try stores()
-    try step.place.check(isOutside: stores.map(\.directory) + [directory.keys, directory.dropIns])
+    try step.place.check(isOutside: stores.map(\.directory) + [directory.keysDirectory, directory.dropIns])
     let archive = try BackupArchive.prepare(for: step.host, in: step.place)
     if let last = archive.complete.last {
       guard last < name else {
@@ -68,7 +68,7 @@ struct HostBackup {
     let archive = try BackupArchive(of: step.host, in: step.place)
     try archive.remove(archive.unfinished.dropLast(Self.unfinishedMax))
     let settings = try SavedSettings(directory, dataPath: configuration.dataDirectory)
-    var manifest = BackupManifest(origins: try origins(), peers: configuration.peers, settings: settings.listed)
+    var manifest = BackupManifest(origins: try origins(), peers: configuration.peers, settings: settings.manifestEntries)
     var snapshots: [StoreCensus] = []
     // Copy the disks that the host had when the snapshot was taken.
     for var store in try stores(listedIn: try snapshotPath(in: configuration.dataDirectory)) {
@@ -82,17 +82,17 @@ struct HostBackup {
     for path in settings.missingFiles(for: configuration) {
       report(.text("warning: \(path) is not in the backup; keep a copy of it"))
     }
-    var (inventory, depletion) = (BackupInventory(), try Depletion(of: archive, except: step.released))
+    var (inventory, depletion) = (BackupInventory(), try MassDeletionCheck(of: archive, except: step.backupToRelease))
     for (store, snapshot) in zip(manifest.stores, snapshots) {
       try copy(store, to: archive) { report(manifest.progress($0, of: store)) }
       let digests = try verify(archive.place[name][store.name], against: snapshot) {
         inventory.sample.add($0)
-        depletion.noteSurvivor($0)
+        depletion.markPresent($0)
       }
       inventory.stores[store.number] = digests
       report(.text("copied \(store.path): \(snapshot.summary)"))
     }
-    if let depleted = depletion.lastDepleted { report(.depleted(depleted)) }
+    if let depleted = depletion.lastBackupBeforeMassDeletion { report(.depleted(depleted)) }
     try archive.write(inventory, in: name)
     try archive.write(manifest, as: Self.pendingName, in: name)
   }
@@ -101,7 +101,7 @@ struct HostBackup {
     throws(CommandError)
   {
     let target = archive.place[name][store.name]
-    let ends = [Rsync.exactTimes(at: target), "--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)"]
+    let ends = [Rsync.nanosecondTimesOption(at: target), "--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)"]
     let earlier = archive.complete.suffix(1) + archive.unfinished.suffix(Self.unfinishedMax)
     func copy(linkingBelow base: String) throws(CommandError) -> Set<String> {
       try Rsync.copyStore(earlier.map { "--link-dest=\(base)\($0)/\(store.name)" } + ends, onProgress: onProgress)
@@ -141,8 +141,8 @@ struct HostBackup {
   /// longer compares with the earlier ones.
   func commit() throws(CommandError) {
     var archive = try BackupArchive(of: step.host, in: step.place)
-    let candidates = [archive[.held], step.held].compactMap(\.self)
-    let held = candidates.first { $0 != step.released && archive.complete.contains($0) }
+    let candidates = [archive[.held], step.backupToHold].compactMap(\.self)
+    let held = candidates.first { $0 != step.backupToRelease && archive.complete.contains($0) }
     try archive.set(.held, on: held)
     if let held { report(.held(held)) }
     try archive.write(try archive.manifest(of: name, file: Self.pendingName), as: BackupManifest.name, in: name)
@@ -152,9 +152,9 @@ struct HostBackup {
   /// Removes older backups, and records this one for the status.
   func prune() throws(CommandError) {
     var archive = try BackupArchive(of: step.host, in: step.place)
-    let whole = step.hasAllHosts ? name : archive[.allHosts] ?? lastSharedName()
-    let extra = [archive[.held], step.retention.isExact ? nil : whole].compactMap(\.self)
-    let kept = step.retention.kept(of: archive.complete).union(extra)
+    let whole = step.hasAllHosts ? name : archive[.allHosts] ?? latestBackupOfAllHosts()
+    let extra = [archive[.held], step.retention.keepsOnlyLastCount ? nil : whole].compactMap(\.self)
+    let kept = step.retention.backupsToKeep(of: archive.complete).union(extra)
     if let whole, !kept.contains(whole) {
       report(.text("warning: --keep removes \(whole), the last backup with all hosts"))
     }
@@ -162,7 +162,7 @@ struct HostBackup {
     if configuration.peers.count > 1 { try archive.set(.allHosts, on: whole.flatMap { kept.contains($0) ? $0 : nil }) }
     try archive.remove((archive.complete + archive.unfinished).filter { $0 < name && !kept.contains($0) })
     guard try archive.place.firstOnSameFileSystem(among: try stores().map(\.directory)) == nil else { return }
-    try CommandError.naming(configuration.dataDirectory) { () throws(SystemError) in
+    try CommandError.wrappingFileError(configuration.dataDirectory) { () throws(SystemError) in
       try BackupEvidence.record(
         backupAtSeconds: step.beganAtSeconds, to: "\(step.place)", in: try Directory(path: configuration.dataDirectory))
     }
@@ -170,7 +170,7 @@ struct HostBackup {
 
   /// Returns the latest backup that the target has for all hosts. It substitutes for the `allHosts` mark, which 0.10.0
   /// did not set.
-  private func lastSharedName() -> BackupName? {
+  private func latestBackupOfAllHosts() -> BackupName? {
     let archives = (try? BackupArchive.all(in: step.place)) ?? [:]
     return archives[step.host]?.complete.last { name in
       configuration.peers.allSatisfy { archives[$0.name]?.complete.contains(name) == true }
@@ -190,7 +190,7 @@ struct HostBackup {
   /// Returns the data directory and all disks, as listed now or in `snapshot`. Fails if a disk is missing.
   private func stores(listedIn snapshot: String? = nil) throws(CommandError) -> [BackupManifest.Store] {
     let path = snapshot ?? configuration.dataDirectory
-    let table = try CommandError.naming(path) { () throws(SystemError) in
+    let table = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       try DiskFiles.table(in: try Directory(path: path))
     }
     var stores = [BackupManifest.Store(number: 0, label: "-", path: configuration.dataDirectory)]

@@ -50,12 +50,12 @@ struct HostRestore {
 
   /// Verifies that the backup is intact, and reports what a restore would do.
   func plan() throws(CommandError) {
-    try oldAddresses.checkSilent()
+    try oldAddresses.checkNoNodeResponds()
     var lines: [String] = []
     for (store, path) in targets.filled { lines += try plan(store, into: path) }
     report(.chosen(name))
     report(
-      .text("would restore the backup \(name), with \(Counted(manifest.settings.count, "file")) of \(directory.keys)*"))
+      .text("would restore the backup \(name), with \(Counted(manifest.settings.count, "file")) of \(directory.keysDirectory)*"))
     for line in lines { report(.text(line)) }
     for path in targets.emptied { report(.text("would empty \(path), which is not in the backup")) }
   }
@@ -76,10 +76,10 @@ struct HostRestore {
     guard acceptsLostAttributes else {
       throw CommandError(
         .failure,
-        "\(StoreCensus.lossOfAttributes(in: place)); if this is the only copy, --without-attributes restores it onto empty disks"
+        "\(StoreCensus.lostAttributesMessage(in: place)); if this is the only copy, --without-attributes restores it onto empty disks"
       )
     }
-    if let used = try targets.occupied().first {
+    if let used = try targets.occupiedDirectories().first {
       throw CommandError(
         .failure,
         "--without-attributes needs empty disks, and \(used) has values; if you do not need them, run kvctl reset there"
@@ -97,27 +97,27 @@ struct HostRestore {
     let lock = try directory.lock()
     let replacements = try targets.directories.map(HostStores.replacement)
     for (path, replacement) in zip(targets.directories, replacements) {
-      try CommandError.naming(path) { () throws(SystemError) in
+      try CommandError.wrappingFileError(path) { () throws(SystemError) in
         try replacement.begin()
         if targets.emptied.contains(path) { try replacement.erase() }
       }
     }
     let formats = try targets.filled.map { store, path throws(CommandError) in try fetch(store, into: path) }
     try settings.install()
-    for path in targets.directories { try giveToNode(path) }
-    try directory.forgetStores()
+    for path in targets.directories { try chownToNodeUser(path) }
+    try directory.recordDeliberateStoreChange()
     for index in formats.indices.reversed() {
-      try CommandError.naming(targets.directories[index]) { () throws(SystemError) in
+      try CommandError.wrappingFileError(targets.directories[index]) { () throws(SystemError) in
         try replacements[index].finish(format: formats[index])
       }
     }
     _ = consume lock
   }
 
-  private func giveToNode(_ path: String) throws(CommandError) {
+  private func chownToNodeUser(_ path: String) throws(CommandError) {
     let owner = directory.isStandard ? Self.owner : "--reference=\(targets.filled[0].directory)"
-    let names = try CommandError.naming(path) { () throws(SystemError) in
-      try StoreReplacement.ownNames(in: try Directory(path: path))
+    let names = try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try StoreReplacement.storeEntryNames(in: try Directory(path: path))
     }
     try ExternalProgram.run(["chown", owner, "--", path])
     guard !names.isEmpty else { return }

@@ -15,12 +15,12 @@ struct OldAddresses {
 
   /// Fails if a node responds at an old address, unless it demonstrably belongs to another cluster. No access key is
   /// sent.
-  func checkSilent() throws(CommandError) {
+  func checkNoNodeResponds() throws(CommandError) {
     guard !peers.isEmpty else { return }
     let (manner, (peers, origins, limits)) = (try connectionOptions(), (peers, origins, limits))
     let answering = try Runtime.value {
       await peers.concurrentMap(on: IOExecutor.current) { peer in
-        await Self.mayBeOfCluster(Endpoint(peer, manner), origins, limits) ? "\(peer)" : nil
+        await Self.mayBelongToCluster(Endpoint(peer, manner), origins, limits) ? "\(peer)" : nil
       }.compactMap(\.self)
     }
     guard !answering.isEmpty else { return }
@@ -43,8 +43,8 @@ struct OldAddresses {
 
   /// Returns whether a node of the backed-up cluster may be running at `endpoint`. With TLS, a node of another cluster
   /// fails the handshake. Without TLS, a node reports its cluster, unless it refuses the request.
-  private static func mayBeOfCluster(_ endpoint: Endpoint, _ origins: Set<String>, _ limits: Limits) async -> Bool {
-    if case .down(_, let code, _) = await ClusterStatusClient.answer(of: endpoint, limits) {
+  private static func mayBelongToCluster(_ endpoint: Endpoint, _ origins: Set<String>, _ limits: Limits) async -> Bool {
+    if case .down(_, let code, _) = await ClusterStatusClient.requestStatus(of: endpoint, limits) {
       return ![.hostDown, .hostSilent].contains(code)
     }
     guard let connection = try? await NodeConnection.open([endpoint], limits.withShortTimeout, subject: "LAYOUT"),

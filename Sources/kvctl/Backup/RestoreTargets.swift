@@ -51,10 +51,10 @@ struct RestoreTargets {
 
   /// Returns the file systems of `Disks=` that are empty or belong to this host, largest first.
   private static func disks(_ configuration: Configuration) throws(CommandError) -> [Disk] {
-    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    let mounts = try CommandError.wrappingFileError("the list of mounts") { () throws(SystemError) in try MountTable() }
     var (devices, disks) = (Set([mounts.mount(holding: configuration.dataDirectory)?.device]), [Disk]())
     for mount in mounts.disks(matching: configuration.diskPatterns) where devices.insert(mount.device).inserted {
-      try CommandError.naming(mount.path) { () throws(SystemError) in
+      try CommandError.wrappingFileError(mount.path) { () throws(SystemError) in
         let isResumed =
           (try? StoreReplacement.isUnfinished(Directory(path: DiskFiles.storePath(on: mount.path)))) == true
         // A crash may have left a partly written label.
@@ -73,7 +73,7 @@ struct RestoreTargets {
 
   private static func checkCapacity(for store: BackupManifest.Store, in directory: String) throws(CommandError) {
     let path = store.number == 0 ? directory : String(directory.dropLast(DiskFiles.storeName.count + 1))
-    let space = try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).space() }
+    let space = try CommandError.wrappingFileError(path) { () throws(SystemError) in try Directory(path: path).space() }
     guard store.distinctBytes > space.totalBytes else { return }
     throw CommandError(
       .failure,
@@ -81,14 +81,14 @@ struct RestoreTargets {
   }
 
   /// Returns the target directories that contain values, or files that do not belong to kvnode.
-  func occupied() throws(CommandError) -> [String] {
+  func occupiedDirectories() throws(CommandError) -> [String] {
     var paths: [String] = []
-    for path in directories where try !Self.isExpendable(path) { paths.append(path) }
+    for path in directories where try !Self.isSafeToOverwrite(path) { paths.append(path) }
     return paths
   }
 
-  private static func isExpendable(_ path: String) throws(CommandError) -> Bool {
-    try CommandError.naming(path) { () throws(SystemError) in
+  private static func isSafeToOverwrite(_ path: String) throws(CommandError) -> Bool {
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in
       guard try File.status(ofPath: path) != nil else { return true }
       let root = try Directory(path: path)
       if try StoreReplacement.isUnfinished(root) { return true }
@@ -103,7 +103,7 @@ struct RestoreTargets {
   /// Fails if the directory contains values or other files, unless it comes from the same cluster or store as the
   /// backup.
   private static func checkOrigin(of path: String, _ manifest: BackupManifest) throws(CommandError) {
-    guard try !isExpendable(path),
+    guard try !isSafeToOverwrite(path),
       (try? BackupManifest.origins(ofStore: path))?.isDisjoint(with: manifest.origins) ?? true
     else {
       return

@@ -9,12 +9,12 @@ struct Retention: Equatable, Sendable {
   var dayCount = 0
   var weekCount = 0
   /// True if only `--keep` was given. No backup is then kept for any other reason, unless it is already held.
-  var isExact = false
+  var keepsOnlyLastCount = false
 
   var isByAge: Bool { dayCount > 0 || weekCount > 0 }
 
   /// Returns the backups to keep. `names` must be in ascending order.
-  func kept(of names: [BackupName]) -> Set<BackupName> {
+  func backupsToKeep(of names: [BackupName]) -> Set<BackupName> {
     func latest(ofLast count: Int, _ period: (_ day: Int) -> Int) -> [BackupName] {
       let byPeriod = Dictionary(names.compactMap { name in name.dayNumber.map { (period($0), name) } }) { $1 }
       return Array(byPeriod.values.sorted().suffix(count))

@@ -22,8 +22,8 @@ enum Rsync {
   static let attributeOptions = ["--xattrs", "--filter=-x! user.*"]
 
   /// Error messages that rrsync(1) prints before it has changed anything.
-  private static let refusalOfParent = "do not use .. in"
-  private static let refusalOfSecondRun = "Another instance of rrsync"
+  private static let parentPathErrorText = "do not use .. in"
+  private static let concurrentRunErrorText = "Another instance of rrsync"
 
   /// Runs rsync, and throws unless it succeeds. The last two arguments are the source and the destination.
   static func run(_ arguments: [String], input: [UInt8] = [], onLine: (String) -> Void = { _ in }) throws(CommandError)
@@ -31,17 +31,17 @@ enum Rsync {
     let login = arguments.suffix(2).lazy.compactMap { (try? BackupPlace(parsing: $0))?.remote?.login }.first.map(
       TargetLogin.init)
     let command = ["rsync", "--no-human-readable", "--no-motd"] + (login?.rsyncOptions ?? []) + arguments
-    let deadline = Instant.after(ExternalProgram.silenceMax)
+    let deadline = Instant.after(ExternalProgram.outputTimeout)
     var child = try ExternalProgram.runUnchecked(command, input: input, onLine: onLine)
     // Without -no-lock, rrsync serves one of the hosts at a time.
-    while child.status != 0, child.errors.contains(refusalOfSecondRun.utf8), Instant.now < deadline {
+    while child.status != 0, child.errors.contains(concurrentRunErrorText.utf8), Instant.now < deadline {
       Process.sleep(milliseconds: Int.random(in: 100...2000))
       child = try ExternalProgram.runUnchecked(command, input: input, onLine: onLine)
     }
     if let refusal = login?.refusal(in: child) { throw refusal }
     do throws(CommandError) { try ExternalProgram.check(child, named: "rsync") } catch {
       var error = error
-      if child.errors.contains(refusalOfParent.utf8) { error.cause = .parentPathRefused }
+      if child.errors.contains(parentPathErrorText.utf8) { error.cause = .parentPathRefused }
       throw error
     }
   }
@@ -56,7 +56,7 @@ enum Rsync {
 
   /// Returns the option that makes the receiver compare times to the nanosecond. For a remote target, rsync would
   /// forward the plain option as `-@-1`, which rrsync refuses.
-  static func exactTimes(at target: BackupPlace) -> String {
+  static func nanosecondTimesOption(at target: BackupPlace) -> String {
     (target.localPath == nil ? "--remote-option=" : "") + "--modify-window=-1"
   }
 

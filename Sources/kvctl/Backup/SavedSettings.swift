@@ -13,9 +13,9 @@ struct SavedSettings {
   /// The files, keyed by their paths relative to `parent`.
   private var files: [String: Saved] = [:]
 
-  private var parent: String { Self.split(directory.main).directory }
+  private var parent: String { Self.split(directory.mainFilePath).directory }
 
-  var listed: [BackupManifest.Setting] {
+  var manifestEntries: [BackupManifest.Setting] {
     files.sorted { $0.key < $1.key }.map {
       .init(path: $0, readers: $1.readers, digest: BackupManifest.digest($1.contents))
     }
@@ -25,20 +25,20 @@ struct SavedSettings {
   init(_ directory: HostDirectory, dataPath: String) throws(CommandError) {
     self.directory = directory
     let names = { (path: String) throws(CommandError) in
-      try CommandError.naming(path) { () throws(SystemError) in try Directory(path: path).names() }
+      try CommandError.wrappingFileError(path) { () throws(SystemError) in try Directory(path: path).names() }
     }
     let node = try Self.status(of: dataPath)
-    var (pending, count, byteCount) = (try names("\(parent)/").filter(covers).map { ($0, HostFile.Readers.all) }, 0, 0)
+    var (pending, count, byteCount) = (try names("\(parent)/").filter(isConfigurationFile).map { ($0, HostFile.Readers.all) }, 0, 0)
     while let (name, limit) = pending.popLast() {
       let path = "\(parent)/\(name)"
-      guard path != "\(directory.keys)/\(UnfinishedCommand.name)", let status = try Self.status(of: path) else {
+      guard path != "\(directory.keysDirectory)/\(UnfinishedCommand.name)", let status = try Self.status(of: path) else {
         continue
       }
       (count, byteCount) = (count + 1, byteCount + status.byteCount)
       guard count <= Self.countMax, byteCount <= Self.bytesMax, !name.utf8.contains(where: { $0 < 0x20 }) else {
         throw CommandError(
           .failure,
-          "\(directory.keys)* has over \(Self.countMax) files or \(Quantity.bytes(Self.bytesMax)), or a name with a control character"
+          "\(directory.keysDirectory)* has over \(Self.countMax) files or \(Quantity.bytes(Self.bytesMax)), or a name with a control character"
         )
       }
       let isNodes = (status.isOpenToOthers || !status.isOwn) && node.map(status.isReadable(byOwnerOf:)) == true
@@ -46,7 +46,7 @@ struct SavedSettings {
       // The package creates `/etc/kvnode`. A restore creates the other directories, so their files inherit the
       // directory's restrictions.
       if status.isDirectory {
-        pending += try names(path).map { ("\(name)/\($0)", path == directory.keys ? .all : readers) }
+        pending += try names(path).map { ("\(name)/\($0)", path == directory.keysDirectory ? .all : readers) }
       }
       if status.isRegular { files[name] = (readers, try Self.contents(of: path)) }
     }
@@ -55,8 +55,8 @@ struct SavedSettings {
   /// Fetches the listed files from a backup, and verifies them.
   init(_ directory: HostDirectory, from backup: BackupPlace, _ listed: [BackupManifest.Setting]) throws(CommandError) {
     self.directory = directory
-    if let other = listed.first(where: { !covers($0.path) }) {
-      throw CommandError(.failure, "the backup has \(other.path), which does not belong to \(directory.main)")
+    if let other = listed.first(where: { !isConfigurationFile($0.path) }) {
+      throw CommandError(.failure, "the backup has \(other.path), which does not belong to \(directory.mainFilePath)")
     }
     for (setting, contents) in zip(listed, try Self.fetch(listed, from: backup)) {
       files[setting.path] = (setting.readers, contents)
@@ -84,8 +84,8 @@ struct SavedSettings {
   /// Changes the hosts' addresses in `[Peers]` and, if this host moves, issues a certificate for its new address.
   /// Returns the resulting configuration.
   mutating func apply(_ move: HostMove) throws(CommandError) -> Configuration {
-    for (name, file) in files where "\(parent)/\(name)" == directory.main || isDropIn("\(parent)/\(name)") {
-      let (list, moved) = (ClusterList(file.contents), ClusterList(file.contents).moving(move.moved))
+    for (name, file) in files where "\(parent)/\(name)" == directory.mainFilePath || isDropIn("\(parent)/\(name)") {
+      let (list, moved) = (ClusterList(file.contents), ClusterList(file.contents).updatingAddresses(move.moved))
       if moved != list { files[name]?.contents = moved.bytes }
     }
     let (configuration, path) = (try parse(), directory.path(of: .certificate))
@@ -107,10 +107,10 @@ struct SavedSettings {
 
   /// Returns whether the relative path `name` belongs to the configuration. Next to a non-standard configuration, files
   /// with similar names may be unrelated, so only exact names match.
-  private func covers(_ name: String) -> Bool {
+  private func isConfigurationFile(_ name: String) -> Bool {
     let top = "\(parent)/\(name.prefix { $0 != "/" })"
     return directory.isStandard
-      ? top.hasPrefix(directory.keys) : [directory.main, directory.dropIns, directory.keys].contains(top)
+      ? top.hasPrefix(directory.keysDirectory) : [directory.mainFilePath, directory.dropIns, directory.keysDirectory].contains(top)
   }
 
   /// Returns the paths that `configuration` refers to but that are not among the saved files.
@@ -145,7 +145,7 @@ struct SavedSettings {
 
   private func parse() throws(CommandError) -> Configuration {
     let all = files.map { (name: "\(parent)/\($0)", contents: $1.contents) }.sorted { $0.name < $1.name }
-    let read = all.filter { $0.name == directory.main || isDropIn($0.name) }
+    let read = all.filter { $0.name == directory.mainFilePath || isDropIn($0.name) }
     do throws(ConfigurationError) {
       return try Configuration.parse(files: read, hostName: Process.hostName, isNode: false).configuration
     } catch {
@@ -163,9 +163,9 @@ struct SavedSettings {
   func install() throws(CommandError) {
     for (name, file) in files {
       let path = "\(parent)/\(name)"
-      if (try? Self.contents(of: path)) != file.contents { try Self.write(file, at: path, owner: directory.keys) }
+      if (try? Self.contents(of: path)) != file.contents { try Self.write(file, at: path, owner: directory.keysDirectory) }
     }
-    try CommandError.naming(directory.dropIns) { () throws(SystemError) in
+    try CommandError.wrappingFileError(directory.dropIns) { () throws(SystemError) in
       let dropIns = try Directory(path: directory.dropIns)
       let present =
         try dropIns.names().map { "\(directory.dropIns)/\($0)" }.filter(isDropIn)
@@ -189,15 +189,15 @@ struct SavedSettings {
   }
 
   private static func status(of path: String) throws(CommandError) -> File.Status? {
-    try CommandError.naming(path) { () throws(SystemError) in try File.status(ofPath: path) }
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in try File.status(ofPath: path) }
   }
 
   private static func contents(of path: String) throws(CommandError) -> [UInt8] {
-    try CommandError.naming(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: bytesMax) }
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: bytesMax) }
   }
 }
 
 extension HostDirectory {
   /// Whether this is the configuration of the package's service.
-  var isStandard: Bool { main == ConfigurationFiles.standardPath }
+  var isStandard: Bool { mainFilePath == ConfigurationFiles.standardPath }
 }

@@ -18,7 +18,7 @@ struct StoreCensus {
   private(set) var hasMarkedIdentifier = false
   private(set) var digests = BackupInventory.Digests()
   /// The inodes with several hard links that have been seen in the current directory.
-  private var linked = (directory: [String](), inodes: Set<UInt>())
+  private var seenHardLinks = (directory: [String](), inodes: Set<UInt>())
 
   /// Counts the store in a local directory.
   init(at path: String) throws(CommandError) {
@@ -38,7 +38,7 @@ struct StoreCensus {
   mutating func add(_ path: [String], _ file: borrowing File, _ status: File.Status) throws(SystemError) -> UInt64? {
     let (name, isValue) = (Array(path.joined(separator: "/").utf8), path[0] == StoreName.values)
     count(path, status, isValue: isValue)
-    let attributes = try file.ownAttributes().filter { $0.key.hasPrefix(ValueAttribute.name) }
+    let attributes = try file.ownerSettableAttributes().filter { $0.key.hasPrefix(ValueAttribute.name) }
     // The sums do not depend on the order of the files.
     for (kind, value) in attributes { digests.attributes &+= Self.hash(name, Array(kind.utf8), value) }
     if path.count == 1 { digests.ownFiles &+= Self.hash(name, try file.contents(bytesMax: Self.ownFileBytesMax)) }
@@ -56,8 +56,8 @@ struct StoreCensus {
     tally.fileCount += 1
     tally.byteCount &+= status.byteCount
     // A value and its version, which may be one file, are in the same group's directory.
-    if !linked.directory.elementsEqual(path.prefix(2)) { linked = (Array(path.prefix(2)), []) }
-    if status.linkCount == 1 || linked.inodes.insert(status.inode).inserted { distinctBytes &+= status.byteCount }
+    if !seenHardLinks.directory.elementsEqual(path.prefix(2)) { seenHardLinks = (Array(path.prefix(2)), []) }
+    if status.linkCount == 1 || seenHardLinks.inodes.insert(status.inode).inserted { distinctBytes &+= status.byteCount }
   }
 
   /// Returns the key that is stored at a path such as `values/3f/photo`.
@@ -80,7 +80,7 @@ struct StoreCensus {
     throw CommandError(.failure, "a file at the top of \(place) has changed since the backup")
   }
 
-  static func lossOfAttributes(in place: BackupPlace) -> String {
+  static func lostAttributesMessage(in place: BackupPlace) -> String {
     "\(place) has lost extended attributes, which hold checksums, headers, deletions and locks; "
       + "copy the backup again with rsync -aHX, cp -a or tar --xattrs"
   }

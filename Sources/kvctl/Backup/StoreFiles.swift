@@ -30,7 +30,7 @@ enum StoreFiles {
   static func forEach(at path: String, _ visit: Visit) throws(CommandError) {
     var current: [String] = []
     func walk(_ directory: borrowing Directory, _ above: [String]) throws(SystemError) {
-      for name in above.isEmpty ? try StoreReplacement.ownNames(in: directory) : try directory.namesByInode() {
+      for name in above.isEmpty ? try StoreReplacement.storeEntryNames(in: directory) : try directory.namesByInode() {
         current = above + [name]
         guard let status = try directory.status(of: name) else { throw .absent(call: "fstatat") }
         if status.isDirectory, let inner = try directory.directory(name) { try walk(inner, above + [name]) }
@@ -73,7 +73,7 @@ enum StoreFiles {
   private static func fetch(listedIn list: String, from place: BackupPlace, to path: String, needsValues: Bool)
     throws(CommandError)
   {
-    let lines = try CommandError.naming(list) { () throws(SystemError) in
+    let lines = try CommandError.wrappingFileError(list) { () throws(SystemError) in
       try File(path: list).contents(bytesMax: 128 << 20)
     }
     var paths: [String] = []
@@ -82,7 +82,7 @@ enum StoreFiles {
       guard !names.contains("..") else { throw CommandError(.failure, "\(place) lists a path that leads out of it") }
       paths.append(String(words[1]))
       guard !needsValues, names.count > 1 else { continue }
-      try CommandError.naming(path) { () throws(SystemError) in
+      try CommandError.wrappingFileError(path) { () throws(SystemError) in
         var directory = try Directory(path: path)
         for name in names.dropLast() { directory = try directory.makeAndOpen(name) }
         try directory.createFile(names[names.count - 1]).truncate(byteCount: Int(words[0]) ?? 0)

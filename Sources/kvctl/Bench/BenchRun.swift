@@ -98,7 +98,7 @@ struct BenchRun: Sendable {
     progress.begin("bench")
     defer { progress.end() }
     while await IOExecutor.current.wait(until: .after(Self.progressPeriod)) == .timedOut {
-      progress.moved(control.movedBytes - progress.doneBytes)
+      progress.addTransferredBytes(control.transferredBytes - progress.doneBytes)
     }
   }
 }

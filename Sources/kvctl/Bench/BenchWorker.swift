@@ -49,9 +49,9 @@ struct BenchWorker: Sendable {
     var firstError: CommandError?
     for key in keys {
       do throws(CommandError) {
-        try await connections.with(nodes.candidates(for: key), subject: "DEL \(key)") {
+        try await connections.withConnection(nodes.candidates(for: key), subject: "DEL \(key)") {
           (connection) async throws(CommandError) in
-          let answer = try await connection.ask(HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes)))
+          let answer = try await connection.sendRequest(HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes)))
           guard answer.status == 204 || answer.status == 404 else {
             throw try await connection.failure(answer, method: "DELETE")
           }
@@ -70,26 +70,26 @@ struct BenchWorker: Sendable {
   }
 
   private func put(_ key: Key, _ connections: ConnectionCache) async throws(CommandError) {
-    try await connections.with(nodes.candidates(for: key), subject: "PUT \(key)") {
+    try await connections.withConnection(nodes.candidates(for: key), subject: "PUT \(key)") {
       (connection) async throws(CommandError) in
       let upload = Upload(
-        key: key, terms: Upload.Terms(), connection: connection, progress: .none)
+        key: key, writeOptions: Upload.WriteOptions(), connection: connection, progress: .none)
       _ = try await upload.run(byteCount: plan.valueBytes) { bytes, bytesMax throws(CommandError) in
         let count = min(noise.withBytes { bytes.copy($0) }, bytesMax)
-        control.moved(count)
+        control.addTransferredBytes(count)
         return count
       }
     }
   }
 
   private func get(_ key: Key, _ connections: ConnectionCache) async throws(CommandError) -> Int {
-    try await connections.with(nodes.candidates(for: key), subject: "GET \(key)") {
+    try await connections.withConnection(nodes.candidates(for: key), subject: "GET \(key)") {
       (connection) async throws(CommandError) -> Int in
       var byteCount = 0
       let download = Download(key: key, connection: connection, progress: .none)
       _ = try await download.run { bytes throws(CommandError) in
         byteCount += bytes.byteCount
-        control.moved(bytes.byteCount)
+        control.addTransferredBytes(bytes.byteCount)
       }
       return byteCount
     }

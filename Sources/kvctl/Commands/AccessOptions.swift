@@ -25,20 +25,20 @@ struct TokenOption: ParsableArguments {
   func load() throws(CommandError) -> String? {
     if let file = file ?? Process.environment(Self.fileVariable) { return try Self.token(in: file) }
     guard let text = Process.environment(Self.variable) else { return nil }
-    return try Self.checked(Array(text.utf8), Self.variable)
+    return try Self.validatedAccessKey(Array(text.utf8), Self.variable)
   }
 
   /// Whether an access key is specified, by option or in the environment.
   var isSet: Bool { (file ?? Process.environment(Self.fileVariable) ?? Process.environment(Self.variable)) != nil }
 
-  static func token(in path: String) throws(CommandError) -> String { try checked(read(path), path) }
+  static func token(in path: String) throws(CommandError) -> String { try validatedAccessKey(read(path), path) }
 
   private static func read(_ path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "access key")
-    return try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
   }
 
-  private static func checked(_ contents: [UInt8], _ source: String) throws(CommandError) -> String {
+  private static func validatedAccessKey(_ contents: [UInt8], _ source: String) throws(CommandError) -> String {
     if let problem = TextFile.encodingProblem(of: contents) {
       throw CommandError(.configuration, "\(source): \(problem)")
     }
@@ -58,8 +58,8 @@ struct TokenOption: ParsableArguments {
 enum SecretFile {
   /// Opens the file, and throws if other users can read or write it. `secret` describes the contents in that error.
   static func open(_ path: String, with secret: String) throws(CommandError) -> File {
-    let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
-    let status = try CommandError.naming(path) { () throws(SystemError) in try file.status() }
+    let file = try CommandError.wrappingFileError(path) { () throws(SystemError) in try File(path: path) }
+    let status = try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.status() }
     guard !status.isOpenToOthers else {
       throw CommandError(
         .configuration, "others can read or write the \(secret) in \(path); run chmod 600 \(ShellWord(path))")
@@ -118,7 +118,7 @@ struct TransportOptions: ParsableArguments {
     // A user who names one node with https:// does not want the access key sent to the others in clear text.
     let isAsked =
       nodes.contains { $0.isEncrypted == true } || connectionOptions.isTokenFound && RootToken.needsTLS(configuration)
-    let shown = try shownCertificate()
+    let shown = try clientCertificate()
     guard file != nil || shown != nil || configuration.tls.required != .no || isAsked else { return connectionOptions }
     // A self-signed certificate is its own authority.
     let configured = configuration.tls.peerAuthoritiesFile ?? configuration.tls.certificateFile
@@ -147,11 +147,11 @@ struct TransportOptions: ParsableArguments {
 
   /// Returns root's access key if it may be sent to these nodes and the user has specified no other credential.
   func rootToken(_ configuration: Configuration, _ nodes: [NodeAddress]) throws(CommandError) -> String? {
-    guard !hasCredentials, RootToken.listed(nodes, in: configuration) == nodes else { return nil }
+    guard !hasCredentials, RootToken.configuredAddresses(nodes, in: configuration) == nodes else { return nil }
     return try RootToken.load(configuration)
   }
 
-  private func shownCertificate() throws(CommandError) -> TLSContext.Certificate? {
+  private func clientCertificate() throws(CommandError) -> TLSContext.Certificate? {
     let certificate = certificate ?? Process.environment(Self.certificateVariable)
     let key = key ?? Process.environment(Self.keyVariable)
     guard let certificate, let key else {

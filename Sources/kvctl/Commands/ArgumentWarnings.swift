@@ -45,7 +45,7 @@ enum ArgumentWarnings {
 
   /// Returns warnings about repeated options of which only the last takes effect. `meaning` parses a command line,
   /// which is needed because ArgumentParser does not reveal which options are lists.
-  static func ofRepeats(in arguments: [String], meaning: ([String]) -> String?) -> [String] {
+  static func repeatedOptionWarnings(in arguments: [String], meaning: ([String]) -> String?) -> [String] {
     let words = arguments.prefix { $0 != "--" }
     var uses: [Substring: [Range<Int>]] = [:]
     for (index, word) in words.enumerated() where word.hasPrefix("-") {

@@ -55,7 +55,7 @@ struct BackupCommand: ParsableCommand {
 
   private var retention: Retention {
     var retention = Retention(dayCount: keepDaily ?? 0, weekCount: keepWeekly ?? 0)
-    if let keep { (retention.lastCount, retention.isExact) = (keep, !retention.isByAge) }
+    if let keep { (retention.lastCount, retention.keepsOnlyLastCount) = (keep, !retention.isByAge) }
     return retention
   }
 
@@ -67,17 +67,17 @@ struct BackupCommand: ParsableCommand {
       let step = BackupStep(
         kind: .begin, host: configuration.nodeName, place: place, name: name, beganAtSeconds: Int(now / 1_000_000_000),
         retention: retention, hasAllHosts: sshOptions.isOn || configuration.peers.count <= 1,
-        released: release.flatMap(BackupName.init))
+        backupToRelease: release.flatMap(BackupName.init))
       let hosts = BackupHosts(
         directory, step, peers: configuration.peers, shell: sshOptions.shell, showsProgress: !progress.isOff)
       do throws(CommandError) {
         try hosts.logIn()
-        try copy(on: hosts, releasing: step.released)
+        try copy(on: hosts, releasing: step.backupToRelease)
       } catch {
         throw CommandError(
           error.status, "\(error.message)\nthe backup failed; earlier backups are unchanged", cause: error.cause)
       }
-      try StandardOutput().write(lines: [outcome(of: name, hosts, step)] + holds(hosts.findings, except: step.released))
+      try StandardOutput().write(lines: [outcome(of: name, hosts, step)] + heldBackupLines(hosts.findings, except: step.backupToRelease))
       try hosts.run(.prune)
     }
   }
@@ -92,8 +92,8 @@ struct BackupCommand: ParsableCommand {
       }
       for kind in [BackupStep.Kind.finish, .copy] { try hosts.run(kind) }
       // All hosts hold the same backup, including hosts that have lost fewer values.
-      let chosen = held.filter { $0 != released }.min() ?? (retention.isExact ? nil : hosts.findings.depleted.max())
-      try hosts.run(.commit) { $0.held = chosen }
+      let chosen = held.filter { $0 != released }.min() ?? (retention.keepsOnlyLastCount ? nil : hosts.findings.depleted.max())
+      try hosts.run(.commit) { $0.backupToHold = chosen }
     } catch {
       // If the discard fails, the next run removes the remains, and the status reports them until then.
       try? hosts.run(.discard)
@@ -112,7 +112,7 @@ struct BackupCommand: ParsableCommand {
   }
 
   /// Returns the output lines about backups that predate a mass deletion.
-  private func holds(_ findings: BackupHosts.Findings, except released: BackupName?) -> [String] {
+  private func heldBackupLines(_ findings: BackupHosts.Findings, except released: BackupName?) -> [String] {
     let (held, loss) = (
       findings.held.filter { $0 != released }, "a tenth or more of its values were deleted, overwritten or moved"
     )
@@ -148,7 +148,7 @@ struct BackupStepCommand: ParsableCommand {
 
   func run() throws {
     try exitingOnError { () throws(CommandError) in
-      let bytes = try CommandError.naming("standard input") { () throws(SystemError) in
+      let bytes = try CommandError.wrappingFileError("standard input") { () throws(SystemError) in
         try File.input(named: "-", bytesMax: BackupStep.bytesMax)
       }
       try BackupStep(parsing: bytes).run(in: try HostDirectory(configurationOption)) {

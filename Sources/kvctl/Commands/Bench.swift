@@ -52,7 +52,7 @@ struct Bench: ParsableCommand {
       let nodes = try nodeOptions.load()
       let (plan, showsProgress, isJSON) = (plan, !progress.isOff, json.isOn)
       // Signals are blocked before the first thread starts, so that all threads inherit the mask.
-      let signals = try CommandError.naming("BENCH") { () throws(SystemError) in try Signals() }
+      let signals = try CommandError.wrappingFileError("BENCH") { () throws(SystemError) in try Signals() }
       try Runtime.run(threadCount: Process.processorCount) { () async throws(CommandError) in
         guard let result = await BenchRun(plan, nodes).run(signals, showsProgress: showsProgress) else {
           throw CommandError(.interrupted, "BENCH: interrupted twice; keys that begin with \(plan.prefix) are left")
@@ -130,7 +130,7 @@ final class BenchControl: Sendable {
   var isStopped: Bool { state.withLock { $0.isStopped } }
 
   /// The number of bytes transferred so far.
-  var movedBytes: Int { state.withLock { $0.movedBytes } }
+  var transferredBytes: Int { state.withLock { $0.movedBytes } }
 
-  func moved(_ byteCount: Int) { state.withLock { $0.movedBytes += byteCount } }
+  func addTransferredBytes(_ byteCount: Int) { state.withLock { $0.movedBytes += byteCount } }
 }

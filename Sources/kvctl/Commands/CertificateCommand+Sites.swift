@@ -27,7 +27,7 @@ extension CertificateCommand {
         let (chain, now) = (try chain(), TLSContext.wallClock())
         // certbot runs its hooks for every certificate on the machine.
         if Process.environment("RENEWED_DOMAINS") != nil,
-          !SiteList(try options.ownHost.directory().read()[.sites]).isRenewed(by: chain)
+          !SiteCertificateList(try options.ownHost.directory().read()[.sites]).isRenewed(by: chain)
         {
           let names = PrintableText.escape(Array(chain.domainNames.listed.utf8))
           return try StandardOutput().write(
@@ -54,7 +54,7 @@ extension CertificateCommand {
       }
       var contents: [UInt8] = []
       for path in paths {
-        contents += try CommandError.naming(path) { () throws(SystemError) in
+        contents += try CommandError.wrappingFileError(path) { () throws(SystemError) in
           try File.input(named: path, bytesMax: 64 << 10)
         }
         contents += "\n".utf8
@@ -104,7 +104,7 @@ extension CertificateCommand {
             all.append((kind, try HostCertificate.chain(contents, named: file.rawValue)))
           }
         }
-        all += SiteList(files[.sites]).certificates.map { ("public", $0) }
+        all += SiteCertificateList(files[.sites]).certificates.map { ("public", $0) }
         try StandardOutput().write(json.isOn ? Self.json(all) : Self.table(all))
       }
     }
@@ -142,15 +142,15 @@ extension CertificateCommand {
 
     /// Edits the list of added certificates and delivers it to the hosts. `edit` returns a sentence that describes the
     /// effect on clients.
-    fileprivate func change(_ edit: (inout SiteList) throws(CommandError) -> String) throws(CommandError) {
+    fileprivate func change(_ edit: (inout SiteCertificateList) throws(CommandError) -> String) throws(CommandError) {
       let member = try Membership(try ownHost.directory())
       guard member.files[.certificate] != nil else {
         throw CommandError(.failure, "this cluster is open, and has no TLS; kvctl init --take-over closes it")
       }
-      var sites = SiteList(member.files[.sites])
+      var sites = SiteCertificateList(member.files[.sites])
       let meaning = try edit(&sites)
       let rollout = Rollout(member, shell: sshOptions.shell)
-      let peers = member.ownFirst.prefix(rollout.usesSSH ? .max : 1)
+      let peers = member.peersWithOwnHostFirst.prefix(rollout.usesSSH ? .max : 1)
       let deliveries = peers.map { member.delivery(.update, to: $0, [.sites: sites.bytes]) }
       _ = try rollout.check(deliveries)
       if !ownHost.isDryRun { try rollout.send(deliveries) }

@@ -30,7 +30,7 @@ struct CertificateCommand: ParsableCommand {
           throw CommandError(.configuration, "there are no [Peers] to make certificates for")
         }
         let further = try names.names(among: peers)
-        try making.make(by: PairFiles.authority, peers.map { ($0.name, HostCertificate.hosts(of: $0, further)) })
+        try making.issueMissingCertificates(by: CertificateFiles.authority, peers.map { ($0.name, HostCertificate.hosts(of: $0, further)) })
       }
     }
   }
@@ -84,7 +84,7 @@ struct CertificateCommand: ParsableCommand {
         let directory = try ownHost.directory()
         let lines =
           isOnlyIfDue
-          ? [try Renewal.renewIfDue(directory, isDryRun: ownHost.isDryRun)].compactMap(\.self)
+          ? [try CertificateRenewal.renewIfDue(directory, isDryRun: ownHost.isDryRun)].compactMap(\.self)
           : try renew(try Membership(directory))
         try StandardOutput().write(lines: lines)
       }
@@ -92,14 +92,14 @@ struct CertificateCommand: ParsableCommand {
 
     /// Renews the certificates and returns the lines to print at the end.
     private func renew(_ member: Membership) throws(CommandError) -> [String] {
-      let (own, all) = (member.configuration.nodeName, member.ownFirst)
+      let (own, all) = (member.configuration.nodeName, member.peersWithOwnHostFirst)
       guard member.peer(named: own) != nil else {
         throw CommandError(.failure, "\(own) is not in the cluster any more")
       }
       let rollout = Rollout(member, shell: sshOptions.shell)
       let file = try CertificateName.file(member.files[.names], adding: try names.names(among: all))
       // Hosts that are down fetch a later revision.
-      let renewal = Renewal(
+      let renewal = CertificateRenewal(
         member: member, peers: rollout.usesSSH ? all : [all[0]],
         names: rollout.usesSSH ? file.with(revision: file.revision + 1) : file, days: validity.days)
       let deliveries = (replacesAuthority ? try renewal.stepsToNewAuthority() : renewal.steps).flatMap(\.self)
@@ -149,7 +149,7 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try exitingOnError { () throws(CommandError) in try making.make(by: PairFiles.clients, names.map { ($0, []) }) }
+      try exitingOnError { () throws(CommandError) in try making.issueMissingCertificates(by: CertificateFiles.clients, names.map { ($0, []) }) }
     }
 
     private static func parse(_ text: String) throws -> String {
@@ -167,12 +167,12 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup var validity: DaysOption
 
     /// Creates the authority and the certificates that do not exist yet.
-    func make(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])]) throws(CommandError) {
-      let taken = [PairFiles.authority, PairFiles.clients]
+    func issueMissingCertificates(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])]) throws(CommandError) {
+      let taken = [CertificateFiles.authority, CertificateFiles.clients]
       if let owner = owners.first(where: { taken.contains($0.name) }) {
         throw CommandError(.failure, "\(owner.name): this name is taken, by an authority's files")
       }
-      let files = PairFiles(directory: directory)
+      let files = CertificateFiles(directory: directory)
       try files.makeDirectory()
       let authority = try authority(authorityName, in: files)
       let present = owners.map(\.name).filter(files.has)
@@ -189,7 +189,7 @@ struct CertificateCommand: ParsableCommand {
     }
 
     /// Returns the authority stored in the directory, creating it if necessary.
-    private func authority(_ name: String, in files: PairFiles) throws(CommandError) -> CertificateAuthority {
+    private func authority(_ name: String, in files: CertificateFiles) throws(CommandError) -> CertificateAuthority {
       if files.has(name) {
         let pair = try files.read(name)
         return try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) }
@@ -205,7 +205,7 @@ struct CertificateCommand: ParsableCommand {
 }
 
 /// Files with certificates and keys in a directory: `name.pem` and `name.key`.
-struct PairFiles {
+struct CertificateFiles {
   /// The reserved names of the authorities that sign node certificates and client certificates.
   static let (authority, clients) = ("authority", "clients")
   private static let bytesMax = 1 << 16
@@ -213,7 +213,7 @@ struct PairFiles {
   let directory: String
 
   func makeDirectory() throws(CommandError) {
-    try CommandError.naming(directory) { () throws(SystemError) in
+    try CommandError.wrappingFileError(directory) { () throws(SystemError) in
       _ = try Directory(path: directory, making: true)
     }
   }
@@ -234,7 +234,7 @@ struct PairFiles {
 
   private func contents(_ name: String) throws(CommandError) -> [UInt8] {
     let path = "\(directory)/\(name)"
-    return try CommandError.naming(path) { () throws(SystemError) in
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in
       try File(path: path).contents(bytesMax: Self.bytesMax)
     }
   }
@@ -242,7 +242,7 @@ struct PairFiles {
   /// Writes a file under a temporary name and renames it, so that a partial key is never mistaken for a complete one.
   private func write(_ bytes: [UInt8], _ path: String, isPrivate: Bool) throws(CommandError) {
     let newPath = "\(path).new"
-    try CommandError.naming(path) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in
       _ = try? Process.remove(newPath)
       let file = isPrivate ? try File(newPrivatePath: newPath) : try File(writingPath: newPath)
       try bytes.withBytes { bytes throws(SystemError) in try file.write(bytes, at: 0) }

@@ -54,7 +54,7 @@ struct Check: ParsableCommand {
   }
 
   /// The result of checking one store.
-  private typealias Found = (summary: ScrubSummary, events: [ScrubEvent], stranded: Stranded?)
+  private typealias Found = (summary: ScrubSummary, events: [ScrubEvent], stranded: StrandedValueCounts?)
 
   private static func report(
     _ results: [Result<Found, CommandError>], to output: borrowing StandardOutput, isJSON: Bool
@@ -64,7 +64,7 @@ struct Check: ParsableCommand {
       do throws(CommandError) { found.append(try result.get()) } catch { errors.append(error) }
     }
     guard !found.isEmpty else { return try HostStores.fail(with: errors) }
-    let (summary, stranded) = (ScrubSummary(sumOf: found.map(\.summary)), Stranded(sumOf: found.compactMap(\.stranded)))
+    let (summary, stranded) = (ScrubSummary(sumOf: found.map(\.summary)), StrandedValueCounts(sumOf: found.compactMap(\.stranded)))
     let text =
       isJSON
       ? CheckText.json(summary, found.flatMap(\.events), stranded)
@@ -85,34 +85,34 @@ struct Check: ParsableCommand {
     }
     var events: [ScrubEvent] = []
     func tell(_ event: ScrubEvent) {
-      let event = isNamed ? event.below(path) : event
+      let event = isNamed ? event.prependingDirectory(path) : event
       if isJSON { events.append(event) } else { Process.writeOutput(CheckText.line(event)) }
     }
     var summary: ScrubSummary
     do throws(CancellationError) { summary = try await scrub.run(tell) } catch {
       throw CommandError(.failure, "CHECK: cancelled")
     }
-    if summary.lists > 0 {
+    if summary.partLists > 0 {
       await checkParts(path, &summary, tell)
     } else if summary.quarantined > 0 {
       // Notify the node, so that a following sync does not consider these values unchanged. A node that does not
       // respond detects the change by itself.
       _ = try? await PartsReport.request(inDataDirectory: path, within: .seconds(10))
     }
-    return (summary, events, stranded(path, configuration))
+    return (summary, events, countStrandedValues(path, configuration))
   }
 
   /// Asks the node to verify that the parts named by this disk's part lists exist.
   private static func checkParts(_ path: String, _ summary: inout ScrubSummary, _ tell: (ScrubEvent) -> Void) async {
-    var (unverifiedCount, reason) = (summary.lists, "")
+    var (unverifiedCount, reason) = (summary.partLists, "")
     do throws(PartsReport.Unavailable) {
-      let report = try await PartsReport.request(inDataDirectory: path, within: .seconds(300 + summary.lists))
+      let report = try await PartsReport.request(inDataDirectory: path, within: .seconds(300 + summary.partLists))
       for gap in report.gaps.sorted(by: { $0.key.bytes.lexicographicallyPrecedes($1.key.bytes) }) {
         let place = ValuePath(key: gap.key, slot: gap.key.slot)
         let file = ([StoreName.values] + place.directories + [place.fileName]).joined(separator: "/")
         tell(.damaged(ScrubFinding(key: gap.key, path: file, fault: .part(offset: gap.offset))))
       }
-      summary.damaged += report.gaps.count + report.furtherCount
+      summary.damaged += report.gaps.count + report.omittedGapCount
       (unverifiedCount, reason) = (report.unansweredCount, "not all hosts answer (kvctl status)")
     } catch {
       reason = "\(error)"
@@ -124,12 +124,12 @@ struct Check: ParsableCommand {
 
   /// Counts the values on this disk that belong to other owners, according to the disk's layout, or to the peer list if
   /// it has none yet. Returns nil if ownership cannot be determined.
-  private static func stranded(_ path: String, _ configuration: Configuration?) -> Stranded? {
-    let found = (try? LayoutFile.found(inDataDirectory: path)) ?? nil
+  private static func countStrandedValues(_ path: String, _ configuration: Configuration?) -> StrandedValueCounts? {
+    let found = (try? LayoutFile.readWithDiskID(inDataDirectory: path)) ?? nil
     let layout = found?.contents.record.known
     let name = configuration?.nodeName ?? ""
     let peers = configuration?.peers ?? []
-    guard layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedAlone(dataDirectory: path),
+    guard layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedStandalone(dataDirectory: path),
       // During a move, values are stored on hosts that do not own them yet.
       layout?.next == nil
     else { return nil }
@@ -137,6 +137,6 @@ struct Check: ParsableCommand {
       nodeName: name, peers: peers, digest: MD5.digest, layout: layout, ownDisk: found?.disk,
       known: found?.contents.addresses ?? [])
     // Read errors have already been reported.
-    return (try? Stranded.count(dataDirectory: path, otherOwner: topology.otherOwner(of:))) ?? nil
+    return (try? StrandedValueCounts.count(dataDirectory: path, otherOwner: topology.otherOwner(of:))) ?? nil
   }
 }

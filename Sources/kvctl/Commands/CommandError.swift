@@ -48,7 +48,7 @@ struct CommandError: Error, Equatable, Sendable {
   }
 
   /// Parses an argument. `what` names the argument in the usage error.
-  static func reading<Value>(
+  static func parsingArgument<Value>(
     _ what: String, _ text: String, _ parse: (String) throws(SettingError) -> Value
   ) throws(CommandError) -> Value {
     do throws(SettingError) { return try parse(text) } catch { throw CommandError(.usage, "\(what): \(error)") }

@@ -23,7 +23,7 @@ struct CompleteKeys: ParsableCommand {
 
   /// Returns the completions of a word. Keys with a further slash are shortened to their prefix up to that slash.
   static func candidates(_ word: [UInt8], _ nodeOptions: NodeOptions) -> [[UInt8]] {
-    let offered = Offered()
+    let offered = CollectedKeys()
     try? Runtime.run { () async throws(CommandError) in
       let nodes = try nodeOptions.load()
       let executor = IOExecutor.current
@@ -48,7 +48,7 @@ struct CompleteKeys: ParsableCommand {
   }
 
   /// The keys listed so far, which remain available if the listing times out.
-  private final class Offered: Sendable {
+  private final class CollectedKeys: Sendable {
     private let stored = Mutex<[[UInt8]]>([])
 
     var keys: [[UInt8]] { stored.withLock { $0 } }
@@ -90,7 +90,7 @@ enum KeyCompletion {
   }
 
   /// Returns whether the text is free of characters that are special to any shell.
-  static func isInert(_ text: String) -> Bool {
+  static func isShellSafe(_ text: String) -> Bool {
     text.utf8.allSatisfy { $0 >= 0x80 || HTTPByte.isUnreserved($0) || "/%+,".utf8.contains($0) } && !text.hasPrefix("~")
   }
 }
@@ -107,15 +107,15 @@ extension CompletionKind {
       let isAllowed = { (text: String) in text.utf8.first != UInt8(ascii: "-") || options.count < index }
       let typed = Array(word.utf8)
       guard isAllowed(word), let prefix = isEncoded ? try? PercentCoding.decode(typed.span) : typed else { return [] }
-      let keys = CompleteKeys.candidates(prefix, (try? NodeOptions.parse(Self.nodeWords(in: words))) ?? NodeOptions())
+      let keys = CompleteKeys.candidates(prefix, (try? NodeOptions.parse(Self.connectionArguments(in: words))) ?? NodeOptions())
       let texts = keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
       // A completion script saved from an earlier release evaluates the completions, so it gets only inert ones.
-      return unquoted == nil ? texts.filter(KeyCompletion.isInert) : texts
+      return unquoted == nil ? texts.filter(KeyCompletion.isShellSafe) : texts
     }
   }
 
   /// Returns the options on the command line that select the nodes and the credentials.
-  private static func nodeWords(in words: [String]) -> [String] {
+  private static func connectionArguments(in words: [String]) -> [String] {
     var taken: [String] = []
     for (index, word) in words.enumerated() {
       let options = ["--node", "--config", "--token-file", "--ca", "--cert", "--key"]

@@ -101,7 +101,7 @@ private struct CompressWork: Sendable {
     var findings: [PackingSelection.Problem] = []
     let progress = PackingProgress(bytesPerSecondMax: bytesPerSecondMax) { event in
       switch event {
-      case .advanced(let byteCount): bar.moved(byteCount)
+      case .advanced(let byteCount): bar.addTransferredBytes(byteCount)
       case .problem(let problem) where isJSON: if findings.count < Self.findingsMax { findings.append(problem) }
       case .problem(let problem):
         bar.end()

@@ -52,14 +52,14 @@ struct CopyArguments: ParsableArguments {
     let target = try target(for: source)
     guard source != target else { throw CommandError(.usage, "the two keys are the same: \(source)") }
     let (nodes, showsProgress, ifAbsent) = (try nodeOptions.load(), !progress.isOff, ifAbsent)
-    let retries = retryOptions.forOne
+    let retries = retryOptions.singleValueRetries
     try Runtime.run { () async throws(CommandError) in
       // With `--no-clobber`, a retry would fail if an earlier attempt succeeded but its response was lost.
       let tag = try await retries.run(isRepeatable: !ifAbsent) { () async throws(CommandError) -> EntityTag? in
         let progress = ProgressBar("COPY \(source)", isWanted: showsProgress)
         defer { progress.end() }
         return try await ValueCopy(
-          source: source, target: target, isNew: ifAbsent, nodes: nodes, progress: progress
+          source: source, target: target, requiresAbsentTarget: ifAbsent, nodes: nodes, progress: progress
         ).run()
       }
       guard deletesSource else { return }

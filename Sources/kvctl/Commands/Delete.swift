@@ -56,7 +56,7 @@ struct Delete: ParsableCommand {
   var ifMatch: EntityTag?
 
   @OptionGroup var versionOption: VersionOption
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
 
@@ -82,7 +82,7 @@ struct Delete: ParsableCommand {
       let nodes = try nodeOptions.load()
       if !isRecursive, from == nil, keys.count == 1, !dryRun { return try deleteOne(nodes) }
       let deletion = DeleteMany(
-        source: try source(), nodes: nodes, retries: manyOptions.forMany, report: ManyReport(isDryRun: dryRun),
+        source: try source(), nodes: nodes, retries: manyOptions.bulkRetries, report: BulkReport(isDryRun: dryRun),
         isDryRun: dryRun, permission: PermissionCheck(nodes))
       let question = try prompt()
       let interruption = dryRun ? nil : Interruption("DEL")
@@ -134,7 +134,7 @@ struct Delete: ParsableCommand {
   private func deleteOne(_ nodes: Nodes) throws(CommandError) {
     let deletion = Deletion(
       key: try KeyText.key(keys[0], isEncoded: isEncoded), entityTag: ifMatch, version: try versionOption.parse())
-    let retries = manyOptions.forOne
+    let retries = manyOptions.singleValueRetries
     try Runtime.run { () async throws(CommandError) in
       let subject = "DEL \(deletion.key)"
       // An earlier release might ignore the query, and delete the value.

@@ -29,7 +29,7 @@ struct DiskCommand: ParsableCommand {
         try Runtime.run { () async throws(CommandError) in
           let report = await client.report()
           try StandardOutput().write(isJSON ? DiskText.json(report) : DiskText.table(report))
-          guard report.isReached else {
+          guard report.allNodesResponded else {
             throw CommandError(.unreachable, report.downNodes.map { "DISK: \($0)" }.joined(separator: "\n"))
           }
         }

@@ -31,7 +31,7 @@ struct DiskUsage: ParsableCommand {
     try exitingOnError { () throws(CommandError) in
       let query = ListRequest(prefix: try prefix.parse())
       let nodes = try nodeOptions.load()
-      let usage = PrefixUsage(prefix: query.prefix, isForPeople: humanReadable)
+      let usage = PrefixUsage(prefix: query.prefix, isHumanReadable: humanReadable)
       let (showsGroups, isJSON) = (!summarize, json.isOn)
       try Runtime.run { () async throws(CommandError) in
         let output = try StandardOutput()
@@ -72,7 +72,7 @@ struct DiskUsage: ParsableCommand {
   private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
     guard let rules = try? await PrefixRules.read(nodes) else { return nil }
     do throws(CommandError) {
-      let sum = try await VersionListing(rules.parts(of: VersionListRequest(prefix: prefix)), nodes).total(
+      let sum = try await VersionListing(rules.versionedSubrequests(of: VersionListRequest(prefix: prefix)), nodes).total(
         where: \.isOldValue)
       return sum.count > 0 ? sum : nil
     } catch {
@@ -85,7 +85,7 @@ struct DiskUsage: ParsableCommand {
   /// of the values are correct either way.
   private static func leftovers(below prefix: [UInt8], _ nodes: Nodes) async -> Leftovers? {
     do throws(CommandError) {
-      let found = try await LeftoversRequest(below: prefix, frees: false, idleSeconds: 0).answerIfKnown(nodes)
+      let found = try await LeftoversRequest(below: prefix, freesSpace: false, idleSeconds: 0).sendIfSupported(nodes)
       return found?.isEmpty == false ? found : nil
     } catch {
       Process.writeError("kvctl: unfinished uploads and retained parts are not counted: \(error.message)\n")
@@ -118,14 +118,14 @@ struct PrefixUsage: Sendable {
 
   private static let sizeCharacters = 14
 
-  let isForPeople: Bool
+  let isHumanReadable: Bool
   /// The sum of all values added so far.
   private(set) var total: Sum
   private var group: Sum?
 
-  init(prefix: [UInt8], isForPeople: Bool) {
+  init(prefix: [UInt8], isHumanReadable: Bool) {
     total = Sum(prefix: prefix)
-    self.isForPeople = isForPeople
+    self.isHumanReadable = isHumanReadable
   }
 
   /// Adds a value. If the value ends the previous group, returns that group's sum.
@@ -147,7 +147,7 @@ struct PrefixUsage: Sendable {
 
   /// Formats a sum as a line of output.
   func line(_ sum: Sum) -> String {
-    let size = isForPeople ? Quantity.bytes(sum.bytes) : "\(sum.bytes)"
+    let size = isHumanReadable ? Quantity.bytes(sum.bytes) : "\(sum.bytes)"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))
     let name = sum.prefix.isEmpty ? "all" : PrintableText.escape(sum.prefix)
     return "\(before)\(size)  \(Quantity.values(sum.values))  \(name)\n"

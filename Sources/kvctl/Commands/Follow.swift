@@ -101,14 +101,14 @@ struct Follow: ParsableCommand {
           .usage, "FOLLOW: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
       }
       let run = ImportRun(
-        nodes: order.nodes, asks: !yes, isDryRun: dryRun, verifies: verify, site: once ? nil : try site(order.nodes))
+        nodes: order.nodes, asksForConfirmation: !yes, isDryRun: dryRun, verifies: verify, site: once ? nil : try secondSiteSetup(order.nodes))
       try Runtime.run(threadCount: order.threadCount) { [all] () async throws(CommandError) in
         guard all else { return try await run.run([order]) }
         let buckets = try await order.source.buckets(ConnectionCache(order.nodes))
         try await run.run(
           buckets.map { bucket in
             var order = order
-            order.listing = SourceListRequest(bucket: bucket, prefix: [], isOfVersions: false)
+            order.listing = SourceListRequest(bucket: bucket, prefix: [], listsVersions: false)
             return order
           })
       }
@@ -117,13 +117,13 @@ struct Follow: ParsableCommand {
 
   /// Builds the import's settings from the arguments. With `--all`, the caller must still fill in the bucket.
   func importContext(_ nodes: Nodes) throws(CommandError) -> ImportContext {
-    let listing = try prefix.map(Self.listing) ?? SourceListRequest(bucket: "", prefix: [], isOfVersions: false)
+    let listing = try prefix.map(Self.listing) ?? SourceListRequest(bucket: "", prefix: [], listsVersions: false)
     let source = try sourceOptions.load()
     guard !nodes.candidates.contains(where: { $0.address == source.address.address }) else {
       throw CommandError(.usage, "--from: \(source.address) is this cluster; name the store that has the objects now")
     }
     let seconds = try keep.map { text throws(CommandError) in
-      try CommandError.reading("--keep", text, Expiry.seconds(withUnit:))
+      try CommandError.parsingArgument("--keep", text, Expiry.seconds(withUnit:))
     }
     return ImportContext(
       listing: listing, source: source, nodes: nodes,
@@ -132,9 +132,9 @@ struct Follow: ParsableCommand {
       policy: once ? nil : SitePolicy(keepSeconds: seconds ?? 0, nowMilliseconds: Moment.now.milliseconds))
   }
 
-  private func site(_ nodes: Nodes) throws(CommandError) -> SiteSetup {
+  private func secondSiteSetup(_ nodes: Nodes) throws(CommandError) -> SiteSetup {
     let isOwnCluster =
-      !nodes.isNamed && !nodeOptions.transportOptions.hasCredentials && nodeOptions.configurationOption.name == nil
+      !nodes.hasExplicitEndpoints && !nodeOptions.transportOptions.hasCredentials && nodeOptions.configurationOption.name == nil
     guard directory != nil || dryRun || isOwnCluster else {
       let remedy =
         """
@@ -149,7 +149,7 @@ struct Follow: ParsableCommand {
     ]
     let site = SiteSetup(
       arguments: sourceOptions.arguments + options.compactMap(\.self), files: try sourceOptions.files(),
-      parent: directory, endsHold: acceptDeletions || trustsDeletions)
+      parent: directory, resumesVersionRemoval: acceptDeletions || trustsDeletions)
     if !dryRun { try site.prepare() }
     return site
   }
@@ -163,6 +163,6 @@ struct Follow: ParsableCommand {
       throw CommandError(
         .usage, "'\(shown)': expected a bucket such as photos/, or a prefix in one such as photos/2026/")
     }
-    return SourceListRequest(bucket: bucket, prefix: words.count > 1 ? Array(words[1]) : [], isOfVersions: false)
+    return SourceListRequest(bucket: bucket, prefix: words.count > 1 ? Array(words[1]) : [], listsVersions: false)
   }
 }

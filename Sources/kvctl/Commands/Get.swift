@@ -35,7 +35,7 @@ struct Get: ParsableCommand {
   var output: String?
 
   @OptionGroup var versionOption: VersionOption
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
 
@@ -49,7 +49,7 @@ struct Get: ParsableCommand {
       if let directory { throw CommandError(.usage, "unexpected argument '\(directory)': use -o to name a file") }
       let (key, version) = (try keyArgument.parse(), try versionOption.parse())
       let nodes = try nodeOptions.load()
-      let (path, showsProgress, retries) = (output, !progress.isOff, manyOptions.forOne)
+      let (path, showsProgress, retries) = (output, !progress.isOff, manyOptions.singleValueRetries)
       try Runtime.run { () async throws(CommandError) in
         try await Get.get(key, version, path, nodes, retries, showsProgress: showsProgress)
       }
@@ -65,7 +65,7 @@ struct Get: ParsableCommand {
       prefix: KeyText.bytes(keyArgument.key, isEncoded: keyArgument.isEncoded, what: "the prefix"), direction: .down,
       manyOptions, nodeOptions, progress)
     // A backup that is restored from a misspelt prefix must not seem to have succeeded.
-    trees.needsValues = true
+    trees.failsIfNoValues = true
     try trees.run("GET", isJSON: false)
   }
 
@@ -78,7 +78,7 @@ struct Get: ParsableCommand {
     let write: (Download) async throws(CommandError) -> Download.Verdict
     switch destination {
     case .stream(let name):
-      let stream = try StreamedValue(to: name, isForText: path == nil && Terminal.isStandardOutput)
+      let stream = try StreamedValue(to: name, allowsOnlyText: path == nil && Terminal.isStandardOutput)
       write = { (download) async throws(CommandError) in try await download.run(into: stream) }
     case .file(let finalPath):
       write = { (download) async throws(CommandError) in try await fetch(download, nodes, toFile: finalPath) }

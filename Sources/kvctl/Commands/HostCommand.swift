@@ -34,7 +34,7 @@ struct HostCommand: ParsableCommand {
       try exitingOnError { () throws(CommandError) in
         let new = try ClusterList.peer(parsing: host)
         var change = try options.change()
-        try change.member.checkFree(new)
+        try change.member.checkNameAndAddressUnused(new)
         (change.new, change.disks) = (new, disks.patterns)
         try change.run(options)
       }
@@ -60,7 +60,7 @@ struct HostCommand: ParsableCommand {
     func run() throws {
       try exitingOnError { () throws(CommandError) in
         var change = try options.change()
-        change.old = try names.withoutRepeats.map(change.member.other)
+        change.old = try names.withoutRepeats.map(change.member.otherHost)
         try change.run(options)
       }
     }
@@ -92,7 +92,7 @@ struct HostCommand: ParsableCommand {
           let command = HostMove.command([named], among: change.member.configuration.peers)
           throw CommandError(.usage, "this host is \(name); if it has a new address, run \(command)")
         }
-        let old = try change.member.other(named: name)
+        let old = try change.member.otherHost(named: name)
         // The new host inherits the old host's weight and zone, unless the argument overrides them.
         let new =
           named.map {
@@ -100,7 +100,7 @@ struct HostCommand: ParsableCommand {
               name: $0.name, address: $0.address, weight: $0.weight == 1 ? old.weight : $0.weight,
               zone: $0.zone ?? old.zone)
           } ?? old
-        try change.member.checkFree(new, replacing: old)
+        try change.member.checkNameAndAddressUnused(new, replacing: old)
         (change.old, change.new, change.disks) = ([old], new, disks.patterns)
         try change.run(options)
       }
@@ -161,11 +161,11 @@ struct HostCommand: ParsableCommand {
 
 extension Membership {
   /// Returns the named host, which is or was in the peer list. Throws if the name is unknown or is this host's own.
-  fileprivate func other(named name: String) throws(CommandError) -> Peer {
+  fileprivate func otherHost(named name: String) throws(CommandError) -> Peer {
     guard name != configuration.nodeName else {
       throw CommandError(.usage, "this host is \(name); run this on a host that stays")
     }
-    guard let peer = peer(named: name) ?? list.removed(name) else {
+    guard let peer = peer(named: name) ?? list.removedPeer(name) else {
       let shown = PrintableText.escape(Array(name.utf8))
       throw CommandError(.usage, "there is no host '\(shown)'; the hosts are \(configuration.peers.map(\.name).listed)")
     }
@@ -174,7 +174,7 @@ extension Membership {
 
   /// Throws if another host has the name or the address of `new`. An identical entry is accepted, because it comes from
   /// an earlier run of the same command.
-  fileprivate func checkFree(_ new: Peer, replacing old: Peer? = nil) throws(CommandError) {
+  fileprivate func checkNameAndAddressUnused(_ new: Peer, replacing old: Peer? = nil) throws(CommandError) {
     let others = configuration.peers.filter { $0.name != old?.name }
     let isRepeated = old.map { peer(named: $0.name) == nil } ?? true
     if let other = others.first(where: {

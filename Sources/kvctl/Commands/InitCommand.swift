@@ -67,21 +67,21 @@ struct InitCommand: ParsableCommand {
   func run() throws {
     try exitingOnError { () throws(CommandError) in
       let (options, directory) = (try foundingOptions(), try ownHost.directory())
-      try takesOver ? takeOver(options, directory) : found(options, directory)
+      try takesOver ? takeOver(options, directory) : createCluster(options, directory)
     }
   }
 
-  private func found(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
-    try checkIsNotMadeByHand(options, directory)
+  private func createCluster(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
+    try checkNotManuallyConfigured(options, directory)
     let founding = try Founding(options, in: directory)
     let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
-    if !rollout.usesSSH, !founding.changesList { rollout.joined = try Membership(directory).report().joinedHosts }
+    if !rollout.usesSSH, !founding.changesList { rollout.alreadyJoinedHosts = try Membership(directory).report().joinedHosts }
     let steps = try rollout.check(founding.deliveries, showsContents: true)
     let output = try StandardOutput()
     try output.write(lines: summary(options, copies: founding.copies))
     guard !ownHost.isDryRun else { return try output.write(lines: steps) }
     try rollout.send(founding.deliveries)
-    guard rollout.usesSSH || rollout.joined.union([founding.own.name]).count == options.peers.count else {
+    guard rollout.usesSSH || rollout.alreadyJoinedHosts.union([founding.own.name]).count == options.peers.count else {
       return try output.write(
         "Then run this command here again, to try the cluster\(isOpen ? "" : " and get its first key").\n")
     }
@@ -90,7 +90,7 @@ struct InitCommand: ParsableCommand {
 
   /// Throws if this host already has these peers in a hand-written configuration. The error shows the `--take-over`
   /// command to run instead.
-  private func checkIsNotMadeByHand(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
+  private func checkNotManuallyConfigured(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
     guard try directory.read()[.identifier] == nil, try directory.configuration().peers == options.peers, !requiresTLS,
       !takesBack
     else { return }
@@ -102,7 +102,7 @@ struct InitCommand: ParsableCommand {
   }
 
   private func takeOver(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
-    let pair = try authority.map { path throws(CommandError) in try PairFiles(directory: path).read(PairFiles.authority)
+    let pair = try authority.map { path throws(CommandError) in try CertificateFiles(directory: path).read(CertificateFiles.authority)
     }
     if let pair {
       _ = try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) }
@@ -138,6 +138,6 @@ struct InitCommand: ParsableCommand {
       ? "open to all, without TLS"
       : "access keys required, TLS between hosts\(requiresTLS ? " and for clients" : "")"
     return ["\(Counted(options.peers.count, "host")), \(Counted(copies, "copy", "copies")) of each value, \(access)."]
-      + [SetupSettings.caution(copies: copies, options.peers)].compactMap(\.self)
+      + [SetupSettings.redundancyWarning(copies: copies, options.peers)].compactMap(\.self)
   }
 }

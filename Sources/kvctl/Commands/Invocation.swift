@@ -11,7 +11,7 @@ enum Invocation {
 
   /// Returns whether the command line really asks for help or a similar text, which an empty command line does too.
   /// ArgumentParser would also mistake the `h` in `-hash` for such a request.
-  static func asksForText(_ arguments: [String]) -> Bool {
+  static func requestsInformationalOutput(_ arguments: [String]) -> Bool {
     arguments.isEmpty || arguments.first == "help"
       || options(in: arguments).contains { informationalOptions.contains(String($0.prefix { $0 != "=" })) }
   }
@@ -58,13 +58,13 @@ enum Invocation {
 
   /// Returns a one-line error for a command line that was rejected or that triggered the help by accident. `reason` is
   /// ArgumentParser's message.
-  static func complaint(_ arguments: [String], reason: String) -> String {
-    guard let word = suspect(in: arguments) else { return firstLine(reason) }
+  static func usageErrorMessage(_ arguments: [String], reason: String) -> String {
+    guard let word = firstSingleHyphenWord(in: arguments) else { return firstLine(reason) }
     return "'\(word)' is not an option; a key or file that begins with a hyphen comes last, after --"
   }
 
   /// Returns the first word that has one hyphen and several letters and is not a number.
-  private static func suspect(in arguments: [String]) -> String? {
+  private static func firstSingleHyphenWord(in arguments: [String]) -> String? {
     options(in: arguments).first { $0.count > 2 && !$0.hasPrefix("--") && Int($0) == nil }
   }
 

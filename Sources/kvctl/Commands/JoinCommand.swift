@@ -22,7 +22,7 @@ struct JoinCommand: ParsableCommand {
   func run() throws {
     try exitingOnError { () throws(CommandError) in
       let name = bundle == "-" ? "standard input" : bundle
-      let bytes = try CommandError.naming(name) { () throws(SystemError) in
+      let bytes = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try File.input(named: self.bundle, bytesMax: Bundle.bytesMax)
       }
       var bundle: Bundle

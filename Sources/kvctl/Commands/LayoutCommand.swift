@@ -74,7 +74,7 @@ struct LayoutCommand: ParsableCommand {
     /// Returns the free space of each planned host that reports its status.
     private static func freeBytes(_ nodes: Nodes) async -> [String: Int] {
       let limits = nodes.configuration.limits
-      let answers = await nodes.each { ($0.name ?? "", await ClusterStatusClient.answer(of: $0, limits)) }
+      let answers = await nodes.mapConcurrently { ($0.name ?? "", await ClusterStatusClient.requestStatus(of: $0, limits)) }
       return Dictionary(
         answers.compactMap { name, answer in if case .up(let status) = answer { (name, status.freeBytes) } else { nil }
         },
@@ -149,14 +149,14 @@ struct LayoutCommand: ParsableCommand {
           let gone = layout.lost.union(
             lost.flatMap(report.members(meantBy:)).map(\.member))
           guard report.isRestored || !layout.canContinueWithout(gone) else {
-            let advice = layout.adviceAgainstLoss(of: gone, reported: report.living.map(\.disk))
+            let advice = layout.adviceAgainstLoss(of: gone, reported: report.recentlySeenHosts.map(\.disk))
             throw CommandError(.failure, "LAYOUT: \(advice)")
           }
           if report.isRestored {
             try StandardOutput().write("what was stored after the backup of this host may be lost too\n")
           }
           try StandardOutput().write(
-            layout.hasCopies ? LayoutText.lossOfCopies(gone, layout) : LayoutText.loss(of: lost, report, layout))
+            layout.isReplicated ? LayoutText.lossOfCopies(gone, layout) : LayoutText.loss(of: lost, report, layout))
         }
         guard yes || Self.isConfirmed(lost) else { throw CommandError(.failure, "LAYOUT: nothing was done") }
         try Runtime.run { () async throws(CommandError) in

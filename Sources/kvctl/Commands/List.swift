@@ -63,7 +63,7 @@ struct List: ParsableCommand {
       let valuesMax = keysMax ?? .max
       var text = ListingText(
         style: json.isOn ? .json : prefix.isEncoded ? .encoded : endsInNull ? .null : .plain, isLong: isLong)
-      text.isForPeople = humanReadable
+      text.isHumanReadable = humanReadable
       text.hasTotal = total
       try Runtime.run { [query, text] () async throws(CommandError) in
         try await List.list(query, nodes, valuesMax: valuesMax, text)

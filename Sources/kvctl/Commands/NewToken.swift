@@ -84,7 +84,7 @@ struct NewToken: ParsableCommand {
         let nodes = try nodeOptions.load()
         let named = buckets.compactMap { try? BucketClient.name(parsing: $0) }
         try Runtime.run { () async throws(CommandError) in
-          for name in named where await BucketClient(nodes: nodes.withShortTimeout).lacks(name) {
+          for name in named where await BucketClient(nodes: nodes.withShortTimeout).isKnownAbsent(name) {
             Process.writeError(
               "kvctl: note: S3 clients need the bucket, which does not exist yet: kvctl bucket new \(name)\n")
           }
@@ -106,7 +106,7 @@ struct NewToken: ParsableCommand {
     let access = try nodeOptions.configurationOption.load().access
     if access.usesClusterTokens { return nil }
     guard let file = access.tokensFile else {
-      if try nodeOptions.load().isNamed { return nil }
+      if try nodeOptions.load().hasExplicitEndpoints { return nil }
       throw CommandError(
         .configuration,
         "no file for the access key: set ClusterTokens=yes or Tokens= in [Access], or name one by --file")
@@ -118,8 +118,8 @@ struct NewToken: ParsableCommand {
   }
 
   private static func secret(in path: String) throws(CommandError) -> String {
-    let bytes = Token.secretBytes
-    let contents = try CommandError.naming(path) { () throws(SystemError) in
+    let bytes = Token.secretLengthRange
+    let contents = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       try File.input(named: path, bytesMax: 8 * bytes.upperBound)
     }
     let lines = TextFile.lines(of: contents).map(TextFile.trimmed).filter { !$0.isEmpty }
@@ -132,9 +132,9 @@ struct NewToken: ParsableCommand {
 
   private func token(_ text: String) throws(CommandError) -> Token {
     let token = Token(
-      name: try CommandError.reading("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
-      grants: try CommandError.reading("--allow and --prefix", try grantsText(), Grants.init(parsing:)),
-      until: try until.map { day throws(CommandError) in try CommandError.reading("--until", day, Day.init(parsing:)) },
+      name: try CommandError.parsingArgument("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
+      grants: try CommandError.parsingArgument("--allow and --prefix", try grantsText(), Grants.init(parsing:)),
+      until: try until.map { day throws(CommandError) in try CommandError.parsingArgument("--until", day, Day.init(parsing:)) },
       signingSecret: signsS3 || !buckets.isEmpty || secretFile != nil ? text : nil)
     guard token.grants != .none else {
       throw CommandError(.usage, "--allow: an access key that allows nothing is of no use")

@@ -41,10 +41,10 @@ struct Purge: ParsableCommand {
       let nodes = try nodeOptions.load()
       try Runtime.run { () async throws(CommandError) in
         if asks {
-          let found = try await LeftoversRequest(below: prefix, frees: false, idleSeconds: idleSeconds).answer(nodes)
+          let found = try await LeftoversRequest(below: prefix, freesSpace: false, idleSeconds: idleSeconds).send(nodes)
           if !found.isEmpty { try Confirmation.ask("free \(found.text)?", orElse: "nothing was freed") }
         }
-        let freed = try await LeftoversRequest(below: prefix, frees: !dryRun, idleSeconds: idleSeconds).answer(nodes)
+        let freed = try await LeftoversRequest(below: prefix, freesSpace: !dryRun, idleSeconds: idleSeconds).send(nodes)
         try StandardOutput().write(isJSON ? "\(freed.json)\n" : "\(dryRun ? "would free" : "freed") \(freed.text)\n")
       }
     }
@@ -59,20 +59,20 @@ struct Purge: ParsableCommand {
 
 extension LeftoversRequest {
   /// Sends the request to the first reachable node and returns its response.
-  func answer(_ nodes: Nodes) async throws(CommandError) -> Leftovers {
-    guard let leftovers = try await answerIfKnown(nodes) else {
+  func send(_ nodes: Nodes) async throws(CommandError) -> Leftovers {
+    guard let leftovers = try await sendIfSupported(nodes) else {
       throw CommandError(.failure, "LEFTOVERS: the host that was asked runs an earlier release; upgrade it")
     }
     return leftovers
   }
 
   /// Sends the request like `answer`, but returns nil if the node's release does not support it.
-  func answerIfKnown(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
+  func sendIfSupported(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LEFTOVERS")
-    let answer = try await connection.ask(head)
+    let answer = try await connection.sendRequest(head)
     if [400, 404, 405].contains(answer.status) { return nil }
     guard answer.status == 200 else { throw try await connection.failure(answer, method: head.method) }
-    return Leftovers(parsing: try await connection.receiveText(answer, bytesMax: Leftovers.writtenBytesMax))
+    return Leftovers(parsing: try await connection.receiveText(answer, bytesMax: Leftovers.encodedBytesMax))
   }
 }
 

@@ -42,7 +42,7 @@ struct Put: ParsableCommand {
     help: "Store only if the key does not exist; with -r, skip existing keys.")
   var ifAbsent = false
 
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
   @OptionGroup var json: JSONOption
@@ -53,10 +53,10 @@ struct Put: ParsableCommand {
       let words = [keyArgument.key] + [file].compactMap(\.self) + more
       let values = try PutArguments(words: words, isEncoded: keyArgument.isEncoded).values()
       guard ifMatch == nil || values.count == 1 else { throw CommandError(.usage, "--if-match needs exactly one key") }
-      let terms = try terms()
+      let terms = try writeOptions()
       let nodes = try nodeOptions.load()
-      let (showsProgress, isJSON, retries) = (!progress.isOff, json.isOn, manyOptions.forOne)
-      let firstBytes = file == nil ? try UnnamedInput(argument: keyArgument.key, key: values[0].key).firstBytes() : []
+      let (showsProgress, isJSON, retries) = (!progress.isOff, json.isOn, manyOptions.singleValueRetries)
+      let firstBytes = file == nil ? try ImplicitStandardInput(argument: keyArgument.key, key: values[0].key).firstBytes() : []
       if file == "-", Terminal.isStandardInput {
         Process.writeError("kvctl: type the value; Ctrl-D on a line of its own ends it\n")
       }
@@ -99,27 +99,27 @@ struct Put: ParsableCommand {
       prefix: KeyText.bytes(prefix, isEncoded: keyArgument.isEncoded, what: "the prefix"), direction: .up, manyOptions,
       nodeOptions, progress)
     trees.contentType = try contentType.parse()
-    trees.keepsValues = ifAbsent
+    trees.skipsExistingValues = ifAbsent
     try trees.run("PUT", isJSON: json.isOn)
   }
 
-  private func terms() throws(CommandError) -> Upload.Terms {
+  private func writeOptions() throws(CommandError) -> Upload.WriteOptions {
     guard ifMatch == nil || !ifAbsent else {
       throw CommandError(.usage, "--if-match and --if-absent cannot be combined")
     }
-    return Upload.Terms(contentType: try contentType.parse(), entityTag: ifMatch, isNew: ifAbsent)
+    return Upload.WriteOptions(contentType: try contentType.parse(), entityTag: ifMatch, isNew: ifAbsent)
   }
 
   /// Uploads one file. `firstBytes` are the bytes that have already been read from it.
   private static func put(
-    _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.Terms, _ nodes: Nodes, showsProgress: Bool,
+    _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.WriteOptions, _ nodes: Nodes, showsProgress: Bool,
     isJSON: Bool
   ) async throws(CommandError) {
     let name = path == "-" ? "standard input" : path
-    let file = try CommandError.naming(name) { () throws(SystemError) in
+    let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in
       path == "-" ? try File.standardInput() : try File(path: path, waiting: true)
     }
-    let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
+    let status = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.status() }
     guard !status.isDirectory else { throw CommandError(.failure, "\(name): Is a directory") }
     // Only a regular file has a known length, and its read position may not be at the start.
     let byteCount = status.isRegular ? max(status.byteCount - (file.position() ?? 0), 0) : nil
@@ -128,7 +128,7 @@ struct Put: ParsableCommand {
     defer { progress.end() }
     var resumed: ValueChecksum?
     if byteCount == status.byteCount, status.byteCount >= ResumableUpload.bytesMin {
-      resumed = try await ResumableUpload(file, status, name: name, to: key, terms, nodes, moved: progress.moved).run()
+      resumed = try await ResumableUpload(file, status, name: name, to: key, terms, nodes, onBytesSent: progress.addTransferredBytes).run()
     }
     let checksum: ValueChecksum
     if let resumed {
@@ -137,7 +137,7 @@ struct Put: ParsableCommand {
       let connection = try await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits, subject: "PUT \(key)")
       progress.begin("PUT \(key)", totalBytes: byteCount)
-      let upload = Upload(key: key, terms: terms, connection: connection, progress: progress)
+      let upload = Upload(key: key, writeOptions: terms, connection: connection, progress: progress)
       checksum = try await send(firstBytes, then: file, name, byteCount, by: upload)
     }
     guard isJSON else { return }
@@ -158,7 +158,7 @@ struct Put: ParsableCommand {
         ahead = ahead.dropFirst(count)
         return count
       }
-      return try CommandError.naming(name) { () throws(SystemError) in
+      return try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try file.readNext(into: &bytes, bytesMax: bytesMax)
       }
     }

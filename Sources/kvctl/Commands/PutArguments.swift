@@ -18,7 +18,7 @@ struct PutArguments {
   /// Returns the files and their keys, in order. If there are several files, all are checked to exist.
   func values() throws(CommandError) -> [Value] {
     guard let last = words.last, words.count > 1 else { return [Value(key: try key(words[0]), path: "-")] }
-    guard words.count == 2 else { return try several(words.dropLast(), last) }
+    guard words.count == 2 else { return try valuesForFiles(words.dropLast(), last) }
     let isNewOrder = last != "-" && Self.isFile(words[0]) && !Self.isReadable(last)
     guard isNewOrder else { return [Value(key: try key(words[0]), path: last)] }
     if last.hasSuffix("/") { return [Value(key: try key(last + Self.name(words[0])), path: words[0])] }
@@ -37,7 +37,7 @@ struct PutArguments {
     try Confirmation.ask("store the file \(path) under the key \(key)?", orElse: "nothing was stored")
   }
 
-  private func several(_ paths: ArraySlice<String>, _ prefix: String) throws(CommandError) -> [Value] {
+  private func valuesForFiles(_ paths: ArraySlice<String>, _ prefix: String) throws(CommandError) -> [Value] {
     guard !prefix.isEmpty, !Self.isFile(prefix) else {
       let what = prefix.isEmpty ? "the last argument is empty" : "\(prefix) is a file"
       throw CommandError(.usage, "PUT: \(what): several files need a prefix behind them, such as photos/")
@@ -48,7 +48,7 @@ struct PutArguments {
       if let other = pathsByName.updateValue(path, forKey: Self.name(path)) {
         throw CommandError(.usage, "PUT: \(other) and \(path) would get the same key: use put -r, or two prefixes")
       }
-      guard let status = try CommandError.naming(path, { () throws(SystemError) in try File.status(ofPath: path) })
+      guard let status = try CommandError.wrappingFileError(path, { () throws(SystemError) in try File.status(ofPath: path) })
       else {
         throw CommandError(.failure, "\(path): No such file or directory")
       }

@@ -13,7 +13,7 @@ struct RestoreCommand: ParsableCommand {
       replaces all values and /etc/kvnode*, and starts kvnode. Everything stored since the backup is lost. If the \
       command is interrupted, run it again. To restore single values, see kvctl undelete and kvctl undo.
       """)
-  private static let lossOfAttributes =
+  private static let lostAttributesWarning =
     "Where attributes are lost, deleted keys come back as empty values, and values lose their checksums, headers, "
     + "version ids and locks."
   private static let settlingTimeout = Duration.seconds(30 * 60)
@@ -62,7 +62,7 @@ struct RestoreCommand: ParsableCommand {
       } catch {
         throw CommandError(error.status, "\(error.message)\nnothing was changed", cause: error.cause)
       }
-      try StandardOutput().write(lines: lackOfAddress(of: own, among: peers) + cautions(hosts, isWhole: isWhole, later))
+      try StandardOutput().write(lines: nonLocalAddressWarnings(of: own, among: peers) + restoreWarnings(hosts, isWhole: isWhole, later))
       guard !ownHost.isDryRun else { return }
       if !yes { try Confirmation.askAboutPlan() }
       try restore(hosts, stopping: later, .current(on: own))
@@ -99,13 +99,13 @@ struct RestoreCommand: ParsableCommand {
     return (name, peers)
   }
 
-  private func lackOfAddress(of own: String, among peers: [Peer]) -> [String] {
+  private func nonLocalAddressWarnings(of own: String, among peers: [Peer]) -> [String] {
     peers.filter { $0.name == own && !OwnHost.isOwn($0.address.host) }.map {
       "This machine does not have the address of \($0). Unless that is forwarded to it, name its own with --address."
     }
   }
 
-  private func cautions(_ hosts: BackupHosts, isWhole: Bool, _ later: [Peer]) -> [String] {
+  private func restoreWarnings(_ hosts: BackupHosts, isWhole: Bool, _ later: [Peer]) -> [String] {
     var lines = later.map {
       "\($0.name): is not in the backup; \(!sshOptions.isOn ? "stop kvnode there first" : "would stop kvnode")"
     }
@@ -117,7 +117,7 @@ struct RestoreCommand: ParsableCommand {
       lines.append("Only this host goes back. If the others have copies of its values, use kvctl host replace instead.")
       lines.append("To put the cluster back, add --ssh, or stop kvnode on all hosts before you restore the first.")
     }
-    if acceptsLostAttributes { lines.append(Self.lossOfAttributes) }
+    if acceptsLostAttributes { lines.append(Self.lostAttributesWarning) }
     return lines + ["All that was stored there since the backup is lost, and access keys and rules go back too."]
   }
 
@@ -142,7 +142,7 @@ struct RestoreCommand: ParsableCommand {
 
   private func awaitSettling(_ member: Membership) throws(CommandError) {
     try StandardOutput().write("The hosts run, and compare their copies. They go on if you stop waiting with Ctrl-C.\n")
-    do throws(CommandError) { try member.awaitSettling(patience: Self.settlingTimeout) } catch {
+    do throws(CommandError) { try member.awaitRebalancing(patience: Self.settlingTimeout) } catch {
       // Drop the error's advice to run the command again, which would destroy whatever clients have stored meanwhile.
       throw CommandError(error.status, "\(error.line)\nall files are restored; see kvctl status")
     }

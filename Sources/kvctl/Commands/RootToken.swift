@@ -45,7 +45,7 @@ enum RootToken {
 
   /// Returns the configured addresses of the named hosts, or nil if any host is not configured or is named with
   /// `http://`. A host's name always maps to its configured address, regardless of DNS.
-  static func listed(_ nodes: [NodeAddress], in configuration: Configuration) -> [NodeAddress]? {
+  static func configuredAddresses(_ nodes: [NodeAddress], in configuration: Configuration) -> [NodeAddress]? {
     let found = nodes.compactMap { node -> NodeAddress? in
       let isLocal = node.address.host == .name("localhost")
       let peer =

@@ -46,7 +46,7 @@ struct RuleCommand: ParsableCommand {
       guard !answer.rows.isEmpty else { return "no rules\n" }
       let rows = answer.rows.map { row in
         let prefix = Array((row["prefix"] ?? "").utf8)
-        let parts = [PrefixRules.text(of: row), PrefixRules.Followed(row).progress]
+        let parts = [PrefixRules.text(of: row), PrefixRules.FollowedPrefixState(row).progress]
         let text = parts.compactMap(\.self).joined(separator: "; ")
         return [
           PrintableText.escape((try? PercentCoding.decode(prefix.span)) ?? prefix), text,
@@ -75,7 +75,7 @@ struct RuleCommand: ParsableCommand {
       try exitingOnError { () throws(CommandError) in
         let (prompt, asks) = (SettingsClient(try nodeOptions.load()), !yes)
         try Runtime.run { () async throws(CommandError) in
-          Process.writeError(List.table(try await prompt.ask(.listRules)))
+          Process.writeError(List.table(try await prompt.sendRequest(.listRules)))
           try Confirmation.announce(
             "all that is overdue by these rules is deleted at once", asks: asks, "Resume expiry?",
             orElse: "nothing was changed")
@@ -113,7 +113,7 @@ struct RuleCommand: ParsableCommand {
         try Runtime.run { () async throws(CommandError) in
           await PrefixCoverage(prefix, nodes).report()
           if kinds.isEmpty || kinds.contains(.keep) {
-            try await KeepRulePrompt(prefix: prefix, seconds: nil, asks: asks).ask(nodes)
+            try await KeepRulePrompt(prefix: prefix, seconds: nil, asksForConfirmation: asks).ask(nodes)
           }
           try await prompt.change(.removeRules(prefix: prefix, kinds))
           try await prompt.reportWiderRules(than: prefix, kinds.isEmpty ? PrefixRule.Kind.removable : kinds)

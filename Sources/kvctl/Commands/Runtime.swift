@@ -11,7 +11,7 @@ extension ParsableCommand {
       try work()
     } catch {
       // A message may have several lines, such as one for each error in a configuration.
-      for line in ForgottenSudo.explaining(error).split(separator: "\n") {
+      for line in SudoAdvice.messageWithAdvice(error).split(separator: "\n") {
         Process.writeError("kvctl: \(line)\n")
       }
       throw ExitCode(error.status.rawValue)
@@ -66,7 +66,7 @@ enum Runtime {
 
 extension CommandError {
   /// Runs `call`, and converts its system error into a `CommandError` that names the file.
-  static func naming<Result: ~Copyable>(
+  static func wrappingFileError<Result: ~Copyable>(
     _ name: String, _ call: () throws(SystemError) -> Result
   ) throws(CommandError) -> Result {
     try translatingError({ CommandError(.failure, "\(name): \($0.reason)") }, call)

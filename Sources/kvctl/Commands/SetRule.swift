@@ -43,7 +43,7 @@ struct SetRule: ParsableCommand {
         if let seconds = rules.compactMap(\.keepSeconds).first {
           Process.writeError(
             "kvctl: replaced and deleted values are to stay for \(Quantity.spanInWords(seconds: seconds))\n")
-          try await KeepRulePrompt(prefix: prefix, seconds: seconds, asks: asks).ask(nodes)
+          try await KeepRulePrompt(prefix: prefix, seconds: seconds, asksForConfirmation: asks).ask(nodes)
         }
         let prompt = SettingsClient(nodes)
         if !dryRun { try await prompt.change(.setRules(prefix: prefix, effects)) }
@@ -56,7 +56,7 @@ struct SetRule: ParsableCommand {
 
   /// Warns if the prefix's quota is already nearly used up. Errors are ignored, because the rule has been set.
   private static func warnIfNearlyFull(_ prefix: [UInt8], _ nodes: Nodes) async {
-    guard let use = try? await PrefixRules.read(nodes).sizes.first(where: { $0.size.prefix == prefix }),
+    guard let use = try? await PrefixRules.read(nodes).quotaUsages.first(where: { $0.quota.prefix == prefix }),
       use.isNearlyFull
     else { return }
     Process.writeError("kvctl: warning: \(use.text) already; nothing is deleted, but writes beyond it are refused\n")

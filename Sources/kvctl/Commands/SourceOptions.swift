@@ -48,7 +48,7 @@ struct SourceOptions: ParsableArguments {
   }
 
   func load() throws(CommandError) -> SourceStore {
-    let address = try CommandError.reading("--from", from, SourceAddress.init(parsing:))
+    let address = try CommandError.parsingArgument("--from", from, SourceAddress.init(parsing:))
     guard address.isEncrypted || sourceAuthorities == nil else {
       throw CommandError(.usage, "--from-ca needs a --from that begins with https://")
     }
@@ -73,7 +73,7 @@ struct SourceOptions: ParsableArguments {
     var files: [FollowerDirectory.Name: [UInt8]] = [:]
     files[.key] = try keyFile.map(Self.secret)
     files[.authorities] = try sourceAuthorities.map { path throws(CommandError) in
-      try CommandError.naming(path) { () throws(SystemError) in
+      try CommandError.wrappingFileError(path) { () throws(SystemError) in
         try File(path: path).contents(bytesMax: Self.fileBytesMax)
       }
     }
@@ -82,7 +82,7 @@ struct SourceOptions: ParsableArguments {
 
   private static func secret(in path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "access key")
-    return try CommandError.naming(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax) }
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax) }
   }
 
   private func credentials(in path: String) throws(CommandError) -> S3Credentials {

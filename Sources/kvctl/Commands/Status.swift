@@ -42,7 +42,7 @@ struct Status: ParsableCommand {
         // On a terminal, the problems have just been shown in detail, so no summary is needed.
         let isSaid = Terminal.isStandardOutput && !isJSON
         throw CommandError(
-          report.isReached ? .failure : .unreachable,
+          report.allNodesResponded ? .failure : .unreachable,
           isSaid ? "" : "STATUS: \(Counted(report.problems.count, "problem"))")
       }
     }
@@ -73,29 +73,29 @@ struct SettlingWait: Sendable {
   private static let period = Duration.seconds(1)
   /// The number of consecutive settled reports required. A host that has just returned needs a moment to find out what
   /// it has missed.
-  private static let quietCount = 3
+  private static let settledReportsRequired = 3
   private static let problemsMax = 5
 
   let client: ClusterStatusClient
 
   func run(isJSON: Bool) async throws(CommandError) {
-    let report = try await settled()
+    let report = try await waitUntilSettled()
     try StandardOutput().write(isJSON ? StatusText.json(report) : "all copies are where they belong\n")
   }
 
   /// Polls until the cluster has settled and `lack` returns no further reason to wait, and returns the last report. If
   /// `patience` is set, throws once the reason for waiting has stayed the same for that long.
-  func settled(
+  func waitUntilSettled(
     patience: Duration? = nil, lack: (ClusterReport) -> String? = { _ in nil }
   ) async throws(CommandError) -> ClusterReport {
     var (quiet, reported) = (0, "")
     var last = (reason: String?.none, since: Instant.now)
     while true {
       let report = await client.report()
-      if let lack = report.lackOfPermission { throw CommandError(.failure, "STATUS: \(lack)") }
-      let reason = report.unsettled ?? lack(report)
+      if let lack = report.permissionDeniedMessage { throw CommandError(.failure, "STATUS: \(lack)") }
+      let reason = report.reasonNotSettled ?? lack(report)
       quiet = reason == nil ? quiet + 1 : 0
-      guard quiet < Self.quietCount else { return report }
+      guard quiet < Self.settledReportsRequired else { return report }
       if reason != last.reason { last = (reason, .now) }
       if let patience, let reason, Instant.now.since(last.since) > patience {
         let details = report.problems.prefix(Self.problemsMax).map { "\($0)\n" }.joined()

@@ -40,7 +40,7 @@ struct Sync: ParsableCommand {
   var isEncoded = false
 
   @OptionGroup var contentType: ContentTypeOption
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
   @OptionGroup var json: JSONOption
@@ -62,7 +62,7 @@ struct Sync: ParsableCommand {
         throw CommandError(.usage, "--content-type is for storing: a file has no Content-Type")
       }
       trees.deletes = delete
-      trees.coversAll = all
+      trees.allowsEmptyPrefix = all
       trees.isDryRun = dryRun
       try trees.run(isUp ? "PUT" : "GET", isJSON: json.isOn)
     }
@@ -73,12 +73,12 @@ struct Sync: ParsableCommand {
 struct TreeCommand: Sendable {
   var deletes = false
   /// Whether `--all` has confirmed that an empty prefix is intended, regardless of the existing values.
-  var coversAll = false
+  var allowsEmptyPrefix = false
   var isDryRun = false
   /// Whether existing values are left unchanged.
-  var keepsValues = false
+  var skipsExistingValues = false
   /// Whether the command fails if there is no value to fetch.
-  var needsValues = false
+  var failsIfNoValues = false
   /// The Content-Type for the stored values.
   var contentType: String?
   private let directory: String
@@ -90,14 +90,14 @@ struct TreeCommand: Sendable {
   private let showsProgress: Bool
 
   init(
-    directory: String, prefix: [UInt8], direction: TreeSync.Direction, _ manyOptions: ManyOptions,
+    directory: String, prefix: [UInt8], direction: TreeSync.Direction, _ manyOptions: BulkOptions,
     _ nodeOptions: NodeOptions, _ progress: ProgressOption
   ) throws(CommandError) {
     self.directory = directory
     self.prefix = TreePrefix.bytes(prefix)
     self.direction = direction
     nodes = try nodeOptions.load()
-    retries = manyOptions.forMany
+    retries = manyOptions.bulkRetries
     taskCount = manyOptions.jobs
     showsProgress = !progress.isOff
   }
@@ -105,15 +105,15 @@ struct TreeCommand: Sendable {
   func run(_ label: String, isJSON: Bool) throws(CommandError) {
     let interruption = isDryRun ? nil : Interruption(label)
     try Runtime.run(threadCount: max(Process.processorCount, 2)) { () async throws(CommandError) in
-      let report = ManyReport(isDryRun: isDryRun)
+      let report = BulkReport(isDryRun: isDryRun)
       _ = interruption?.watch(report, endsAtOnce: true)
       var sync = TreeSync(
         root: try TreeRoot(directory, making: direction == .down && !isDryRun), prefix: prefix, direction: direction,
         nodes: nodes, retries: retries, report: report, permission: PermissionCheck(nodes))
       sync.deletes = deletes
-      sync.coversAll = coversAll
+      sync.allowsEmptyPrefix = allowsEmptyPrefix
       sync.isDryRun = isDryRun
-      sync.keepsValues = keepsValues
+      sync.skipsExistingValues = skipsExistingValues
       sync.contentType = contentType
       let (plan, worker) = (sync, TreeWorker(sync: sync))
       await WorkerPool(nodes: nodes, taskCount: taskCount, report: report, showsProgress: showsProgress).run(
@@ -121,7 +121,7 @@ struct TreeCommand: Sendable {
         work: { (job, connections) async throws(CommandError) in try await worker.run(job, connections) })
       let isMisspelt = direction == .down && !deletes && !prefix.isEmpty
       try report.finish(
-        isJSON: isJSON, emptiness: isMisspelt ? .noKeys(label, below: prefix) : nil, isHarmless: !needsValues)
+        isJSON: isJSON, emptiness: isMisspelt ? .noKeys(label, below: prefix) : nil, isHarmless: !failsIfNoValues)
     }
   }
 }

@@ -9,7 +9,7 @@ struct TokensFile {
 
   /// Creates the file if it is missing and its directory is not readable by all users. The file gets the directory's
   /// owner and group, and only they may read it. In /etc/kvnode these are root and the nodes' group.
-  private func makeForGroup() throws(SystemError) {
+  private func createGroupReadableIfMissing() throws(SystemError) {
     let slash = path.lastIndex(of: "/")
     let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
     guard try File.status(ofPath: path) == nil, let status = try File.status(ofPath: parent), status.isDirectory,
@@ -27,13 +27,13 @@ struct TokensFile {
 
   /// Appends the access key's line under a lock. Throws if a node would reject the resulting file.
   func add(_ token: Token) throws(CommandError) {
-    try CommandError.naming(path) { () throws(SystemError) in try makeForGroup() }
-    let file = try CommandError.naming(path) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in try createGroupReadableIfMissing() }
+    let file = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       let file = try File(writingPath: path)
       try file.waitForLock()
       return file
     }
-    let (contents, status) = try CommandError.naming(path) { () throws(SystemError) in
+    let (contents, status) = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       (try file.contents(bytesMax: Self.bytesMax + 1), try file.status())
     }
     guard !status.isWritableByOthers else {
@@ -49,7 +49,7 @@ struct TokensFile {
     do throws(ConfigurationError) { _ = try TokenList(parsing: contents + line, named: path) } catch {
       throw CommandError(.configuration, "\(error)")
     }
-    try CommandError.naming(path) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in
       try line.withBytes { bytes throws(SystemError) in try file.write(bytes, at: contents.count) }
       try file.sync()
     }

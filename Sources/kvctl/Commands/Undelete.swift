@@ -25,7 +25,7 @@ struct Undelete: ParsableCommand {
   @Flag(help: "Show what would be restored; change nothing.")
   var dryRun = false
 
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
 
@@ -36,11 +36,11 @@ struct Undelete: ParsableCommand {
       // No value is replaced and no time is compared, so the rules and the clock do not matter.
       let order = UndoWork.Context(
         label: "UNDELETE", goal: .undeleted, rules: PrefixRules(now: Moment(milliseconds: 0)), requests: [request],
-        nodes: try nodeOptions.load(), retries: isRecursive ? manyOptions.forMany : manyOptions.forOne,
+        nodes: try nodeOptions.load(), retries: isRecursive ? manyOptions.bulkRetries : manyOptions.singleValueRetries,
         taskCount: manyOptions.jobs, showsProgress: isRecursive && !progress.isOff)
       let (work, interruption) = (UndoWork(order, isDryRun: dryRun), dryRun ? nil : Interruption("UNDELETE"))
       try Runtime.run { () async throws(CommandError) in
-        _ = interruption?.watch(work.report, endsAtOnce: request.isOfOneKey)
+        _ = interruption?.watch(work.report, endsAtOnce: request.listsExactKeyOnly)
         await work.run()
         if work.report.isStopped { interruption?.end(work.report) }
         try Self.finish(work, request)
@@ -51,11 +51,11 @@ struct Undelete: ParsableCommand {
   private static func finish(_ work: UndoWork, _ request: VersionListRequest) throws(CommandError) {
     let subject = "UNDELETE \(PrintableText.escape(request.prefix))"
     let unknown = CommandError(.noSuchKey, "\(subject): no version is kept there (kvctl rule list)")
-    guard request.isOfOneKey else {
+    guard request.listsExactKeyOnly else {
       return try work.report.finish(isJSON: false, emptiness: work.isEmpty ? unknown : nil, isHarmless: false)
     }
     let counts = work.report.counts
-    if let status = ManyReport.status(counts) { throw counts.fatalFailure ?? CommandError(status, "") }
+    if let status = BulkReport.status(counts) { throw counts.fatalFailure ?? CommandError(status, "") }
     if work.isEmpty { throw unknown }
     if counts.outcomes[.unchanged] != nil {
       throw CommandError(.failure, "\(subject): only deletions are kept of it (kvctl versions KEY)")

@@ -47,7 +47,7 @@ struct Undo: ParsableCommand {
   @Flag(help: "Show the whole plan; change nothing.")
   var dryRun = false
 
-  @OptionGroup var manyOptions: ManyOptions
+  @OptionGroup var manyOptions: BulkOptions
   @OptionGroup var nodeOptions: NodeOptions
   @OptionGroup var progress: ProgressOption
 
@@ -58,8 +58,8 @@ struct Undo: ParsableCommand {
   func run() throws {
     try exitingOnError { () throws(CommandError) in
       let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
-      let since = try CommandError.reading("--since", since, PastTime.init(parsing:))
-      let token = try token.map { name throws(CommandError) in try CommandError.reading("--token", name, NodeName.parse)
+      let since = try CommandError.parsingArgument("--since", since, PastTime.init(parsing:))
+      let token = try token.map { name throws(CommandError) in try CommandError.parsingArgument("--token", name, NodeName.parse)
       }
       guard yes || dryRun || Terminal.isStandardInput else {
         throw CommandError(
@@ -68,16 +68,16 @@ struct Undo: ParsableCommand {
       let nodes = try nodeOptions.load()
       // Signals must be blocked before any thread starts.
       let interruption = dryRun ? nil : Interruption("UNDO")
-      let (asks, dryRun, retries, jobs) = (!yes && !dryRun, dryRun, manyOptions.forMany, manyOptions.jobs)
+      let (asks, dryRun, retries, jobs) = (!yes && !dryRun, dryRun, manyOptions.bulkRetries, manyOptions.jobs)
       let showsProgress = !progress.isOff
       try Runtime.run { () async throws(CommandError) in
-        let watch = interruption?.watch(ManyReport(), endsAtOnce: true)
+        let watch = interruption?.watch(BulkReport(), endsAtOnce: true)
         let rules = try await retries.run { () async throws(CommandError) in try await PrefixRules.read(nodes) }
         let (goal, requests) = try Self.scope(prefix, since.moment(now: rules.now), token, rules)
         let order = UndoWork.Context(
           label: "UNDO", goal: goal, rules: rules, requests: requests, nodes: nodes, retries: retries, taskCount: jobs,
           showsProgress: showsProgress)
-        if let shortage = try await order.shortage() {
+        if let shortage = try await order.exceededQuotaMessage() {
           guard dryRun else { throw CommandError(.failure, "UNDO: \(shortage); nothing was changed") }
           Process.writeError("kvctl: warning: \(shortage)\n")
         }
@@ -107,20 +107,20 @@ struct Undo: ParsableCommand {
     let folder = TreePrefix.bytes(prefix)
     // An access key for the folder may not list the key of the same name, so that key is included only if a rule covers
     // it.
-    let named = folder == prefix ? [] : rules.parts(of: VersionListRequest(prefix: prefix, isOfOneKey: true))
+    let named = folder == prefix ? [] : rules.versionedSubrequests(of: VersionListRequest(prefix: prefix, listsExactKeyOnly: true))
     let all = named + (folder.count <= Key.bytesMax ? [VersionListRequest(prefix: folder)] : [])
-    let kept = all.flatMap(rules.parts)
+    let kept = all.flatMap(rules.versionedSubrequests)
     guard !kept.isEmpty else {
       let place = prefix.isEmpty ? "" : " of \(PrintableText.escape(prefix))"
       throw CommandError(
         .failure, "UNDO: no rule keeps old versions\(place), so nothing can be undone (kvctl rule list)")
     }
     Process.writeError("kvctl: going back to \(time); to continue after a break, use --since \(time)\n")
-    if !rules.keeps(folder) {
+    if !rules.keepsOldVersions(folder) {
       Process.writeError(
         "kvctl: note: only prefixes with --keep or S3's versioning can be put back (kvctl rule list)\n")
     }
-    if let seconds = kept.compactMap({ rules.limitSeconds(of: $0.prefix) }).min(),
+    if let seconds = kept.compactMap({ rules.knownRetentionSeconds(of: $0.prefix) }).min(),
       time < rules.now.earlier(bySeconds: seconds)
     {
       Process.writeError(
@@ -132,7 +132,7 @@ struct Undo: ParsableCommand {
   }
 
   /// Asks the user to confirm the plan. Returns false if there is nothing to change, and throws if the user declines.
-  private static func confirm(_ counts: ManyReport.Counts) throws(CommandError) -> Bool {
+  private static func confirm(_ counts: BulkReport.Counts) throws(CommandError) -> Bool {
     let (restored, deleted) = (counts.outcomes[.restored] ?? 0, counts.outcomes[.deleted] ?? 0)
     guard restored + deleted > 0, counts.fatalFailure == nil else { return false }
     let more = restored + deleted - previewLines

@@ -33,7 +33,7 @@ struct Unfollow: ParsableCommand {
 
   func run() throws {
     try exitingOnError { () throws(CommandError) in
-      let (named, nodes) = (try prefix.map(Follow.listing)?.wholePrefix, try nodeOptions.load())
+      let (named, nodes) = (try prefix.map(Follow.listing)?.prefixWithBucket, try nodeOptions.load())
       try Runtime.run { () async throws(CommandError) in
         let followed = try await PrefixRules.read(nodes).followed.keys.filter { named ?? $0 == $0 }
         guard !followed.isEmpty else {

@@ -45,7 +45,7 @@ struct Versions: ParsableCommand {
         ? VersionListRequest(prefix: try KeyText.bytes(key, isEncoded: isEncoded, what: "the prefix"))
         : VersionListRequest(of: try KeyText.key(key, isEncoded: isEncoded))
       let nodes = try nodeOptions.load()
-      let text = VersionsText(isJSON: json.isOn, isEncoded: isEncoded, isForPeople: humanReadable)
+      let text = VersionsText(isJSON: json.isOn, isEncoded: isEncoded, isHumanReadable: humanReadable)
       try Runtime.run { () async throws(CommandError) in try await Self.list(request, nodes, text) }
     }
   }
@@ -64,7 +64,7 @@ struct Versions: ParsableCommand {
       if isForPeople, text.count == 0, !versions.isEmpty { try output.write(text.header) }
       try output.write(versions.map { text.entry($0) }.joined())
     }
-    if text.count == 0, request.isOfOneKey { throw .absent("VERSIONS \(PrintableText.escape(request.prefix))") }
+    if text.count == 0, request.listsExactKeyOnly { throw .absent("VERSIONS \(PrintableText.escape(request.prefix))") }
     if text.count == 0, isForPeople, !request.prefix.isEmpty { throw .noKeys("VERSIONS", below: request.prefix) }
     try output.write(text.closing)
   }
@@ -72,7 +72,7 @@ struct Versions: ParsableCommand {
   /// Returns the names of the access keys by their `VersionWriter`. The result is empty unless this client may list the
   /// access keys.
   private static func writers(_ nodes: Nodes) async -> [String: String] {
-    let names = (try? await SettingsClient(nodes).ask(.listTokens))?.rows.compactMap { $0["name"] } ?? []
+    let names = (try? await SettingsClient(nodes).sendRequest(.listTokens))?.rows.compactMap { $0["name"] } ?? []
     return Dictionary(names.map { (VersionWriter(tokenName: $0).description, $0) }) { first, _ in first }
   }
 }
@@ -99,7 +99,7 @@ struct VersionOption: ParsableArguments {
 
 extension HTTPRequestHead {
   /// Returns a GET or HEAD request for a version, or for the key's current value if `version` is nil.
-  static func reading(_ operation: Operation, _ key: Key, _ version: VersionName?) -> HTTPRequestHead {
+  static func readRequest(_ operation: Operation, _ key: Key, _ version: VersionName?) -> HTTPRequestHead {
     version.map { VersionRequest.read(ValueRequest(operation, key), $0).head }
       ?? HTTPRequestHead(method: operation == .head ? "HEAD" : "GET", target: HTTPTarget(key: key.bytes))
   }
@@ -108,8 +108,8 @@ extension HTTPRequestHead {
 extension NodeConnection {
   /// Requests a value or one of its versions. An earlier release ignores the query, so this throws unless a successful
   /// response names the requested version.
-  func ask(_ head: HTTPRequestHead, about version: VersionName?) async throws(CommandError) -> HTTPResponseHead {
-    let answer = try await ask(head)
+  func sendRequest(_ head: HTTPRequestHead, about version: VersionName?) async throws(CommandError) -> HTTPResponseHead {
+    let answer = try await sendRequest(head)
     if case .number(let number)? = version, (200...299).contains(answer.status),
       answer.fields[VersionRecord.numberField] != number.description
     {

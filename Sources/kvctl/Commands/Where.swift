@@ -41,7 +41,7 @@ struct Where: ParsableCommand {
         }
         let files = await Files(file, of: owner, nodes)
         let limits = nodes.configuration.limits
-        let places = finds ? await nodes.each { await Where.place(of: key, at: $0, limits) } : nil
+        let places = finds ? await nodes.mapConcurrently { await Where.findStrandedCopy(of: key, at: $0, limits) } : nil
         let map = owner.version == nil ? nil : await PartMap.find(key, nodes)
         try StandardOutput().write(
           isJSON ? Where.json(key, owner, files, map, places) : Where.text(key, owner, files, map, places))
@@ -81,10 +81,10 @@ struct Where: ParsableCommand {
     var unknownBecause: String?
   }
 
-  private static func place(of key: Key, at endpoint: Endpoint, _ limits: Limits) async -> StrandedSearchResult {
+  private static func findStrandedCopy(of key: Key, at endpoint: Endpoint, _ limits: Limits) async -> StrandedSearchResult {
     var place = StrandedSearchResult(endpoint: endpoint)
     var request = ListRequest(prefix: key.bytes)
-    (request.isStranded, request.isOwnOnly, request.limit, request.format) = (true, true, 1, .lines)
+    (request.listsStrandedValues, request.listsLocalValuesOnly, request.limit, request.format) = (true, true, 1, .lines)
     do throws(CommandError) {
       let connection = try await NodeConnection.open([endpoint], limits, subject: "WHERE")
       place.isThere = try await connection.page(request).entries.first?.name == key.bytes

@@ -50,14 +50,14 @@ struct BucketImport {
   private mutating func findsChanges(_ mode: KeyWork.Mode, isSurveyed: Bool = false) async throws(CommandError)
     -> Bool
   {
-    let pass = KeyWork(context, mode, named: plan.named)
+    let pass = KeyWork(context, mode, reportedKeys: plan.reportedKeys)
     if isSurveyed { pass.report.setTotal(plan.survey.changedKeyCount, bytes: plan.survey.copied.byteCount) }
     let (found, earlier) = (await ListingPass(work: pass).run(), total)
     total = found
     total.add(changesOf: earlier)
     let counts = pass.report.counts
     if let obstacle = counts.fatalFailure { throw obstacle }
-    guard let status = ManyReport.status(counts) else { return found.hasChanges }
+    guard let status = BulkReport.status(counts) else { return found.hasChanges }
     throw CommandError(status, "FOLLOW \(context.name): \(Counted(counts.failed, "key")) failed")
   }
 }

@@ -14,7 +14,7 @@ struct BucketPlan: Sendable {
   let hasWork: Bool
   /// Whether the source provides no slot digests, so that a follower would have to compare full listings.
   private var lacksDigests = false
-  let named = KeyWork.ReportedKeys()
+  let reportedKeys = KeyWork.ReportedKeys()
 
   /// Builds the plan by comparing both stores, without changing either.
   init(_ wanted: ImportContext) async throws(CommandError) {
@@ -27,11 +27,11 @@ struct BucketPlan: Sendable {
     try await order.source.probe(
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: subject)
     var settings = try await order.source.settings(of: bucket, connections)
-    (order.listing.isOfVersions, order.rules) = (settings.versioning != nil, try await target.rules())
+    (order.listing.listsVersions, order.rules) = (settings.versioning != nil, try await target.rules())
     if let wanted = order.policy?.keepSeconds, case let seconds = try Self.keepSeconds(wanted: wanted, order) {
       order.policy?.keepSeconds = seconds
     }
-    let pass = KeyWork(order, .survey, named: named)
+    let pass = KeyWork(order, .survey, reportedKeys: reportedKeys)
     survey = await ListingPass(work: pass).run()
     if let obstacle = pass.report.counts.fatalFailure { throw obstacle }
     if let sample = survey.sample { try await order.source.checkMayReadDetails(of: sample, &settings, connections) }
@@ -49,7 +49,7 @@ struct BucketPlan: Sendable {
   /// Returns how long old versions are kept: `wanted` (from `--keep`, or 0 without that option), else the period of the
   /// existing rule, else the default. Throws if `wanted` would shorten the existing period.
   private static func keepSeconds(wanted: Int, _ order: ImportContext) throws(CommandError) -> Int {
-    let present = order.rules?.seconds[order.prefix]
+    let present = order.rules?.keepSecondsByPrefix[order.prefix]
     guard wanted > 0 else { return present ?? Follow.keepDaysDefault * 86_400 }
     guard let present, wanted < present else { return wanted }
     let remedy = "shorten that first, by kvctl rule set \(ShellWord(order.name)) --keep"
@@ -76,8 +76,8 @@ struct BucketPlan: Sendable {
       lines.append("to delete: \(Quantity.values(survey.deletedCount)) that the source no longer has")
     }
     lines += changes.differing.flatMap(effects).map { "not set, as the bucket here is in use: \($0)" }
-    if survey.leftCount > 0 { lines.append("not kept: \(Counted(survey.leftCount, "key")), as named above") }
-    if context.listing.isOfVersions, survey.hasChanges {
+    if survey.skippedKeyCount > 0 { lines.append("not kept: \(Counted(survey.skippedKeyCount, "key")), as named above") }
+    if context.listing.listsVersions, survey.hasChanges {
       lines.append("not kept: the ids of versions: they get new ones")
     }
     if context.rules?.followed[context.prefix]?.isHolding == true {

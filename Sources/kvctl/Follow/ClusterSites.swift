@@ -24,10 +24,10 @@ struct ImportContext: Sendable {
   /// longer.
   var policy: SitePolicy?
   /// Set only in a running follower, as is `deletionGuard`.
-  var missing: MissingVersions?
+  var missingVersions: MissingVersions?
   var deletionGuard: DeletionGuard?
 
-  var prefix: [UInt8] { listing.wholePrefix }
+  var prefix: [UInt8] { listing.prefixWithBucket }
   /// The number of threads, which compute the ETags of multipart objects.
   var threadCount: Int { min(taskCount, 4) }
   var name: String { PrintableText.escape(prefix) }
@@ -44,7 +44,7 @@ struct ImportContext: Sendable {
 struct ClusterSites: SlotSites {
   var context: ImportContext
   let connections: ConnectionCache
-  let report: ManyReport
+  let report: BulkReport
   let tally: SharedTally
 
   var sourceName: String { context.source.address.address.description }
@@ -60,34 +60,34 @@ struct ClusterSites: SlotSites {
   var nowMilliseconds: Int64 { Moment.now.milliseconds }
 
   func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
-    context.listing.isOfVersions ? context.missing?.since(versions, of: key, atMilliseconds: nowMilliseconds) : nil
+    context.listing.listsVersions ? context.missingVersions?.missingSince(versions, of: key, atMilliseconds: nowMilliseconds) : nil
   }
 
   func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
     guard let answer = try await context.source.slots(request, of: context.listing, connections) else {
       throw CommandError(.unreachable, "SLOTS \(context.name): \(context.source.address) tells no digests any more")
     }
-    return counted(answer)
+    return countingListedVersions(answer)
   }
 
   func targetSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
-    counted(try await TargetBucket(context: context).slots(request, connections))
+    countingListedVersions(try await TargetBucket(context: context).slots(request, connections))
   }
 
-  private func counted(_ answer: SlotsResponse) -> SlotsResponse {
+  private func countingListedVersions(_ answer: SlotsResponse) -> SlotsResponse {
     tally.update { $0.listedCount += answer.listings.joined().reduce(0) { $0 + ($1.versions?.count ?? 1) } }
     return answer
   }
 
   func targetHistory(of key: [UInt8]) async throws(CommandError) -> [TargetVersion] {
-    let request = VersionListRequest(prefix: key, isOfOneKey: true)
+    let request = VersionListRequest(prefix: key, listsExactKeyOnly: true)
     return try await VersionListing([request], context.nodes, connections: connections).reader.readVersions(key)
   }
 
   func sourceHistory(of key: [UInt8]) async throws(CommandError) -> [SourceVersion] {
-    let (bucket, isOfVersions) = (context.listing.bucket, context.listing.isOfVersions)
+    let (bucket, isOfVersions) = (context.listing.bucket, context.listing.listsVersions)
     var request = SourceListRequest(
-      bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), isOfVersions: isOfVersions)
+      bucket: bucket, prefix: Array(key.dropFirst(bucket.utf8.count + 1)), listsVersions: isOfVersions)
     // The listing continues with longer keys, which are not needed, so keep the page small.
     request.limit = isOfVersions ? 200 : 1
     return try await VersionListReader(nextPage: SourceListing(request, context.source, connections).next).readVersions(
@@ -103,7 +103,7 @@ struct ClusterSites: SlotSites {
       if answer.status == 200 { return false }
       let reply = try await source.finish(answer, to: "GET", over: connection, connections)
       guard answer.status == 404, reply.code == "NoSuchKey" else { throw source.failure(reply, subject) }
-      return !context.listing.isOfVersions || answer.fields["x-amz-delete-marker"] != "true"
+      return !context.listing.listsVersions || answer.fields["x-amz-delete-marker"] != "true"
     }
   }
 
@@ -113,9 +113,9 @@ struct ClusterSites: SlotSites {
 
   /// Returns the header fields of a version in this cluster, or nil if the version no longer exists.
   func head(of key: Key, _ version: VersionName?) async throws(CommandError) -> HTTPFields? {
-    try await connections.with(context.nodes.candidates(for: key), subject: "HEAD \(key)") {
+    try await connections.withConnection(context.nodes.candidates(for: key), subject: "HEAD \(key)") {
       connection async throws(CommandError) in
-      let answer = try await connection.ask(.reading(.head, key, version))
+      let answer = try await connection.sendRequest(.readRequest(.head, key, version))
       guard answer.status == 200 || answer.status == 404 else {
         throw try await connection.failure(answer, method: "HEAD")
       }
@@ -123,23 +123,23 @@ struct ClusterSites: SlotSites {
     }
   }
 
-  func copy(_ version: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
+  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
     if let refusal = tally.value.outOfSpaceError { throw refusal }
     let wanted: SourceDownload.Wanted = context.policy != nil && version.id == nil ? .latest : .listed
     guard let download = try await SourceDownload(version, context.source, connections, wanted) else { return nil }
     return try await ObjectCopy(key: try Self.key(version.key), download: download, sites: self).run(over: present)
   }
 
-  func delete(as marker: SourceVersion, over present: Expectation) async throws(CommandError) -> Expectation? {
+  func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
     let key = try Self.key(marker.key)
-    try context.deletionGuard?.noteDeletion()
+    try context.deletionGuard?.recordDeletion()
     let head = HTTPRequestHead(
       method: "DELETE", target: HTTPTarget(key: key.bytes), fields: fields(of: marker, over: present))
-    let (connection, answer) = try await connections.ask(
+    let (connection, answer) = try await connections.sendRequest(
       context.nodes.candidates(for: key), subject: "DEL \(key)", head)
     guard try await wasApplied(answer, "DELETE", over: connection) else { return nil }
     tally.update { if marker.id == nil { $0.deletedCount += 1 } else { $0.copied.add(marker.fingerprint) } }
-    return Expectation(after: answer.fields, nil)
+    return ExpectedKeyState(after: answer.fields, nil)
   }
 
   func amend(_ target: TargetVersion, like source: SourceVersion) async throws(CommandError) {
@@ -149,10 +149,10 @@ struct ClusterSites: SlotSites {
   func remove(_ version: TargetVersion) async throws(CommandError) {
     let key = try Self.key(version.key)
     var head = VersionRequest.remove(key, version.name).head
-    head.fields = .ofFollower
-    try await connections.with(context.nodes.candidates(for: key), subject: "DEL \(key)") {
+    head.fields = .followerIdentification
+    try await connections.withConnection(context.nodes.candidates(for: key), subject: "DEL \(key)") {
       connection async throws(CommandError) in
-      let answer = try await connection.ask(head)
+      let answer = try await connection.sendRequest(head)
       guard answer.status == 204 || answer.status == 404 else {
         throw try await connection.failure(answer, method: "DELETE")
       }
@@ -183,7 +183,7 @@ struct ClusterSites: SlotSites {
     }
     _ = try await connection.receiveText(answer, method: method, bytesMax: PeerProtocol.errorTextBytesMax)
     // After a refusal the node may still wait for the body.
-    if answer.status != 412 { connections.giveBack(connection) }
+    if answer.status != 412 { connections.returnForReuse(connection) }
     return answer.status != 412
   }
 

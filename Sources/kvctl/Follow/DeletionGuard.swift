@@ -7,7 +7,7 @@ import Synchronization
 final class DeletionGuard: Sendable {
   /// The counters from which a mass deletion is detected.
   private struct State {
-    var watch = DeletionWatch()
+    var watch = MassDeletionDetector()
     /// How many values the source has, as far as is known.
     var valueCount: Int
     /// The number of deletions that the user confirmed in the plan and that have not been made yet.
@@ -28,7 +28,7 @@ final class DeletionGuard: Sendable {
 
   /// Returns the contents of the `confirmed` file, which `init` reads: the time, the planned deletions and the source's
   /// value count.
-  static func confirmation(of survey: ImportTally) -> [String] {
+  static func confirmationRecord(of survey: ImportTally) -> [String] {
     [
       "\(Moment.now.milliseconds)", "\(survey.deletedCount + survey.copied.markerCount)",
       "\(survey.objects.valueCount)",
@@ -37,12 +37,12 @@ final class DeletionGuard: Sendable {
 
   /// Updates the source's value count from a completed pass. Passes that began before the administrator confirmed the
   /// import are ignored, so the counts from that confirmation stay in force until a later pass completes.
-  func note(valueCount: Int, completeUpTo time: Moment?) {
+  func recordPass(valueCount: Int, completeUpTo time: Moment?) {
     guard let time, time >= confirmedAt else { return }
     state.withLock { ($0.valueCount, $0.confirmedCount) = (valueCount > 0 ? valueCount : $0.valueCount, 0) }
   }
 
-  func noteDeletion() throws(CommandError) {
+  func recordDeletion() throws(CommandError) {
     try state.withLock { state throws(CommandError) in
       guard state.confirmedCount == 0 else { return state.confirmedCount -= 1 }
       let isTooMany = state.watch.isTooMany(1, of: state.valueCount, atMilliseconds: Moment.now.milliseconds)

@@ -10,7 +10,7 @@ final class Follower {
   private static let pauseAfterFailure = Duration.seconds(5)
   /// The bounds of the pause between passes over a source without digests. Within them, the pause is as long as the
   /// last pass took.
-  private static let listingPauses = (min: Duration.seconds(10), max: Duration.seconds(300))
+  private static let listingPauseBounds = (min: Duration.seconds(10), max: Duration.seconds(300))
   /// How often this host's configuration and the source's versioning are read again.
   private static let refreshPeriod = Duration.seconds(60)
 
@@ -19,12 +19,12 @@ final class Follower {
   /// Nil if mass deletions are expected and therefore not watched.
   private let deletionGuard: DeletionGuard?
   private let load: () throws(CommandError) -> ImportContext
-  private let named = KeyWork.ReportedKeys()
+  private let reportedKeys = KeyWork.ReportedKeys()
   private var context: ImportContext
   private var connections: ConnectionCache
   /// The time of the next refresh, or nil until the source's settings have been read.
   private var nextRefresh: Instant?
-  private var notes: (terms: String, notes: SlotNotes)?
+  private var notes: (terms: String, notes: SlotDigestCache)?
   private var completeUpTo: Moment?
   /// Whether the progress that earlier followers reported to the cluster has been read.
   private var hasBegun = false
@@ -52,16 +52,16 @@ final class Follower {
       do throws(CommandError) {
         guard let next = try await step() else { break }
         pause = next
-        note(failure: nil)
+        record(failure: nil)
       } catch {
         pause = Self.pauseAfterFailure
-        note(failure: error.message)
+        record(failure: error.message)
       }
       _ = await IOExecutor.current.wait(until: .after(pause))
     }
     // Remove all files, so that no access key is left behind.
     for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
-    try CommandError.naming(directory.missing.path) { () throws(SystemError) in try directory.missing.forgetAll() }
+    try CommandError.wrappingFileError(directory.missingVersions.path) { () throws(SystemError) in try directory.missingVersions.forgetAll() }
     Process.writeOutput("\(context.name) follows \(context.source.address) no more (kvctl history)\n")
   }
 
@@ -75,29 +75,29 @@ final class Follower {
     guard let rule = rules.followed[context.prefix], let since = rule.since,
       rule.source == context.source.address.description
     else { return nil }
-    let isHolding = try isHolding(rule)
+    let isHolding = try isVersionRemovalPaused(rule)
     hasBegun = true
-    reporter.use(since, of: context.prefix, context.nodes, isHolding: isHolding)
+    reporter.selectRule(since, of: context.prefix, context.nodes, isHolding: isHolding)
     completeUpTo = [completeUpTo, rule.completeUpTo].compactMap(\.self).max()
     (context.rules, context.policy) = (rules, try policy(by: rules, isHolding: isHolding))
     if isRefreshed { try await refreshSettings() }
-    let hasDigests = try await pass()
+    let hasDigests = try await runPass()
     // Use the earlier of this host's clock and the cluster's.
     let proven = min(start, rules.now)
     completeUpTo = proven
-    reporter.update { $0.completeMilliseconds = proven.milliseconds }
-    return hasDigests ? Self.pause : min(max(Instant.now.since(began), Self.listingPauses.min), Self.listingPauses.max)
+    reporter.update { $0.completeUpToMilliseconds = proven.milliseconds }
+    return hasDigests ? Self.pause : min(max(Instant.now.since(began), Self.listingPauseBounds.min), Self.listingPauseBounds.max)
   }
 
   private func reload() throws(CommandError) {
     context = try load()
-    (context.missing, context.deletionGuard) = (directory.missing, deletionGuard)
+    (context.missingVersions, context.deletionGuard) = (directory.missingVersions, deletionGuard)
     (connections, nextRefresh) = (ConnectionCache(context.nodes), nil)
   }
 
   /// Returns whether the removal of old versions is paused. The hold is recorded both in a file and in the cluster, so
   /// it outlasts the follower that started it.
-  private func isHolding(_ rule: PrefixRules.Followed) throws(CommandError) -> Bool {
+  private func isVersionRemovalPaused(_ rule: PrefixRules.FollowedPrefixState) throws(CommandError) -> Bool {
     if try directory.read(.holding) != nil { return true }
     if rule.isHolding { try directory.write(.holding, []) }
     return rule.isHolding
@@ -109,7 +109,7 @@ final class Follower {
       throw CommandError(.failure, "FOLLOW \(context.name): no rule would keep what the source replaces; \(remedy)")
     }
     var policy = SitePolicy(keepSeconds: seconds, nowMilliseconds: min(rules.now, .now).milliseconds)
-    (policy.completeMilliseconds, policy.isHolding) = (completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused)
+    (policy.completeUntilMilliseconds, policy.isRemovalPaused) = (completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused)
     return policy
   }
 
@@ -119,14 +119,14 @@ final class Follower {
     let (bucket, target) = (context.listing.bucket, TargetBucket(context: context))
     try await context.source.probe(
       at: HTTPTarget(s3: Array(bucket.utf8), ["versioning": []]), connections, subject: "BUCKET \(bucket)")
-    var settings = try await impatientSource.settings(of: bucket, kinds: [.versioning, .locks], connections)
+    var settings = try await sourceWithOneRetry.settings(of: bucket, kinds: [.versioning, .locks], connections)
     settings.dropDefaultRetention()
     try await target.set(settings.plan(for: try await target.settings(), isEmpty: false).made, like: settings)
-    (context.listing.isOfVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
+    (context.listing.listsVersions, nextRefresh) = (settings.versioning != nil, .after(Self.refreshPeriod))
   }
 
   /// The source with a single retry, which suffices because the next pass repeats the request anyway.
-  private var impatientSource: SourceStore {
+  private var sourceWithOneRetry: SourceStore {
     var source = context.source
     source.retries = Retries(retriesMax: 1)
     return source
@@ -134,37 +134,37 @@ final class Follower {
 
   /// Runs a pass, and throws unless this cluster then has everything that the source had at the start. Returns whether
   /// the source provides digests.
-  private func pass() async throws(CommandError) -> Bool {
-    let digests = try await impatientSource.slots(
+  private func runPass() async throws(CommandError) -> Bool {
+    let digests = try await sourceWithOneRetry.slots(
       SlotsRequest(prefix: context.prefix), of: context.listing, connections)
-    context.policy?.seesDetails = digests != nil
-    let work = KeyWork(context, .copy, named: named)
+    context.policy?.detectsTagAndLockChanges = digests != nil
+    let work = KeyWork(context, .copy, reportedKeys: reportedKeys)
     if let digests {
       let notes = try currentNotes()
-      deletionGuard?.note(valueCount: notes.valueCount, completeUpTo: completeUpTo)
+      deletionGuard?.recordPass(valueCount: notes.valueCount, completeUpTo: completeUpTo)
       let pass = SlotPass(work: work, notes: notes) { [directory] in directory.save(notes, ofGroup: $0) }
       try await pass.run(source: digests, connections)
     } else {
-      deletionGuard?.note(valueCount: listedValueCount, completeUpTo: completeUpTo)
+      deletionGuard?.recordPass(valueCount: listedValueCount, completeUpTo: completeUpTo)
       let tally = await ListingPass(work: work).run()
       if !work.report.hasEnded { listedValueCount = tally.objects.valueCount }
     }
-    try conclude(work.tally.value, work.report.counts)
+    try finishPass(work.tally.value, work.report.counts)
     return digests != nil
   }
 
-  private func currentNotes() throws(CommandError) -> SlotNotes {
+  private func currentNotes() throws(CommandError) -> SlotDigestCache {
     let keeps =
-      context.rules?.seconds.filter { $0.key.overlaps(prefix: context.prefix) } ?? [:]
+      context.rules?.keepSecondsByPrefix.filter { $0.key.overlaps(prefix: context.prefix) } ?? [:]
     let terms =
-      "\(context.source.address) \(context.prefix) \(context.listing.isOfVersions) \(keeps.map { "\($0)" }.sorted())"
+      "\(context.source.address) \(context.prefix) \(context.listing.listsVersions) \(keeps.map { "\($0)" }.sorted())"
     if let notes, notes.terms == terms { return notes.notes }
-    let read = SlotNotes(terms: terms, saved: try directory.read(.notes) ?? [])
+    let read = SlotDigestCache(terms: terms, saved: try directory.read(.notes) ?? [])
     notes = (terms, read)
     return read
   }
 
-  private func conclude(_ tally: ImportTally, _ counts: ManyReport.Counts) throws(CommandError) {
+  private func finishPass(_ tally: ImportTally, _ counts: BulkReport.Counts) throws(CommandError) {
     listedCount += tally.listedCount
     if let text = tally.changesText {
       Process.writeOutput(
@@ -172,12 +172,12 @@ final class Follower {
       listedCount = 0
     }
     if let error = counts.fatalFailure ?? counts.lastFailure { throw error }
-    guard tally.leftCount > 0 else { return }
+    guard tally.skippedKeyCount > 0 else { return }
     throw CommandError(
-      .failure, "FOLLOW \(context.name): \(Counted(tally.leftCount, "key")) cannot be copied; the journal names them")
+      .failure, "FOLLOW \(context.name): \(Counted(tally.skippedKeyCount, "key")) cannot be copied; the journal names them")
   }
 
-  private func note(failure text: String?) {
+  private func record(failure text: String?) {
     reporter.update { $0.setFailure(text) }
     guard exchange(&failure, with: text) != text else { return }
     Process.writeError("kvctl: \(text ?? "\(context.name) is complete again")\n")

@@ -32,19 +32,19 @@ struct FollowerDirectory: Sendable {
 
   func path(of name: Name) -> String { "\(path)/\(name.rawValue)" }
 
-  var missing: MissingVersions { MissingVersions(path: "\(path)/missing") }
+  var missingVersions: MissingVersions { MissingVersions(path: "\(path)/missing") }
 
   /// Locks the directory against other followers for as long as the returned file stays open.
   func lock() throws(CommandError) -> File {
-    let file = try CommandError.naming(path) { () throws(SystemError) in try File(path: path) }
-    guard try CommandError.naming(path, { () throws(SystemError) in try file.lock() }) else {
+    let file = try CommandError.wrappingFileError(path) { () throws(SystemError) in try File(path: path) }
+    guard try CommandError.wrappingFileError(path, { () throws(SystemError) in try file.lock() }) else {
       throw CommandError(.failure, "a follower is at work in \(path); stop it first")
     }
     return file
   }
 
   func read(_ name: Name) throws(CommandError) -> [UInt8]? {
-    try CommandError.naming(path(of: name)) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path(of: name)) { () throws(SystemError) in
       try Directory(path: path).contents(of: name.rawValue, bytesMax: Self.bytesMax)
     }
   }
@@ -52,7 +52,7 @@ struct FollowerDirectory: Sendable {
   /// Writes a file durably, or removes it if `contents` is nil.
   func write(_ name: Name, _ contents: [UInt8]?) throws(CommandError) {
     if let contents { return try HostDirectory.write(contents, as: name.rawValue, in: path, for: .root) }
-    try CommandError.naming(path(of: name)) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path(of: name)) { () throws(SystemError) in
       let directory = try Directory(path: path)
       if try directory.removeFile(name.rawValue) { try directory.sync() }
     }
@@ -74,7 +74,7 @@ struct FollowerDirectory: Sendable {
 
   /// Saves the notes of one group. Notes are a cache, so nothing is synced, and a failure only causes extra listings
   /// after the next start.
-  func save(_ notes: SlotNotes, ofGroup group: Int) {
+  func save(_ notes: SlotDigestCache, ofGroup group: Int) {
     let bytes = notes.bytes(ofGroup: group)
     try? bytes.withBytes { span throws(SystemError) in
       try Directory(path: path).openOrCreateFile(Name.notes.rawValue).write(span, at: group * bytes.count)

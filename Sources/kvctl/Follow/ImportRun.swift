@@ -5,7 +5,7 @@ import KVLinux
 /// turn. A bucket that fails does not hold up the others.
 struct ImportRun: Sendable {
   let nodes: Nodes
-  let asks: Bool
+  let asksForConfirmation: Bool
   let isDryRun: Bool
   let verifies: Bool
   /// The setup of the followers, or nil for a one-time import.
@@ -35,41 +35,41 @@ struct ImportRun: Sendable {
         site == nil
         ? "other clients cannot write there until the import has ended; after a break, run it again"
         : "other clients cannot write there until kvctl unfollow"
-      try Confirmation.announce(notice, asks: asks, "Go on?", orElse: "nothing was changed")
+      try Confirmation.announce(notice, asks: asksForConfirmation, "Go on?", orElse: "nothing was changed")
     }
     for plan in plans where !isDryRun {
-      do throws(CommandError) { try await carryOut(plan, works: works) } catch { try note(error) }
+      do throws(CommandError) { try await execute(plan, works: works) } catch { try note(error) }
     }
     guard let first = statuses.first else { return }
     let message = "FOLLOW: not all is there in \(statuses.count) of \(Counted(orders.count, "bucket"))"
     throw CommandError(statuses.allSatisfy { $0 == first } ? first : .failure, message)
   }
 
-  private func carryOut(_ plan: BucketPlan, works: Bool) async throws(CommandError) {
+  private func execute(_ plan: BucketPlan, works: Bool) async throws(CommandError) {
     if let site { return try await site.install(plan) }
     var work = BucketImport(plan)
-    try Self.conclude(works ? try await work.run(verifies: verifies) : plan.survey, plan.context)
+    try Self.reportResult(works ? try await work.run(verifies: verifies) : plan.survey, plan.context)
   }
 
   /// Prints the result of an import, or throws if some keys could not be imported.
-  private static func conclude(_ comparison: ImportTally, _ order: ImportContext) throws(CommandError) {
-    guard comparison.leftCount > 0 else {
+  private static func reportResult(_ comparison: ImportTally, _ order: ImportContext) throws(CommandError) {
+    guard comparison.skippedKeyCount > 0 else {
       return try StandardOutput().write("\(order.name): all is there: \(comparison.sourceText)\n")
     }
     throw CommandError(
-      comparison.impossibleCount == 0 ? .preconditionFailed : .failure,
-      "\(order.name): all is there but \(Counted(comparison.leftCount, "key")), named above; clients can write there")
+      comparison.unimportableKeyCount == 0 ? .preconditionFailed : .failure,
+      "\(order.name): all is there but \(Counted(comparison.skippedKeyCount, "key")), named above; clients can write there")
   }
 
   /// Warns if the import may exceed a quota. This is not an error, because a copy may replace a value and so need no
   /// additional space.
   private static func checkQuotas(for plans: [BucketPlan]) throws(CommandError) {
-    var forecast = QuotaForecast(plans.last?.context.rules?.sizes ?? [])
+    var forecast = QuotaForecast(plans.last?.context.rules?.quotaUsages ?? [])
     for plan in plans where plan.survey.copied.valueCount > 0 {
       let copied = plan.survey.copied
       forecast.add(Charge(key: plan.context.prefix, bytes: max(copied.byteCount, copied.valueCount * Charge.bytesMin)))
     }
-    if let shortage = forecast.shortage { try StandardOutput().write("warning: \(shortage)\n") }
+    if let shortage = forecast.exceededQuotaMessage { try StandardOutput().write("warning: \(shortage)\n") }
   }
 
   private func checkFreeSpace(for byteCount: Int) async throws(CommandError) {

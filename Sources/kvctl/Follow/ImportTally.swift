@@ -51,13 +51,13 @@ struct ImportTally: Sendable {
   var unverifiedCount = 0
   /// The number of keys that differ because clients have written them here. `impossibleCount` counts the keys that
   /// differ for other permanent reasons.
-  var writtenHereCount = 0
-  var impossibleCount = 0
+  var locallyWrittenKeyCount = 0
+  var unimportableKeyCount = 0
   /// The number of keys that changed at the source while they were being verified.
-  var changingCount = 0
+  var changedDuringVerificationCount = 0
 
-  var leftCount: Int { writtenHereCount + impossibleCount }
-  var hasChanges: Bool { !copied.isEmpty || deletedCount + changingCount > 0 }
+  var skippedKeyCount: Int { locallyWrittenKeyCount + unimportableKeyCount }
+  var hasChanges: Bool { !copied.isEmpty || deletedCount + changedDuringVerificationCount > 0 }
 
   mutating func add(listed versions: [SourceVersion]) {
     for version in versions {

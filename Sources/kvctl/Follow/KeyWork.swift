@@ -29,12 +29,12 @@ final class KeyWork: Sendable {
 
   let context: ImportContext
   let mode: Mode
-  let report = ManyReport()
+  let report = BulkReport()
   let tally = SharedTally()
-  private let named: ReportedKeys
+  private let reportedKeys: ReportedKeys
 
-  init(_ order: ImportContext, _ mode: Mode, named: ReportedKeys) {
-    (self.context, self.mode, self.named) = (order, mode, named)
+  init(_ order: ImportContext, _ mode: Mode, reportedKeys: ReportedKeys) {
+    (self.context, self.mode, self.reportedKeys) = (order, mode, reportedKeys)
   }
 
   var workerPool: WorkerPool {
@@ -58,7 +58,7 @@ final class KeyWork: Sendable {
       return isDone
     } catch {
       if error.status == .unreachable, !report.hasEnded, await !canBeListed(key, sites) { report.end(with: error) }
-      let isNew = context.policy == nil || error != tally.value.outOfSpaceError && named.isNew(key)
+      let isNew = context.policy == nil || error != tally.value.outOfSpaceError && reportedKeys.isNew(key)
       if !report.hasEnded { report.fail(error, isTold: isNew) }
       return false
     }
@@ -68,7 +68,7 @@ final class KeyWork: Sendable {
     if mode == .copy { return try count(try await key.run(listed: listed), of: key.key) }
     let histories = if let listed { listed } else { try await key.histories() }
     if mode == .survey { return try count(try await key.decide(histories), of: key.key) }
-    if case .reached(let plan) = try await key.decide(histories), plan.writes { tally.update { $0.changingCount += 1 } }
+    if case .reached(let plan) = try await key.decide(histories), plan.writes { tally.update { $0.changedDuringVerificationCount += 1 } }
     for (source, target) in histories.pairs {
       try await VersionCheck(source: source, target: target, sites: key.sites).verify()
     }
@@ -98,7 +98,7 @@ final class KeyWork: Sendable {
     case .blocked(let obstacle): try count(obstacle, of: key)
     case .onlyHere: skip(key, "it was written here, and the source lacks it", nil)
     case .writtenHere:
-      skip(key, "it was written here, or imported from another address; the source's differs", \.writtenHereCount)
+      skip(key, "it was written here, or imported from another address; the source's differs", \.locallyWrittenKeyCount)
     case .changing:
       let reason = "\(context.source.address) keeps changing it, or does not send the version and ETag that it lists"
       throw CommandError(.failure, "FOLLOW \(PrintableText.escape(key)): \(reason)")
@@ -109,10 +109,10 @@ final class KeyWork: Sendable {
   private func count(_ obstacle: KeyPlan.Obstacle, of key: [UInt8]) throws(CommandError) {
     let subject = "FOLLOW \(PrintableText.escape(key))"
     switch obstacle {
-    case .tooManyVersions: skip(key, "it has more than \(KeyVersions.versionsMax) versions", \.impossibleCount)
+    case .tooManyVersions: skip(key, "it has more than \(KeyVersions.versionsMax) versions", \.unimportableKeyCount)
     case .gap(let count):
       let lack = "it lacks \(Counted(count, "old version")) of the source, and nothing can be put before a newer one"
-      skip(key, lack, \.impossibleCount)
+      skip(key, lack, \.unimportableKeyCount)
     // The remaining obstacles may be temporary, so they are retried.
     case .unlisted:
       throw CommandError(.unreachable, "\(subject): the listing of \(context.source.address) lacks its current version")
@@ -123,6 +123,6 @@ final class KeyWork: Sendable {
 
   func skip(_ key: [UInt8], _ reason: String, _ counter: WritableKeyPath<ImportTally, Int>?) {
     if let counter { tally.update { $0[keyPath: counter] += 1 } }
-    if named.isNew(key) { report.printMessage("\(PrintableText.escape(key)): left as it is: \(reason)") }
+    if reportedKeys.isNew(key) { report.printMessage("\(PrintableText.escape(key)): left as it is: \(reason)") }
   }
 }

@@ -34,7 +34,7 @@ struct ListingPass: Sendable {
       [VersionListRequest(prefix: context.prefix)], context.nodes, retries: context.source.retries
     )
     .reader
-    let (hasVersions, verifies) = (context.listing.isOfVersions || context.policy != nil, work.mode == .verify)
+    let (hasVersions, verifies) = (context.listing.listsVersions || context.policy != nil, work.mode == .verify)
     var furthestKey: [UInt8] = []
     while !work.report.hasEnded, let histories = try await KeyVersions.next(of: source, and: target) {
       let (key, isInOrder) = (histories.key, furthestKey.lexicographicallyPrecedes(histories.key))
@@ -44,7 +44,7 @@ struct ListingPass: Sendable {
       work.tally.update { $0.add(listed: histories.source) }
       guard let whole = try? Key(key), !hasVersions || whole.oldVersion(.lowest) != nil || isDone else {
         let bytesMax = hasVersions ? Key.versionedBytesMax : Key.bytesMax
-        work.skip(key, "with its bucket, its key has more than \(bytesMax) bytes", \.impossibleCount)
+        work.skip(key, "with its bucket, its key has more than \(bytesMax) bytes", \.unimportableKeyCount)
         continue
       }
       guard verifies ? !histories.source.isEmpty : !isDone else { continue }

@@ -11,7 +11,7 @@ struct MissingVersions: Sendable {
   let path: String
 
   /// Implements `Sites.missingSince`. The record of a version that has reappeared at the source is dropped.
-  func since(_ versions: [VersionName], of key: [UInt8], atMilliseconds now: Int64) -> [Int64] {
+  func missingSince(_ versions: [VersionName], of key: [UInt8], atMilliseconds now: Int64) -> [Int64] {
     let name = Hexadecimal.digits(Array(SHA256.digest(key).prefix(16)))
     let saved = (try? File(path: "\(path)/\(name)").contents(bytesMax: Self.fileBytesMax)) ?? []
     var known: [String: Int64] = [:]

@@ -8,7 +8,7 @@ import KVS3
 /// a verifiable ETag, so that wrong bytes are never stored.
 struct ObjectCopy {
   /// The method by which the copied bytes are verified.
-  private enum Proof {
+  private enum VerificationMethod {
     /// An MD5, which the key's owners compute and check.
     case md5([UInt8])
     case parts(PartsDigest)
@@ -18,7 +18,7 @@ struct ObjectCopy {
   }
 
   /// Up to this size, the body is sent together with the head, which saves the round trip of `Expect: 100-continue`.
-  private static let atOnceBytesMax = 256 << 10
+  private static let inlineBodyBytesMax = 256 << 10
 
   let key: Key
   let download: SourceDownload
@@ -28,14 +28,14 @@ struct ObjectCopy {
   private var subject: String { "PUT \(key)" }
 
   /// Implements `Sites.copy`.
-  func run(over present: Expectation) async throws(CommandError) -> Expectation? {
-    let isSmall = fingerprint.byteCount <= min(Self.atOnceBytesMax, sites.context.rate.sliceBytes)
+  func run(over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
+    let isSmall = fingerprint.byteCount <= min(Self.inlineBodyBytesMax, sites.context.rate.sliceBytes)
     var whole: [UInt8] = []
     // Read a small body first, so that the following requests can reuse the connection.
     while isSmall, !download.isComplete { whole += try await download.next() }
     guard let tags = try await download.tags() else { return nil }
     let sizes = try await download.partSizes()
-    let proof = proof(partSizes: sizes)
+    let proof = verificationMethod(partSizes: sizes)
     let checksum = Checksum()
     var head = try head(tags, partSizes: sizes, proof, over: present)
     if isSmall {
@@ -44,7 +44,7 @@ struct ObjectCopy {
     } else {
       head.fields.append("Expect", "100-continue")
     }
-    var (connection, answer) = try await sites.connections.ask(
+    var (connection, answer) = try await sites.connections.sendRequest(
       sites.context.nodes.candidates(for: key), subject: subject, head, whole)
     if answer.status == 100 {
       try await send(over: connection, checksum, proof)
@@ -55,23 +55,23 @@ struct ObjectCopy {
     } catch {
       throw error.cause == .node(.wrongDigest) ? mismatch : error
     }
-    _ = try Upload.verified(answer, sent: checksum.value, key, at: connection.endpoint)
-    sites.report.moved(whole.count)
+    _ = try Upload.verifiedChecksum(answer, sent: checksum.value, key, at: connection.endpoint)
+    sites.report.addTransferredBytes(whole.count)
     sites.tally.update { tally in
       tally.copied.add(fingerprint)
       if case .none = proof { tally.unverifiedCount += 1 }
     }
-    return Expectation(after: answer.fields, checksum.value)
+    return ExpectedKeyState(after: answer.fields, checksum.value)
   }
 
-  private func proof(partSizes: [Int]) -> Proof {
+  private func verificationMethod(partSizes: [Int]) -> VerificationMethod {
     guard let tag = fingerprint.entityTag, sites.context.verifiesTags, !download.hasOpaqueTag else { return .none }
     if let md5 = Hexadecimal.bytes(ArraySlice(tag.utf8)), md5.count == 16 { return .md5(md5) }
     if let checksum = ValueChecksum(entityTag: tag[...]) { return .checksum(checksum) }
     return partSizes.isEmpty ? .none : .parts(PartsDigest(of: key, sizes: partSizes))
   }
 
-  private func head(_ tags: S3Tags, partSizes: [Int], _ proof: Proof, over present: Expectation) throws(CommandError)
+  private func head(_ tags: S3Tags, partSizes: [Int], _ proof: VerificationMethod, over present: ExpectedKeyState) throws(CommandError)
     -> HTTPRequestHead
   {
     guard !download.fields.contains("x-amz-missing-meta") else {
@@ -103,7 +103,7 @@ struct ObjectCopy {
   }
 
   /// Sends the body. Returns early if the node has responded, because its response explains more than a reset.
-  private func send(over connection: NodeConnection, _ checksum: borrowing Checksum, _ proof: Proof)
+  private func send(over connection: NodeConnection, _ checksum: borrowing Checksum, _ proof: VerificationMethod)
     async throws(CommandError)
   {
     while !download.isComplete {
@@ -114,17 +114,17 @@ struct ObjectCopy {
         let slice = rest.prefix(sites.context.rate.sliceBytes)
         await sites.context.rate.wait(for: slice.count)
         do throws(CommandError) { try await connection.send(slice) } catch {
-          if connection.hasArrived { return }
+          if connection.hasPendingInput { return }
           throw error
         }
-        sites.report.moved(slice.count)
+        sites.report.addTransferredBytes(slice.count)
         rest = rest.dropFirst(slice.count)
       }
     }
   }
 
   /// Adds bytes to the checksum and the proof. Throws if these are the last bytes and they do not match the ETag.
-  private func verify(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: Proof) throws(CommandError) {
+  private func verify(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: VerificationMethod) throws(CommandError) {
     bytes.withBytes { checksum.update($0) }
     switch proof {
     case .parts(let digest):

@@ -10,11 +10,11 @@ final class ProgressReporter: Sendable {
   private let pending = Mutex<(report: FollowerReport, prefix: [UInt8], nodes: Nodes)?>(nil)
 
   /// Selects the rule to report on, identified by `since`. Progress made under a different rule is discarded.
-  func use(_ since: Moment, of prefix: [UInt8], _ nodes: Nodes, isHolding: Bool) {
+  func selectRule(_ since: Moment, of prefix: [UInt8], _ nodes: Nodes, isHolding: Bool) {
     pending.withLock { pending in
       let kept = pending.flatMap { $0.report.sinceMilliseconds == since.milliseconds ? $0.report : nil }
       pending = (kept ?? FollowerReport(sinceMilliseconds: since.milliseconds), prefix, nodes)
-      pending?.report.isHolding = isHolding
+      pending?.report.isVersionRemovalPaused = isHolding
     }
   }
 
@@ -32,12 +32,12 @@ final class ProgressReporter: Sendable {
     var lastFailure: String?
     while await IOExecutor.current.wait(until: .after(Self.period)) == .timedOut {
       let taken = pending.withLock { pending in
-        defer { pending?.report.completeMilliseconds = nil }
+        defer { pending?.report.completeUpToMilliseconds = nil }
         return pending
       }
       guard let (report, prefix, nodes) = taken else { continue }
       do throws(CommandError) {
-        _ = try await SettingsClient(nodes).ask(.report(prefix: prefix, report))
+        _ = try await SettingsClient(nodes).sendRequest(.report(prefix: prefix, report))
         lastFailure = nil
       } catch {
         if exchange(&lastFailure, with: error.message) != error.message {

@@ -9,7 +9,7 @@ final class RateLimit: Sendable {
   /// a second.
   let sliceBytes: Int
   /// The time at which the bytes granted so far will have been sent at the permitted rate.
-  private let paidAt = Mutex(Instant.now)
+  private let reservedUntil = Mutex(Instant.now)
 
   init(bytesPerSecond: Int?, taskCount: Int) {
     (self.bytesPerSecond, sliceBytes) = (bytesPerSecond, bytesPerSecond.map { max($0 / taskCount, 1) } ?? .max)
@@ -17,7 +17,7 @@ final class RateLimit: Sendable {
 
   func wait(for byteCount: Int) async {
     guard let bytesPerSecond else { return }
-    let end = paidAt.withLock { paidAt in
+    let end = reservedUntil.withLock { paidAt in
       paidAt = max(paidAt, .now).advanced(by: .seconds(Double(byteCount) / Double(bytesPerSecond)))
       return paidAt
     }

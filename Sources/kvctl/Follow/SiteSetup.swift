@@ -12,7 +12,7 @@ struct SiteSetup: Sendable {
   /// services.
   let parent: String?
   /// Whether to resume the removal of old versions that was paused after a mass deletion.
-  let endsHold: Bool
+  let resumesVersionRemoval: Bool
 
   private var parentPath: String { parent ?? FollowerDirectory.standardParent }
 
@@ -40,7 +40,7 @@ struct SiteSetup: Sendable {
   }
 
   private func write(_ plan: BucketPlan, to directory: FollowerDirectory) async throws(CommandError) {
-    try CommandError.naming(directory.path) { () throws(SystemError) in
+    try CommandError.wrappingFileError(directory.path) { () throws(SystemError) in
       _ = try Directory(path: directory.path, making: true)
     }
     let lock = try directory.lock()
@@ -49,17 +49,17 @@ struct SiteSetup: Sendable {
       try directory.write(name, files[name])
       if files[name] != nil { words.append("\(option)=\(directory.path(of: name))") }
     }
-    try directory.writeWords(.confirmed, DeletionGuard.confirmation(of: plan.survey))
-    if endsHold { try await endHold(plan.context, directory) }
+    try directory.writeWords(.confirmed, DeletionGuard.confirmationRecord(of: plan.survey))
+    if resumesVersionRemoval { try await resumeVersionRemoval(plan.context, directory) }
     try directory.writeWords(.order, words + ["--", String(decoding: plan.context.prefix, as: UTF8.self)])
     _ = consume lock
   }
 
-  private func endHold(_ order: ImportContext, _ directory: FollowerDirectory) async throws(CommandError) {
+  private func resumeVersionRemoval(_ order: ImportContext, _ directory: FollowerDirectory) async throws(CommandError) {
     let rule = try await PrefixRules.read(order.nodes, by: .readReport(prefix: order.prefix)).followed[order.prefix]
     guard let since = rule?.since, try directory.read(.holding) != nil || rule?.isHolding == true else { return }
     let report = FollowerReport(sinceMilliseconds: since.milliseconds)
-    _ = try await SettingsClient(order.nodes).ask(.report(prefix: order.prefix, report))
+    _ = try await SettingsClient(order.nodes).sendRequest(.report(prefix: order.prefix, report))
     // The notes are removed too, because they would postpone the removals that were held back.
     for name in [FollowerDirectory.Name.notes, .holding] { try directory.write(name, nil) }
   }

@@ -5,14 +5,14 @@ import KVFollow
 /// the number of keys.
 struct SlotPass: Sendable {
   let work: KeyWork
-  let notes: SlotNotes
+  let notes: SlotDigestCache
   /// Called with each group whose notes may have changed.
   let save: @Sendable (Int) -> Void
 
   /// Visits the groups that need attention. `source` is the source's response with the digests of all groups.
   func run(source: SlotsResponse, _ connections: ConnectionCache) async throws(CommandError) {
     let target = try await work.sites(over: connections).targetSlots(SlotsRequest(prefix: work.context.prefix))
-    let groups = notes.groups(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
+    let groups = notes.groupsToCompare(source: source, target: target, atMilliseconds: Moment.now.milliseconds)
     guard !groups.isEmpty else { return }
     await work.workerPool.run("") { queue in
       for group in groups { await queue.add(group) }
@@ -23,7 +23,7 @@ struct SlotPass: Sendable {
 
   private func visit(_ group: Int, _ sites: ClusterSites) async {
     do throws(CommandError) {
-      try await GroupVisit(of: group, below: work.context.listing, notes, sites).run {
+      try await GroupReconciliation(of: group, below: work.context.listing, notes, sites).run {
         key, listed async throws(CommandError) in
         await work.process(key, listed: listed, sites)
       }

@@ -51,7 +51,7 @@ final class SourceDownload {
       }
       guard case (let connection, var body)? = transfer.take(),
         let piece = try await connection.receive(&body, bytesMax: Self.pieceBytes), piece.count <= byteCount - offset
-      else { throw source.unreadable("it does not have the length that was listed", version.subject) }
+      else { throw source.invalidResponseError("it does not have the length that was listed", version.subject) }
       (transfer, offset) = ((connection, body), offset + piece.count)
       if isComplete { end() }
       return piece
@@ -59,7 +59,7 @@ final class SourceDownload {
   }
 
   private func end() {
-    if let (connection, body) = transfer.take(), body.isComplete { connections.giveBack(connection) }
+    if let (connection, body) = transfer.take(), body.isComplete { connections.returnForReuse(connection) }
   }
 
   private func open() async throws(CommandError) -> HTTPFields? {
@@ -70,7 +70,7 @@ final class SourceDownload {
       method, version.target(), asked, connections, subject: version.subject)
     guard answer.status == (offset > 0 ? 206 : 200) else {
       if answer.status == 200 {
-        throw source.unreadable("it broke off, and the store sends no ranges", version.subject)
+        throw source.invalidResponseError("it broke off, and the store sends no ranges", version.subject)
       }
       let reply = try await source.finish(answer, to: method, over: connection, connections)
       guard answer.status == 404 || answer.status == 412 else { throw source.failure(reply, version.subject) }
@@ -82,7 +82,7 @@ final class SourceDownload {
     let start = offset == 0 ? 0 : answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound
     guard start == offset, answer.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }) == byteCount - offset
     else {
-      throw source.unreadable("it does not have the length that was listed", version.subject)
+      throw source.invalidResponseError("it does not have the length that was listed", version.subject)
     }
     if wanted == .headers {
       _ = try await source.finish(answer, to: method, over: connection, connections)
@@ -101,20 +101,20 @@ final class SourceDownload {
   func lock() throws(CommandError) -> VersionLock {
     // A time before 1970 is passed so that an expired retention is copied too.
     do throws(S3Error) { return try VersionLock(s3: fields, now: HTTPDate(secondsSince1970: -1)) } catch {
-      throw source.unreadable(PrintableText.sanitize(error.message.utf8), version.subject)
+      throw source.invalidResponseError(PrintableText.sanitize(error.message.utf8), version.subject)
     }
   }
 
   /// Fetches the version's tags. Returns nil if the version no longer exists.
   func tags() async throws(CommandError) -> S3Tags? {
     guard fields["x-amz-tagging-count"] ?? "0" != "0" else { return try? S3Tags() }
-    let reply = try await source.ask("GET", version.target(["tagging": []]), connections, subject: version.subject)
+    let reply = try await source.sendRequest("GET", version.target(["tagging": []]), connections, subject: version.subject)
     switch reply.head.status {
     case 404: return nil
     case 403 where source.skipsDenied: return try? S3Tags()
     case 200:
       guard let tags = reply.document.flatMap({ try? S3Tags($0) }) else {
-        throw source.unreadable("its tags are not as S3 allows them", version.subject)
+        throw source.invalidResponseError("its tags are not as S3 allows them", version.subject)
       }
       return tags
     default: throw source.failure(reply, version.subject)
@@ -128,7 +128,7 @@ final class SourceDownload {
     var (sizes, rest) = ([Int](), byteCount)
     for number in 1...count {
       let target = version.target(["partNumber": Array("\(number)".utf8)])
-      let head = try await source.ask("HEAD", target, connections, subject: version.subject).head
+      let head = try await source.sendRequest("HEAD", target, connections, subject: version.subject).head
       guard [200, 206].contains(head.status),
         SourcePage.entityTag(in: head.fields["ETag"]) == version.fingerprint.entityTag,
         let size = head.fields["Content-Length"].flatMap({ Int(decimalDigits: $0) }),

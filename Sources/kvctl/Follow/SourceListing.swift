@@ -14,7 +14,7 @@ final class SourceListing {
   private var emptyCount = 0
   /// The request for the last page whose number is a power of two. A listing that loops eventually repeats such a
   /// request.
-  private var milestone: (request: SourceListRequest?, pageCount: Int) = (nil, 0)
+  private var loopDetectionCheckpoint: (request: SourceListRequest?, pageCount: Int) = (nil, 0)
 
   init(_ request: SourceListRequest, _ source: SourceStore, _ connections: ConnectionCache) {
     (self.request, self.source, self.connections) = (request, source, connections)
@@ -24,11 +24,11 @@ final class SourceListing {
   func next() async throws(CommandError) -> [SourceVersion]? {
     guard let request else { return nil }
     let subject = "LIST \(request.bucket)/\(PrintableText.escape(request.prefix))"
-    let reply = try await source.ask("GET", request.target, connections, subject: subject)
+    let reply = try await source.sendRequest("GET", request.target, connections, subject: subject)
     guard reply.head.status == 200 else { throw source.failure(reply, subject) }
     let page: SourcePage
     do { page = try SourcePage(try XMLDocument.parse(reply.text), answering: request) } catch {
-      throw source.unreadable("\(error)", subject)
+      throw source.invalidResponseError("\(error)", subject)
     }
     // A page that starts in the middle of a key's versions may repeat some of them.
     let known = Set(previous.reversed().prefix { $0.key == previous.last?.key }.map(\.id))
@@ -36,11 +36,11 @@ final class SourceListing {
     emptyCount = fresh.isEmpty ? emptyCount + 1 : 0
     let isStuck =
       emptyCount >= Self.emptyPagesMax || !page.versions.isEmpty && page.versions == previous
-      || request == milestone.request
-    milestone.pageCount += 1
-    if milestone.pageCount.nonzeroBitCount == 1 { milestone.request = request }
+      || request == loopDetectionCheckpoint.request
+    loopDetectionCheckpoint.pageCount += 1
+    if loopDetectionCheckpoint.pageCount.nonzeroBitCount == 1 { loopDetectionCheckpoint.request = request }
     guard page.next == nil || !isStuck else {
-      throw source.unreadable("the listing makes no progress", subject)
+      throw source.invalidResponseError("the listing makes no progress", subject)
     }
     (self.request, previous) = (page.next, page.versions.isEmpty ? previous : page.versions)
     return fresh

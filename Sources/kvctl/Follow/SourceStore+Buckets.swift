@@ -11,16 +11,16 @@ extension SourceStore {
     var (source, names, query) = (self, [String](), [String: [UInt8]]())
     try await source.probe(at: HTTPTarget(s3: []), connections, subject: "BUCKETS")
     for _ in 0..<Self.bucketPagesMax {
-      let reply = try await source.ask("GET", HTTPTarget(s3: [], query), connections, subject: "BUCKETS")
+      let reply = try await source.sendRequest("GET", HTTPTarget(s3: [], query), connections, subject: "BUCKETS")
       guard reply.head.status == 200 else { throw failure(reply, "BUCKETS") }
       guard let document = reply.document, document.name == "ListAllMyBucketsResult" else {
-        throw unreadable("it is not a list of buckets; name the port of the store's S3 interface", "BUCKETS")
+        throw invalidResponseError("it is not a list of buckets; name the port of the store's S3 interface", "BUCKETS")
       }
       names += (document["Buckets"]?.all("Bucket") ?? []).map { $0["Name"]?.trimmedText ?? "" }
       guard let token = document["ContinuationToken"]?.trimmedText, !token.isEmpty else { return names }
       query = ["continuation-token": Array(token.utf8)]
     }
-    throw unreadable("the list does not end", "BUCKETS")
+    throw invalidResponseError("the list does not end", "BUCKETS")
   }
 
   /// Fetches a setting of a bucket or an object. Returns nil if the setting is absent or unsupported. If the access key
@@ -29,7 +29,7 @@ extension SourceStore {
     _ target: HTTPTarget, _ words: String, of subject: String, losses: inout BucketSettings,
     _ connections: ConnectionCache
   ) async throws(CommandError) -> Reply? {
-    let reply = try await ask("GET", target, connections, subject: subject)
+    let reply = try await sendRequest("GET", target, connections, subject: subject)
     switch (reply.head.status, reply.code) {
     case (200, _): return reply
     case (_, "NoSuchBucket"): throw failure(reply, subject)
@@ -38,7 +38,7 @@ extension SourceStore {
     case (204, _), (404, _?), (405, _?), (501, _?), (400, "NotImplemented"), (400, "NoSuchObjectLockConfiguration"):
       return nil
     case (403, "AccessDenied") where skipsDenied:
-      losses.lose("\(words), which the access key may not read")
+      losses.recordNotCopied("\(words), which the access key may not read")
       return nil
     case (403, "AccessDenied") where credentials != nil:
       let remedy = "give it that permission, or do without by --skip-denied"
@@ -60,7 +60,7 @@ extension SourceStore {
         continue
       }
       do throws(UnreadableResponse) { try settings.add(kind, reply.text, reply.document) } catch {
-        throw unreadable("its \(kind.displayName): \(error)", subject)
+        throw invalidResponseError("its \(kind.displayName): \(error)", subject)
       }
     }
     return settings
@@ -70,18 +70,18 @@ extension SourceStore {
   func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
     var settings = try await settings(of: bucket, kinds: BucketSettings.Kind.allCases, connections)
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
-    if settings.settings[.policy] != nil { try await checkPolicyHolds(at: path, &settings, subject, connections) }
+    if settings.settings[.policy] != nil { try await dropPolicyIfPublicAccessBlocked(at: path, &settings, subject, connections) }
     // These settings are never copied, so an error only omits a line from the plan.
     for name in ["encryption", "replication", "notification", "website", "acl"] {
-      let reply = try? await ask("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
-      if reply?.head.status == 200, let document = reply?.document { settings.noteOther(name, document) }
+      let reply = try? await sendRequest("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)
+      if reply?.head.status == 200, let document = reply?.document { settings.recordUnsupportedSetting(name, document) }
     }
     return settings
   }
 
   /// Drops the bucket policy if a PublicAccessBlock may override it. A bucket that is private at the source must not
   /// become public here.
-  private func checkPolicyHolds(
+  private func dropPolicyIfPublicAccessBlocked(
     at path: [UInt8], _ settings: inout BucketSettings, _ subject: String, _ connections: ConnectionCache
   )
     async throws(CommandError)
@@ -91,7 +91,7 @@ extension SourceStore {
     guard block?.document?["RestrictPublicBuckets"]?.trimmedText == "true" || settings.losses.count > lossCount else {
       return
     }
-    settings.losePolicy(because: "which its PublicAccessBlock may keep from taking effect")
+    settings.dropPolicy(because: "which its PublicAccessBlock may keep from taking effect")
   }
 
   /// Checks that the access key may read an object's tags and locks. Without that permission, a store sends the object

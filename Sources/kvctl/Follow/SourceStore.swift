@@ -34,7 +34,7 @@ struct SourceStore: Sendable {
   var skipsDenied = false
 
   /// Sends a request and reads the whole response, retrying while the store is unavailable.
-  func ask(_ method: String = "GET", _ target: HTTPTarget, _ connections: ConnectionCache, subject: String)
+  func sendRequest(_ method: String = "GET", _ target: HTTPTarget, _ connections: ConnectionCache, subject: String)
     async throws(CommandError) -> Reply
   {
     try await retrying { () async throws(CommandError) in
@@ -56,10 +56,10 @@ struct SourceStore: Sendable {
         return nil
       }
       let bytes = try await connection.receiveText(answer, bytesMax: SlotsResponse.bytesMax)
-      connections.giveBack(connection)
+      connections.returnForReuse(connection)
       guard SlotsResponse.hasSignature(bytes) else { return nil }
       do throws(ByteReader.Malformed) { return try SlotsResponse(bytes, to: request) } catch {
-        throw unreadable("it has \(error)", subject)
+        throw invalidResponseError("it has \(error)", subject)
       }
     }
   }
@@ -83,7 +83,7 @@ struct SourceStore: Sendable {
     credentials?.sign(&head, at: .now, Self.hashes)
     // Proxies change this field, so it is added after signing.
     head.fields.append("Accept-Encoding", "identity")
-    return try await connections.ask([endpoint], subject: subject, head)
+    return try await connections.sendRequest([endpoint], subject: subject, head)
   }
 
   /// Reads the body of a response that does not carry an object. Throws a retryable error if the status indicates a
@@ -95,7 +95,7 @@ struct SourceStore: Sendable {
   {
     let reply = Reply(
       head: head, text: try await connection.receiveText(head, method: method, bytesMax: XMLDocument.bytesMax))
-    connections.giveBack(connection)
+    connections.returnForReuse(connection)
     guard Self.transientStatuses.contains(head.status) else { return reply }
     throw CommandError(.unreachable, failure(reply, connection.subject).message)
   }
@@ -114,7 +114,7 @@ struct SourceStore: Sendable {
     return CommandError(.failure, "\(subject): \(address) answers \(reply.head.status) \(reason)\(advice)")
   }
 
-  func unreadable(_ reason: String, _ subject: String) -> CommandError {
+  func invalidResponseError(_ reason: String, _ subject: String) -> CommandError {
     CommandError(.failure, "\(subject): the answer of \(address) cannot be used: \(reason)")
   }
 
@@ -127,7 +127,7 @@ struct SourceStore: Sendable {
       let lacksTLS = error.cause == .serverUnencrypted
       throw lacksTLS ? CommandError(error.status, "\(error.message); if the store has no TLS, use http://") : error
     }
-    let reply = try await ask("GET", target, connections, subject: subject)
+    let reply = try await sendRequest("GET", target, connections, subject: subject)
     guard reply.head.status == 400, let region = reply.document?["Region"]?.trimmedText,
       (try? NodeName.parse(region)) != nil
     else { return }

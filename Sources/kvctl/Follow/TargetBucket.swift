@@ -10,7 +10,7 @@ struct TargetBucket: Sendable {
   private var name: String { context.listing.bucket }
   private var retries: Retries { context.source.retries }
 
-  func isAbsent() async -> Bool { await BucketClient(nodes: context.nodes).lacks(name) }
+  func isAbsent() async -> Bool { await BucketClient(nodes: context.nodes).isKnownAbsent(name) }
 
   func isEmpty() async throws(CommandError) -> Bool {
     let request = VersionListRequest(prefix: Array("\(name)/".utf8))
@@ -21,7 +21,7 @@ struct TargetBucket: Sendable {
     var settings = BucketSettings(of: name)
     for kind in BucketSettings.Kind.allCases {
       do throws(CommandError) {
-        let text = try await ask("GET", [kind.rawValue: []])
+        let text = try await sendRequest("GET", [kind.rawValue: []])
         try? settings.add(kind, text, try? XMLDocument.parse(text))
       } catch {
         guard error.status == .noSuchKey else { throw error }
@@ -53,19 +53,19 @@ struct TargetBucket: Sendable {
     let subject = "SLOTS \(context.name)"
     let head = HTTPRequestHead(
       method: "GET", target: context.listing.target(of: request), fields: BucketClient.s3Fields)
-    return try await connections.with(context.nodes.candidates, subject: subject) {
+    return try await connections.withConnection(context.nodes.candidates, subject: subject) {
       connection async throws(CommandError) in
-      let bytes = try await BucketClient.ask(head, over: connection, bytesMax: SlotsResponse.bytesMax)
+      let bytes = try await BucketClient.sendRequest(head, over: connection, bytesMax: SlotsResponse.bytesMax)
       do throws(ByteReader.Malformed) { return try SlotsResponse(bytes, to: request) } catch {
         throw CommandError(.failure, "\(subject): the answer of \(connection.endpoint) has \(error); upgrade it")
       }
     }
   }
 
-  func create() async throws(CommandError) { _ = try await ask("PUT", [:]) }
+  func create() async throws(CommandError) { _ = try await sendRequest("PUT", [:]) }
 
   func set(_ kinds: [BucketSettings.Kind], like source: BucketSettings) async throws(CommandError) {
-    for kind in kinds { _ = try await ask("PUT", [kind.rawValue: []], source.settings[kind]?.document ?? []) }
+    for kind in kinds { _ = try await sendRequest("PUT", [kind.rawValue: []], source.settings[kind]?.document ?? []) }
   }
 
   /// Sets the rule that lets only the follower or the import write below the prefix.
@@ -88,12 +88,12 @@ struct TargetBucket: Sendable {
     try await retries.run { () async throws(CommandError) in try await SettingsClient(context.nodes).change(request) }
   }
 
-  private func ask(_ method: String, _ query: [String: [UInt8]], _ document: [UInt8] = []) async throws(CommandError)
+  private func sendRequest(_ method: String, _ query: [String: [UInt8]], _ document: [UInt8] = []) async throws(CommandError)
     -> [UInt8]
   {
     let (client, target) = (BucketClient(nodes: context.nodes), HTTPTarget(s3: Array(name.utf8), query))
     return try await retries.run { () async throws(CommandError) in
-      try await client.ask(method, target, [:], document, subject: "BUCKET \(name)")
+      try await client.sendRequest(method, target, [:], document, subject: "BUCKET \(name)")
     }
   }
 }

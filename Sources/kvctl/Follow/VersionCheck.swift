@@ -16,7 +16,7 @@ struct VersionCheck {
   func verify() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.context.source, sites.connections),
       case let checksum = try await checksum(of: download), let hasMetadata = try await amend(like: download)
-    else { return sites.tally.update { $0.changingCount += 1 } }
+    else { return sites.tally.update { $0.changedDuringVerificationCount += 1 } }
     guard checksum != target.checksum || !hasMetadata else { return }
     let what = checksum == target.checksum ? "metadata" : "bytes"
     throw CommandError(
@@ -28,7 +28,7 @@ struct VersionCheck {
   /// be checked again.
   func amend() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.context.source, sites.connections, .headers),
-      try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = Expectation(target)
+      try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = ExpectedKeyState(target)
     else { return }
     _ = try await sites.copy(source, over: present)
   }
@@ -70,7 +70,7 @@ struct VersionCheck {
       let piece = try await download.next()
       piece.withBytes { checksum.update($0) }
       await sites.context.rate.wait(for: piece.count)
-      sites.report.moved(piece.count)
+      sites.report.addTransferredBytes(piece.count)
     }
     return checksum.value
   }
@@ -85,10 +85,10 @@ struct VersionCheck {
   private func put(_ document: [UInt8], as name: String, of key: Key) async throws(CommandError) {
     var query = [name: [UInt8]()]
     if source.id != nil { query["versionId"] = Array(target.name.description.utf8) }
-    var fields = HTTPFields.ofFollower
+    var fields = HTTPFields.followerIdentification
     // Without this field, a governance retention cannot be changed to compliance.
     if name == S3LockPart.retention.rawValue { fields.append("x-amz-bypass-governance-retention", "true") }
-    _ = try await BucketClient(nodes: sites.context.nodes).ask(
+    _ = try await BucketClient(nodes: sites.context.nodes).sendRequest(
       "PUT", HTTPTarget(s3: key.bytes, query), fields, document, subject: "PUT \(key)")
   }
 }

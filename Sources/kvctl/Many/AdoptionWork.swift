@@ -12,8 +12,8 @@ enum AdoptionWork: Sendable {
 
   func run(_ adoption: borrowing Adoption, isJSON: Bool) async throws(CommandError) {
     if case .list = self { return try Self.list(adoption, isJSON: isJSON) }
-    let report = ManyReport()
-    var awaited = AwaitedValues(report: report)
+    let report = BulkReport()
+    var awaited = PendingAdoptions(report: report)
     switch self {
     case .list: return
     case .remove(let keys):
@@ -45,7 +45,7 @@ enum AdoptionWork: Sendable {
   /// Other reserved keys keep their names, because below a prefix clients could read the access keys.
   static func name(of key: Key, below prefix: [UInt8]) -> [UInt8] {
     guard key.isReserved else { return prefix + key.bytes }
-    guard !prefix.isEmpty, case (let owner, let number?)? = key.versionOf else { return key.bytes }
+    guard !prefix.isEmpty, case (let owner, let number?)? = key.clientKeyAndVersion else { return key.bytes }
     return prefix + owner.bytes + "@\(number)".utf8
   }
 
@@ -58,7 +58,7 @@ enum AdoptionWork: Sendable {
       guard var forecast = ExpiryForecast(dataDirectory: dataDirectory, prefix: prefix) else { return nil }
       let named = keys.map(Set.init)
       for group in (try? adoption.refusedGroups()) ?? [] {
-        for value in (try? adoption.refused(of: group)) ?? [] where named?.contains(value.key) != false {
+        for value in (try? adoption.refusedValues(of: group)) ?? [] where named?.contains(value.key) != false {
           forecast.add(
             prefix + value.key.bytes, byteCount: value.byteCount, storedAtNanoseconds: value.storedAtNanoseconds)
         }
@@ -81,7 +81,7 @@ enum AdoptionWork: Sendable {
   /// Calls `act` for each of `keys`, or for all refused values if `keys` is nil. A failure is reported, and the
   /// remaining keys are still processed.
   private static func forEach(
-    _ keys: [Key]?, of adoption: borrowing Adoption, _ report: ManyReport, _ act: (Key) throws(SystemError) -> Bool
+    _ keys: [Key]?, of adoption: borrowing Adoption, _ report: BulkReport, _ act: (Key) throws(SystemError) -> Bool
   ) throws(CommandError) {
     func take(_ key: Key) {
       do throws(SystemError) {
@@ -94,28 +94,28 @@ enum AdoptionWork: Sendable {
       for key in keys { take(key) }
       return
     }
-    for group in try CommandError.naming(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    for group in try CommandError.wrappingFileError(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
     {
-      for value in try refused(group, adoption) { take(value.key) }
+      for value in try refusedKeys(group, adoption) { take(value.key) }
     }
   }
 
-  private static func refused(
+  private static func refusedKeys(
     _ group: Int, _ adoption: borrowing Adoption
   ) throws(CommandError) -> [Adoption.Refused] {
-    try CommandError.naming(StoreName.refused) { () throws(SystemError) in try adoption.refused(of: group) }
+    try CommandError.wrappingFileError(StoreName.refused) { () throws(SystemError) in try adoption.refusedValues(of: group) }
   }
 
   private static func list(_ adoption: borrowing Adoption, isJSON: Bool) throws(CommandError) {
     let output = try StandardOutput()
-    let waitingCount = try CommandError.naming(StoreName.joining) { () throws(SystemError) in
+    let waitingCount = try CommandError.wrappingFileError(StoreName.joining) { () throws(SystemError) in
       try adoption.waitingCount()
     }
     var isFirst = true
     if isJSON { try output.write("{\"joining\":\(waitingCount),\"refused\":[") }
-    for group in try CommandError.naming(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    for group in try CommandError.wrappingFileError(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
     {
-      for value in try refused(group, adoption) {
+      for value in try refusedKeys(group, adoption) {
         let time = HTTPDate(nanosecondsSince1970: value.storedAtNanoseconds).timestamp
         if isJSON {
           var object = JSONObject()
@@ -138,7 +138,7 @@ enum AdoptionWork: Sendable {
   /// Hands each file below `directory` to the node.
   private static func adoptFiles(
     _ directory: String, _ prefix: [UInt8], _ reserve: DiskAmount, _ adoption: borrowing Adoption,
-    _ awaited: inout AwaitedValues
+    _ awaited: inout PendingAdoptions
   ) async throws(CommandError) {
     let root = try TreeRoot(directory, making: false)
     var walk = try TreeWalk(root)
@@ -149,7 +149,7 @@ enum AdoptionWork: Sendable {
         if isFailure {
           awaited.report.fail(CommandError(.failure, "\(name): \(reason)"))
         } else {
-          awaited.report.leaveOut(name, reason)
+          awaited.report.recordSkipped(name, reason)
         }
       case .file(let path):
         do throws(CommandError) {
@@ -172,32 +172,32 @@ enum AdoptionWork: Sendable {
 
   private static func adoptFile(
     _ path: TreePath, _ root: TreeRoot, as key: Key, _ reserve: DiskAmount, _ adoption: borrowing Adoption,
-    _ report: ManyReport
+    _ report: BulkReport
   ) throws(CommandError) {
     guard let fileName = path.names.last else { return }
     let name = root.name(of: path)
-    let file = try CommandError.naming(name) { () throws(SystemError) in
+    let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in
       try root.directory.descend(path.names.dropLast()).file(fileName)
     }
     do throws(StoreError) { try adoption.importFile(file, as: key, leaving: reserve) } catch {
       throw CommandError(.failure, "\(name): \(error.reason)")
     }
-    report.moved((try? file.status().byteCount) ?? 0)
+    report.addTransferredBytes((try? file.status().byteCount) ?? 0)
   }
 }
 
 /// Tracks the values that were handed to the node, until it has stored or refused each.
-struct AwaitedValues {
+struct PendingAdoptions {
   /// The maximum number of values that may be pending before more are handed to the node.
   private static let countMax = 256
   private static let pause = Duration.milliseconds(50)
   /// How long the node may go without finishing any pending value.
   private static let stallTimeout = Duration.seconds(300)
 
-  let report: ManyReport
+  let report: BulkReport
   private var keys: [Key] = []
 
-  init(report: ManyReport) { self.report = report }
+  init(report: BulkReport) { self.report = report }
 
   /// Adds a pending value, and waits while too many are pending.
   mutating func add(_ key: Key, _ adoption: borrowing Adoption) async throws(CommandError) {
@@ -212,7 +212,7 @@ struct AwaitedValues {
       let before = keys.count
       var left: [Key] = []
       for key in keys {
-        switch try CommandError.naming("'\(key)'", { () throws(SystemError) in try adoption.fate(of: key) }) {
+        switch try CommandError.wrappingFileError("'\(key)'", { () throws(SystemError) in try adoption.importStatus(of: key) }) {
         case .waiting: left.append(key)
         case .taken: report.add(.stored)
         case .refused(let reason): report.fail(CommandError(.preconditionFailed, "'\(key)': \(reason)"))

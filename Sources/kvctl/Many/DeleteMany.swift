@@ -26,7 +26,7 @@ struct DeleteMany: Sendable {
   let source: Source
   let nodes: Nodes
   let retries: Retries
-  let report: ManyReport
+  let report: BulkReport
   let isDryRun: Bool
   let permission: PermissionCheck
 
@@ -42,7 +42,7 @@ struct DeleteMany: Sendable {
       for key in keys { await queue.add(Job(key: key, entityTag: nil)) }
     case .prefix(let prefix):
       let listing = KeyListing(ListRequest(prefix: prefix), nodes, retries: retries)
-      while !isOver, let page = try await listing.next() {
+      while !shouldStop, let page = try await listing.next() {
         for value in page.values { await queue.add(Job(key: try Key(listed: value.key), entityTag: value.entityTag)) }
       }
     case .file(let path, let end, let isEncoded): try await plan(queue, path, end: end, isEncoded: isEncoded)
@@ -53,13 +53,13 @@ struct DeleteMany: Sendable {
     _ queue: JobQueue<Job>, _ path: String, end: UInt8, isEncoded: Bool
   ) async throws(CommandError) {
     let name = path == "-" ? "standard input" : path
-    let file = try CommandError.naming(name) { () throws(SystemError) in
+    let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in
       path == "-" ? try File.standardInput() : try File(path: path, waiting: true)
     }
     var line: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: Self.readBytes)
-    while !isOver {
-      let count = try CommandError.naming(name) { () throws(SystemError) in
+    while !shouldStop {
+      let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try buffer.withMutableBytes { bytes throws(SystemError) in try file.readNext(into: &bytes) }
       }
       for byte in buffer[..<count] {
@@ -76,7 +76,7 @@ struct DeleteMany: Sendable {
       if count == 0 { break }
     }
     // A truncated list may end in the middle of a key, and the fragment would name a different key.
-    if !line.isEmpty, !isOver {
+    if !line.isEmpty, !shouldStop {
       throw CommandError(.usage, "\(name): the last key, \(PrintableText.escape(line)), has no end: it is not deleted")
     }
   }
@@ -94,10 +94,10 @@ struct DeleteMany: Sendable {
   }
 
   /// Whether the command was interrupted or has failed as a whole, so that no further deletion may start.
-  private var isOver: Bool { report.isStopped || report.hasEnded }
+  private var shouldStop: Bool { report.isStopped || report.hasEnded }
 
   func run(_ job: Job, _ connections: ConnectionCache) async throws(CommandError) {
-    guard !isOver else { return }
+    guard !shouldStop else { return }
     if isDryRun {
       Process.writeOutput("del \(job.key)\n")
       return report.add(.deleted)

@@ -19,7 +19,7 @@ struct Interruption: Sendable {
 
   /// Starts a task that handles signals until it is cancelled. The first signal prevents new jobs from starting. The
   /// second ends the process, as does the first if `endsAtOnce` is true.
-  func watch(_ report: ManyReport, endsAtOnce: Bool) -> Task<Void, Never> {
+  func watch(_ report: BulkReport, endsAtOnce: Bool) -> Task<Void, Never> {
     Task(executorPreference: IOExecutor.current) {
       while let signal = await signals.next() {
         if signal == .reload, ignoresHangup { continue }
@@ -29,9 +29,9 @@ struct Interruption: Sendable {
   }
 
   /// Prints a summary of the completed work, and ends the process.
-  func end(_ report: ManyReport) -> Never {
+  func end(_ report: BulkReport) -> Never {
     let counts = report.counts
-    let summary = counts.done > 0 ? String(ManyReport.summary(counts).dropLast()) : "nothing was done"
+    let summary = counts.done > 0 ? String(BulkReport.summary(counts).dropLast()) : "nothing was done"
     report.printMessage("\(label): interrupted: \(summary)")
     Process.endByInterrupt()
   }

@@ -3,7 +3,7 @@ import KVLinux
 import Synchronization
 
 /// Collects the outcomes and failures of a command on many values from all its tasks, and prints the summary.
-final class ManyReport: Sendable {
+final class BulkReport: Sendable {
   /// The outcome for one value.
   enum Outcome: String, CaseIterable, Sendable {
     case stored, fetched, restored, deleted, removed, unchanged, kept, absent
@@ -43,12 +43,12 @@ final class ManyReport: Sendable {
 
   func add(_ outcome: Outcome) { state.withLock { $0.outcomes[outcome, default: 0] += 1 } }
 
-  func moved(_ byteCount: Int) { state.withLock { $0.bytes += byteCount } }
+  func addTransferredBytes(_ byteCount: Int) { state.withLock { $0.bytes += byteCount } }
 
   func setTotal(_ total: Int, bytes: Int? = nil) { state.withLock { ($0.total, $0.totalBytes) = (total, bytes) } }
 
   /// Counts and reports an item that is skipped, which is not a failure.
-  func leaveOut(_ what: String, _ reason: String) {
+  func recordSkipped(_ what: String, _ reason: String) {
     state.withLock { $0.leftOut += 1 }
     printMessage("\(what): \(reason), left out")
   }

@@ -4,7 +4,7 @@ import KVLinux
 /// The relative file path that corresponds to a key, with one name for each part between slashes.
 struct TreePath: Equatable, Sendable, CustomStringConvertible {
   /// The prefix of the file names of incomplete downloads.
-  private static let partialBeginning = ".kvctl-part-"
+  private static let partialFilePrefix = ".kvctl-part-"
 
   let names: [FileName]
 
@@ -29,11 +29,11 @@ struct TreePath: Equatable, Sendable, CustomStringConvertible {
   }
 
   /// Returns whether `name` is that of an incomplete download.
-  static func isPartial(_ name: FileName) -> Bool { name.bytes.starts(with: Self.partialBeginning.utf8) }
+  static func isPartial(_ name: FileName) -> Bool { name.bytes.starts(with: Self.partialFilePrefix.utf8) }
 
   /// Returns the temporary name that a download to `name` has until it is complete.
   static func partial(of name: FileName) -> FileName? {
-    FileName(Array(partialBeginning.utf8) + Array(Hexadecimal.digits(MD5.digest(name.bytes)).utf8))
+    FileName(Array(partialFilePrefix.utf8) + Array(Hexadecimal.digits(MD5.digest(name.bytes)).utf8))
   }
 
   /// The key, without the prefix.
@@ -52,15 +52,15 @@ struct Refusal: Error, Equatable, Sendable {
 /// Detects keys that would need another key's file to be a directory, such as `a/b` after `a`. Keys must be passed in
 /// byte order.
 struct KeyNesting {
-  private var beginnings: [[UInt8]] = []
+  private var prefixKeys: [[UInt8]] = []
 
   /// Returns the earlier key whose file would have to be a parent directory of `key`, if any.
-  mutating func obstacle(to key: [UInt8]) -> [UInt8]? {
-    while let last = beginnings.last, !key.starts(with: last) { beginnings.removeLast() }
-    if let obstacle = beginnings.first(where: { key.count > $0.count && key[$0.count] == UInt8(ascii: "/") }) {
+  mutating func conflictingAncestor(to key: [UInt8]) -> [UInt8]? {
+    while let last = prefixKeys.last, !key.starts(with: last) { prefixKeys.removeLast() }
+    if let obstacle = prefixKeys.first(where: { key.count > $0.count && key[$0.count] == UInt8(ascii: "/") }) {
       return obstacle
     }
-    beginnings.append(key)
+    prefixKeys.append(key)
     return nil
   }
 }

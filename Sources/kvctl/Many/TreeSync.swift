@@ -24,15 +24,15 @@ struct TreeSync: Sendable {
   let direction: Direction
   let nodes: Nodes
   let retries: Retries
-  let report: ManyReport
+  let report: BulkReport
   let permission: PermissionCheck
   /// Whether files or values that exist only at the destination are deleted.
   var deletes = false
   /// Whether the user has confirmed with `--all` that an empty prefix is intended.
-  var coversAll = false
+  var allowsEmptyPrefix = false
   var isDryRun = false
   /// Whether existing values are never overwritten, including those that other clients store during the sync.
-  var keepsValues = false
+  var skipsExistingValues = false
   /// The content type for the stored values, or nil to guess it from each key's name.
   var contentType: String?
 
@@ -68,7 +68,7 @@ struct TreeSync: Sendable {
   /// Refuses to delete with an empty prefix if the directory and the cluster have no file in common, because the prefix
   /// is then most likely an unset shell variable.
   private func refuseAccidentalEmptyPrefix() async throws(CommandError) {
-    guard deletes, prefix.isEmpty, !coversAll, !isDryRun else { return }
+    guard deletes, prefix.isEmpty, !allowsEmptyPrefix, !isDryRun else { return }
     var hasValues = false
     let listing = KeyListing(ListRequest(prefix: []), nodes, retries: retries)
     while let part = try await listing.next() {
@@ -87,7 +87,7 @@ struct TreeSync: Sendable {
     _ file: (path: TreePath, key: [UInt8])?, _ value: ListedValue?, _ files: FilesInOrder
   ) throws(CommandError) -> Job? {
     switch (direction, file, value) {
-    case (.up, .some, .some) where keepsValues:
+    case (.up, .some, .some) where skipsExistingValues:
       report.add(.kept)
       return nil
     case (.up, .some(let file), let value):
@@ -99,10 +99,10 @@ struct TreeSync: Sendable {
       }
     case (.down, let file, .some(let value)):
       let key = try Key(listed: value.key)
-      guard let path = file?.path ?? files.place(of: value.key) else { return nil }
+      guard let path = file?.path ?? files.filePath(of: value.key) else { return nil }
       return .download(path, key, value)
     case (.up, nil, .some(let value)):
-      guard deletes, !files.protects(value.key) else { return nil }
+      guard deletes, !files.isAtOrBelowSkippedEntry(value.key) else { return nil }
       return .deleteValue(try Key(listed: value.key), value)
     case (.down, .some(let file), nil): return deletes ? .removeFile(file.path) : nil
     case (_, nil, nil): return nil
@@ -132,7 +132,7 @@ struct FilesInOrder {
         if isFailure {
           sync.report.fail(CommandError(.failure, "\(name): \(reason)"))
         } else if sync.direction == .up {
-          sync.report.leaveOut(name, reason)
+          sync.report.recordSkipped(name, reason)
         }
       }
     }
@@ -140,13 +140,13 @@ struct FilesInOrder {
   }
 
   /// Returns whether `key` is a skipped entry or is below one.
-  func protects(_ key: [UInt8]) -> Bool {
+  func isAtOrBelowSkippedEntry(_ key: [UInt8]) -> Bool {
     if leftOut.contains(key) { return true }
     return key.indices.contains { key[$0] == UInt8(ascii: "/") && leftOut.contains(Array(key[..<$0])) }
   }
 
   /// Returns the file path for a key that `ValuesInOrder` has already validated.
-  func place(of key: [UInt8]) -> TreePath? {
+  func filePath(of key: [UInt8]) -> TreePath? {
     if case .success(let path) = TreePath.parse(key[sync.prefix.count...]) { path } else { nil }
   }
 }
@@ -181,7 +181,7 @@ struct ValuesInOrder {
 
   private mutating func refusal(of key: [UInt8]) -> String? {
     if case .failure(let refusal) = TreePath.parse(key[sync.prefix.count...]) { return refusal.reason }
-    guard let obstacle = nesting.obstacle(to: key) else { return nil }
+    guard let obstacle = nesting.conflictingAncestor(to: key) else { return nil }
     return "the key \(PrintableText.escape(obstacle)) is a file where a directory is needed"
   }
 }

@@ -7,7 +7,7 @@ import KVLinux
 struct TreeWorker: Sendable {
   let sync: TreeSync
 
-  private var report: ManyReport { sync.report }
+  private var report: BulkReport { sync.report }
   private var root: TreeRoot { sync.root }
   private var nodes: Nodes { sync.nodes }
 
@@ -27,41 +27,41 @@ struct TreeWorker: Sendable {
     if let value, try await isSame(path, value) { return report.add(.unchanged) }
     if sync.isDryRun { return reportDryRun("put \(key)", .stored) }
     if let refusal = await sync.permission.refusal(of: .store, key) { return report.end(with: refusal) }
-    var terms = Upload.Terms(contentType: sync.contentType ?? ContentTypeGuess.type(ofName: key.bytes))
+    var terms = Upload.WriteOptions(contentType: sync.contentType ?? ContentTypeGuess.type(ofName: key.bytes))
     // With an idempotency key, a retry after a lost response does not mistake its own value for another client's.
-    if sync.keepsValues { (terms.isNew, terms.idempotencyKey) = (true, .random()) }
+    if sync.skipsExistingValues { (terms.isNew, terms.idempotencyKey) = (true, .random()) }
     do throws(CommandError) {
       try await send(path, key, terms, connections)
       report.add(.stored)
     } catch {
-      guard sync.keepsValues, error.status == .preconditionFailed else { throw error }
+      guard sync.skipsExistingValues, error.status == .preconditionFailed else { throw error }
       report.add(.kept)
     }
   }
 
   private func send(
-    _ path: TreePath, _ key: Key, _ terms: Upload.Terms, _ connections: ConnectionCache
+    _ path: TreePath, _ key: Key, _ terms: Upload.WriteOptions, _ connections: ConnectionCache
   ) async throws(CommandError) {
     let name = root.name(of: path)
     try await sync.retries.run { () async throws(CommandError) in
       // Each attempt opens the file again, and reads it from the beginning.
-      let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
-      let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
+      let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in try open(path) }
+      let status = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.status() }
       guard status.isRegular else { throw CommandError(.failure, "\(name): it is not a file any more") }
       if status.byteCount >= ResumableUpload.bytesMin,
-        try await ResumableUpload(file, status, name: name, to: key, terms, nodes, moved: report.moved).run() != nil
+        try await ResumableUpload(file, status, name: name, to: key, terms, nodes, onBytesSent: report.addTransferredBytes).run() != nil
       {
         return
       }
-      try await connections.with(nodes.candidates(for: key), subject: "PUT \(key)") {
+      try await connections.withConnection(nodes.candidates(for: key), subject: "PUT \(key)") {
         (connection) async throws(CommandError) in
         var offset = 0
-        let upload = Upload(key: key, terms: terms, connection: connection, progress: .none)
+        let upload = Upload(key: key, writeOptions: terms, connection: connection, progress: .none)
         _ = try await upload.run(byteCount: status.byteCount) { bytes, bytesMax throws(CommandError) in
           var part = bytes._mutatingExtracting(first: min(bytes.byteCount, bytesMax))
-          let count = try CommandError.naming(name) { () throws(SystemError) in try file.read(into: &part, at: offset) }
+          let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.read(into: &part, at: offset) }
           offset += count
-          report.moved(count)
+          report.addTransferredBytes(count)
           return count
         }
       }
@@ -78,16 +78,16 @@ struct TreeWorker: Sendable {
     if current?.isRegular == true, try await isSame(path, value) { return report.add(.unchanged) }
     if sync.isDryRun { return reportDryRun("get \(key)", .fetched) }
     let verdict = try await sync.retries.run { () async throws(CommandError) -> Download.Verdict in
-      let directory = try CommandError.naming(name) { () throws(SystemError) in
+      let directory = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try root.directory.descend(path.names.dropLast(), making: true)
       }
       var partial = try PartialFile.open(
         partialName, for: finalName, in: directory, path: "\(name) (incomplete)", finalPath: name)
       let verdict: Download.Verdict
       do throws(CommandError) {
-        verdict = try await connections.with(nodes.candidates(for: key), subject: "GET \(key)") {
+        verdict = try await connections.withConnection(nodes.candidates(for: key), subject: "GET \(key)") {
           (connection) async throws(CommandError) -> Download.Verdict in
-          try await Download(key: key, connection: connection, progress: .none, moved: { report.moved($0) })
+          try await Download(key: key, connection: connection, progress: .none, onBytesReceived: { report.addTransferredBytes($0) })
             .run(into: &partial)
         }
       } catch {
@@ -117,13 +117,13 @@ struct TreeWorker: Sendable {
   private func remove(_ path: TreePath) throws(CommandError) {
     if sync.isDryRun { return reportDryRun("rm \(root.name(of: path))", .removed) }
     guard let name = path.names.last else { return }
-    try CommandError.naming(root.name(of: path)) { () throws(SystemError) in
+    try CommandError.wrappingFileError(root.name(of: path)) { () throws(SystemError) in
       try root.directory.descend(path.names.dropLast()).remove(name)
     }
     report.add(.removed)
   }
 
-  private func reportDryRun(_ line: String, _ outcome: ManyReport.Outcome) {
+  private func reportDryRun(_ line: String, _ outcome: BulkReport.Outcome) {
     Process.writeOutput("\(line)\n")
     report.add(outcome)
   }
@@ -147,13 +147,13 @@ struct TreeWorker: Sendable {
   private func isSame(_ path: TreePath, _ value: ListedValue) async throws(CommandError) -> Bool {
     guard !value.isUndecided, let tag = value.entityTag, let byteCount = value.byteCount else { return false }
     let name = root.name(of: path)
-    let file = try CommandError.naming(name) { () throws(SystemError) in try open(path) }
-    let status = try CommandError.naming(name) { () throws(SystemError) in try file.status() }
+    let file = try CommandError.wrappingFileError(name) { () throws(SystemError) in try open(path) }
+    let status = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.status() }
     guard status.isRegular, status.byteCount == byteCount else { return false }
     let checksum = Checksum()
     var offset = 0
     while true {
-      let count = try CommandError.naming(name) { () throws(SystemError) in
+      let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try ThreadBuffer.withBytes { bytes throws(SystemError) in
           let count = try file.read(into: &bytes, at: offset)
           checksum.update(bytes.bytes.extracting(first: count))

@@ -3,7 +3,7 @@ import KVCore
 import KVLinux
 
 /// The options of commands that work on many values.
-struct ManyOptions: ParsableArguments {
+struct BulkOptions: ParsableArguments {
   @Option(
     name: .shortAndLong,
     help: ArgumentHelp("How many values to transfer or delete at once, 1 to 256.", valueName: "count"))
@@ -16,10 +16,10 @@ struct ManyOptions: ParsableArguments {
   }
 
   /// The retry policy for a command on a single value.
-  var forOne: Retries { retryOptions.forOne }
+  var singleValueRetries: Retries { retryOptions.singleValueRetries }
 
   /// The retry policy for each value of a command on many values.
-  var forMany: Retries { Retries(retriesMax: retryOptions.retries ?? Retries.manyDefault) }
+  var bulkRetries: Retries { Retries(retriesMax: retryOptions.retries ?? Retries.bulkRetriesDefault) }
 }
 
 /// The option that sets how often a failed request is retried.
@@ -27,7 +27,7 @@ struct RetryOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      How many times to retry if a host is unavailable (default: \(Retries.manyDefault) for many values, 0 for one).
+      How many times to retry if a host is unavailable (default: \(Retries.bulkRetriesDefault) for many values, 0 for one).
       """,
       valueName: "count"))
   var retries: Int?
@@ -39,7 +39,7 @@ struct RetryOptions: ParsableArguments {
   }
 
   /// The retry policy for a command on a single value.
-  var forOne: Retries { Retries(retriesMax: retries ?? 0, reportsFailures: true) }
+  var singleValueRetries: Retries { Retries(retriesMax: retries ?? 0, reportsFailures: true) }
 }
 
 /// A pool of tasks that run jobs concurrently, each over its own connections, while another task plans the jobs.
@@ -49,7 +49,7 @@ struct WorkerPool: Sendable {
 
   let nodes: Nodes
   let taskCount: Int
-  let report: ManyReport
+  let report: BulkReport
   let showsProgress: Bool
 
   /// Runs all jobs that `plan` adds to the queue. A failed job is reported and counted, and the others continue.
@@ -89,7 +89,7 @@ struct WorkerPool: Sendable {
       let counts = report.counts
       let done = counts.total.map { "\(counts.done) of \(Quantity.values($0))" } ?? Quantity.values(counts.done)
       (progress.label, progress.totalBytes) = ("\(label) \(done)", counts.totalBytes)
-      progress.moved(counts.bytes - progress.doneBytes)
+      progress.addTransferredBytes(counts.bytes - progress.doneBytes)
     }
   }
 }

@@ -50,12 +50,12 @@ enum CheckText {
   }
 
   /// Returns a line about the values that belong to other nodes, or an empty string if there are none.
-  static func line(_ stranded: Stranded?) -> String {
+  static func line(_ stranded: StrandedValueCounts?) -> String {
     guard let stranded, stranded.total > 0 else { return "" }
     return "stranded     \(stranded.total) (that belong to others: \(stranded.description)), which no GET finds\n"
   }
 
-  static func json(_ summary: ScrubSummary, _ events: [ScrubEvent], _ stranded: Stranded? = nil) -> String {
+  static func json(_ summary: ScrubSummary, _ events: [ScrubEvent], _ stranded: StrandedValueCounts? = nil) -> String {
     var object = JSONObject()
     object.add("values", summary.values)
     object.add("bytes", summary.bytes)

@@ -7,7 +7,7 @@ extension ClusterReport {
 
   /// A message about the first host that denies this client its status for lack of permission, which waiting will not
   /// resolve. Nil if there is none.
-  var lackOfPermission: String? {
+  var permissionDeniedMessage: String? {
     for entry in entries {
       guard case .down(let reason, .statusDenied, .node(let code)?) = entry.answer, Self.permissionCodes.contains(code)
       else { continue }
@@ -18,7 +18,7 @@ extension ClusterReport {
 
   /// The reason why not all copies are in place, or nil if they are and no values are moving. A script that replaces
   /// disks one by one must wait until this is nil.
-  var unsettled: String? {
+  var reasonNotSettled: String? {
     if let entry = entries.first(where: { $0.status?.isHealthy != true }) {
       if case .down(let reason, .certificate, _) = entry.answer { return reason }
       let reason = entry.status?.health ?? entry.refusal
@@ -32,7 +32,7 @@ extension ClusterReport {
       if let disk = status.disks.first(where: { ![.ok, .slow, .removed, .givenUp].contains($0.state) }) {
         return "\(MemberName.of(entry.name, disk: disk.number)): \(disk.state.words)"
       }
-      if status.joining > 0 { return "\(entry.name): \(Quantity.values(status.joining)) to be taken into the cluster" }
+      if status.joiningValueCount > 0 { return "\(entry.name): \(Quantity.values(status.joiningValueCount)) to be taken into the cluster" }
     }
     if let link = Problem.brokenLinks(between: entries.compactMap(\.status)).first { return link.line }
     let versions = Set(entries.compactMap { $0.status?.layout })

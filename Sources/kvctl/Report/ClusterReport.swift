@@ -51,12 +51,12 @@ struct ClusterReport: Equatable, Sendable {
 
   /// The problems, prepared for display to the user.
   var alarms: [Alarm] {
-    let problems = [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(explaining) + disagreements
+    let problems = [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(addingLocalCause) + disagreements
     return Alarm.all(problems, entries.compactMap(\.status), availability)
   }
 
   /// Adds information about the cause of a host's problem that only the local machine has.
-  private func explaining(_ problem: Problem) -> Problem {
+  private func addingLocalCause(_ problem: Problem) -> Problem {
     if needsRoot, problem.code == .statusDenied {
       return Problem(.statusDenied, problem.reason, figures: ["needs_root": 1], host: problem.host)
     }
@@ -66,8 +66,8 @@ struct ClusterReport: Equatable, Sendable {
 
   /// The problems for scripts, one sentence each. Empty if the cluster is healthy.
   var problems: [String] {
-    downNodes + unhealthyNodes + attention(isOnlyNoted: false)
-      + disagreements.filter { !Self.isOnlyNoted($0) }.map(\.line)
+    downNodes + unhealthyNodes + attentionMessages(isOnlyNoted: false)
+      + disagreements.filter { !Self.isInformational($0) }.map(\.line)
   }
 
   /// The messages that do not affect the exit status. Scripts rely on status 0 while a disk is only nearly full, or a
@@ -75,17 +75,17 @@ struct ClusterReport: Equatable, Sendable {
   var notes: [String] {
     let warnings = entries.flatMap { entry in
       entry.problems.filter {
-        $0.code == .diskNearlyFull || $0.isAboutSpeed || $0.code == .fileSystemUnfit && !$0.isInAttention
+        $0.code == .diskNearlyFull || $0.isAboutSpeed || $0.code == .fileSystemUnfit && !$0.appearsInAttentionField
       }
-      .map { "\($0.subject ?? entry.name) \($0.wording.one)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
+      .map { "\($0.subject ?? entry.name) \($0.wording.singularPhrase)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
     }
-    return attention(isOnlyNoted: true) + warnings + disagreements.filter(Self.isOnlyNoted).map(\.line)
+    return attentionMessages(isOnlyNoted: true) + warnings + disagreements.filter(Self.isInformational).map(\.line)
       + [unfinishedCommand.map { "\($0.host ?? ""): \($0.line)" }].compactMap(\.self)
   }
 
   /// Returns whether `problem` is only a note, which does not affect the exit status. An application that nearly fills
   /// its quota must not make the administrator's scripts fail.
-  private static func isOnlyNoted(_ problem: Problem) -> Bool {
+  private static func isInformational(_ problem: Problem) -> Bool {
     problem.severity == .note || problem.code == .prefixNearlyFull
   }
 
@@ -128,7 +128,7 @@ struct ClusterReport: Equatable, Sendable {
   }
 
   /// Whether every node answered.
-  var isReached: Bool { downNodes.isEmpty }
+  var allNodesResponded: Bool { downNodes.isEmpty }
 
   /// The nodes' messages about the progress of a layout change, without duplicates. Messages that need the operator's
   /// attention are reported as problems instead.
@@ -172,7 +172,7 @@ struct ClusterReport: Equatable, Sendable {
     }
   }
 
-  private func attention(isOnlyNoted: Bool) -> [String] {
+  private func attentionMessages(isOnlyNoted: Bool) -> [String] {
     entries.compactMap { entry in
       guard let attention = entry.status?.problems.attention, attention.isOnlyNoted == isOnlyNoted else { return nil }
       return "\(entry.name): \(attention.text)"
@@ -181,10 +181,10 @@ struct ClusterReport: Equatable, Sendable {
 
   private var disagreements: [Problem] {
     let hosts = entries.compactMap { entry in entry.status.map { (name: entry.name, status: $0) } }
-    return wrongNames.map { Problem(.wrongName, $0) } + Problem.differences(of: hosts, fingerprint: fingerprint)
+    return nameMismatchMessages.map { Problem(.wrongName, $0) } + Problem.clusterWideProblems(of: hosts, fingerprint: fingerprint)
   }
 
-  private var wrongNames: [String] {
+  private var nameMismatchMessages: [String] {
     let misnamed: [String] = entries.compactMap { entry in
       guard let status = entry.status, let name = entry.endpoint.name, status.node != name else { return nil }
       return "the node at \(entry.endpoint.address) calls itself \(status.node), and [Peers] calls it \(name)"

@@ -15,13 +15,13 @@ enum CompressReport {
 
   var text: String {
     switch self {
-    case .forecast(let forecast) where forecast.groups.isEmpty: return Self.nothingToPack
+    case .forecast(let forecast) where forecast.groups.isEmpty: return Self.nothingToCompressMessage
     case .forecast(let forecast):
       let rows = forecast.sorted.map { Self.row($0.key.isEmpty ? "(other)" : PrintableText.escape($0.key), [$0.value]) }
       let total = Self.row("(total)", Array(forecast.groups.values))
       return TableText.text([["PREFIX", "VALUES", "SIZE", "WOULD SAVE"]] + rows + [total])
     case .packed(let done) where done.values + done.incompressible + done.changed + done.withoutSpace == 0:
-      return Self.nothingToPack
+      return Self.nothingToCompressMessage
     case .packed(let done):
       let saved = Self.saving(done.bytes - done.packedBytes, of: done.bytes)
       let left = [(done.incompressible, "less than an eighth would be saved"), (done.changed, "changed meanwhile")]
@@ -36,7 +36,7 @@ enum CompressReport {
     }
   }
 
-  private static let nothingToPack =
+  private static let nothingToCompressMessage =
     "nothing to compress: values are compressed already, small, or too new (--older-than)\n"
 
   private static func row(_ name: String, _ groups: [PackingForecast.Group]) -> [String] {

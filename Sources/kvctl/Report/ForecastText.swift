@@ -33,7 +33,7 @@ struct ForecastText {
 
   private var total: String {
     let bytes = Quantity.bytes(forecast.moved.bytes)
-    guard !forecast.hasCopies else {
+    guard !forecast.isReplicated else {
       return "\(Counted(forecast.moved.values, "copy", "copies")) of \(Quantity.values(forecast.all.values)) "
         + "would be made, \(bytes)"
     }

@@ -9,10 +9,10 @@ enum LayoutText {
     var text = ""
     if let layout = report.layout {
       text += "version \(layout.version) of cluster \(layout.cluster), as \(report.node) knows it\n"
-      text += "\n\(layout.next == nil ? "in force" : "before"): \(terms(layout.current.desired))\n"
+      text += "\n\(layout.next == nil ? "in force" : "before"): \(placementSummary(layout.current.desired))\n"
       text += table(layout.current, layout, report)
       if let next = layout.next {
-        text += "\nmoving to: \(terms(next.desired))\n" + table(next, layout, report)
+        text += "\nmoving to: \(placementSummary(next.desired))\n" + table(next, layout, report)
         let moving = layout.groups.count { $0.phase == .moving }
         text += "\n\(layout.movedGroupCount) of \(layout.groups.count) groups have arrived, \(moving) are moving\n"
       }
@@ -53,7 +53,7 @@ enum LayoutText {
   }
 
   /// Formats the placement rule and the number of copies, such as `rendezvous, 1 copy`.
-  private static func terms(_ desired: DesiredMembers) -> String {
+  private static func placementSummary(_ desired: DesiredMembers) -> String {
     "\(desired.rule.rawValue), \(Counted(desired.copies, "copy", "copies"))"
   }
 
@@ -101,7 +101,7 @@ enum LayoutText {
     let hosts = desired.hosts.map { host in
       host.name + (host.weight == 1 ? "" : " weight=\(host.weight)") + (host.zone.map { " zone=\($0)" } ?? "")
     }
-    return "\(terms(desired)): \(hosts.joined(separator: ", "))"
+    return "\(placementSummary(desired)): \(hosts.joined(separator: ", "))"
   }
 }
 

@@ -19,7 +19,7 @@ struct ListingText: Sendable {
   let style: Style
   let isLong: Bool
   /// Whether sizes have units.
-  var isForPeople = false
+  var isHumanReadable = false
   /// Whether the listing ends with the total number and size of the values.
   var hasTotal = false
   private var count = 0
@@ -37,7 +37,7 @@ struct ListingText: Sendable {
 
   /// The text that follows the last key.
   var closing: String {
-    let total = "\(Quantity.values(count)), \(isForPeople ? Quantity.bytes(byteCount) : Quantity.exactBytes(byteCount))"
+    let total = "\(Quantity.values(count)), \(isHumanReadable ? Quantity.bytes(byteCount) : Quantity.exactBytes(byteCount))"
     return switch (style, hasTotal) {
     case (.json, false): "]}\n"
     case (.json, true): "],\"values\":\(count),\"bytes\":\(byteCount)}\n"
@@ -90,7 +90,7 @@ struct ListingText: Sendable {
     undecidedCount += value.isUndecided ? 1 : 0
     damagedCount += value.isDamaged ? 1 : 0
     let encoded = String(decoding: PercentCoding.encode(value.key), as: UTF8.self)
-    let figures = isLong ? figures(value) : ""
+    let figures = isLong ? sizeAndTimeColumns(value) : ""
     switch style {
     case .plain: return Array("\(figures)\(PrintableText.escape(value.key))\n".utf8)
     case .encoded: return Array("\(figures)\(encoded)\n".utf8)
@@ -101,8 +101,8 @@ struct ListingText: Sendable {
     }
   }
 
-  private func figures(_ value: ListedValue) -> String {
-    let known = value.byteCount.map { isForPeople ? Quantity.bytes($0) : "\($0)" }
+  private func sizeAndTimeColumns(_ value: ListedValue) -> String {
+    let known = value.byteCount.map { isHumanReadable ? Quantity.bytes($0) : "\($0)" }
     let size = (known ?? "") + (known == nil || value.isUndecided ? "?" : value.isDamaged ? "!" : "")
     let time = value.time ?? "?"
     let before = String(repeating: " ", count: max(Self.sizeCharacters - size.count, 0))

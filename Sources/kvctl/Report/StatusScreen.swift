@@ -38,7 +38,7 @@ struct StatusScreen {
       return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
-    let survival = isWell && report.unsettled == nil ? report.layout?.layout?.current.survival : nil
+    let survival = isWell && report.reasonNotSettled == nil ? report.layout?.layout?.current.faultToleranceDescription : nil
     let figures = StatusText.savings(report) + StatusText.backup(report) + StatusText.secondSite(report)
     let moves = ([survival ?? ""] + report.progress + figures + [report.freeSpaceText ?? ""]).flatMap {
       Self.wrapped($0, width)
@@ -63,7 +63,7 @@ struct StatusScreen {
     let answers = count == 1 ? "the host answers" : "all \(count) hosts answer"
     let sentence = answers.prefix(1).uppercased() + answers.dropFirst()
     guard let layout = report.layout?.layout else { return sentence }
-    if layout.current.copies > 1, report.progress.isEmpty, let reason = report.unsettled {
+    if layout.current.copies > 1, report.progress.isEmpty, let reason = report.reasonNotSettled {
       return "\(sentence). Not all copies are there yet, or compared: \(reason)"
     }
     return "\(Counted(layout.current.copies, "copy", "copies")) of every value, \(answers)"
@@ -89,14 +89,14 @@ struct StatusScreen {
     }
     let share = status.totalBytes > 0 ? " (\(status.freeBytes * 100 / status.totalBytes) %)" : ""
     return [
-      entry.name, state, status.isCounting ? "counting" : "\(status.values)",
-      status.isCounting ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
+      entry.name, state, status.isCountingValues ? "counting" : "\(status.values)",
+      status.isCountingValues ? "counting" : Quantity.bytes(status.bytes), Quantity.bytes(status.freeBytes) + share,
       Quantity.age(seconds: status.uptimeSeconds), address, status.version,
     ]
   }
 
   private static func row(_ disk: DiskStatus) -> [String] {
-    ["  disk \(disk.number)", disk.state.words] + DiskText.figures(disk) + ["", disk.path, ""]
+    ["  disk \(disk.number)", disk.state.words] + DiskText.usageCells(disk) + ["", disk.path, ""]
   }
 
   /// Wraps `text` between words, so that no line is longer than `width` unless a single word is.

@@ -61,11 +61,11 @@ enum StatusText {
   static func secondSite(_ report: ClusterReport) -> [String] {
     let hosts = report.entries.compactMap(\.status)
     guard
-      let latest = hosts.filter({ $0.follows != nil }).max(by: {
-        $0.completeMilliseconds ?? 0 < $1.completeMilliseconds ?? 0
+      let latest = hosts.filter({ $0.followedPrefixesText != nil }).max(by: {
+        $0.completeUpToMilliseconds ?? 0 < $1.completeUpToMilliseconds ?? 0
       })
     else { return [] }
-    return ["second site of \(latest.follows ?? ""): \(FollowerReport.text(ofComplete: latest.completeMilliseconds))"]
+    return ["second site of \(latest.followedPrefixesText ?? ""): \(FollowerReport.text(ofComplete: latest.completeUpToMilliseconds))"]
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {
@@ -75,8 +75,8 @@ enum StatusText {
         + [String](repeating: "-", count: header.count - 3)
     }
     return [
-      entry.name, address, "yes", status.version, status.isCounting ? "counting" : "\(status.values)",
-      status.isCounting ? "counting" : Quantity.bytes(status.bytes),
+      entry.name, address, "yes", status.version, status.isCountingValues ? "counting" : "\(status.values)",
+      status.isCountingValues ? "counting" : Quantity.bytes(status.bytes),
       "\(Quantity.bytes(status.freeBytes)) of \(Quantity.bytes(status.totalBytes))",
       Quantity.age(seconds: status.uptimeSeconds), status.fingerprint, status.isHealthy ? "ok" : "not ok",
     ]
@@ -87,7 +87,7 @@ enum StatusText {
     var object = JSONObject()
     object.add("nodes", report.entries.map(json))
     if !report.progress.isEmpty { object.add("progress", report.progress) }
-    if let list = report.layout?.layout?.current { object.add("survives", list.survival) }
+    if let list = report.layout?.layout?.current { object.add("survives", list.faultToleranceDescription) }
     object.add("problems", report.problems)
     if !report.notes.isEmpty { object.add("notes", report.notes) }
     return "\(object)\n"

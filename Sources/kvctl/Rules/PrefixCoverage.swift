@@ -6,8 +6,8 @@ import KVLinux
 /// be allowed to list, so a failure is never thrown.
 struct PrefixCoverage: Sendable {
   /// The most values that are counted. A change that restricts access must not wait for a long listing.
-  private static let countedMax = 100_000
-  private static let namedMax = 10
+  private static let countedValuesMax = 100_000
+  private static let listedBucketsMax = 10
 
   private let prefix: [UInt8]
   private let nodes: Nodes
@@ -18,12 +18,12 @@ struct PrefixCoverage: Sendable {
   func report() async {
     let shown = PrintableText.escape(prefix)
     do throws(CommandError) {
-      let listing = KeyListing(ListRequest(prefix: prefix), nodes, valuesMax: Self.countedMax)
+      let listing = KeyListing(ListRequest(prefix: prefix), nodes, valuesMax: Self.countedValuesMax)
       let sum = try await listing.total(ProgressBar("LIST", isWanted: false))
       let amount =
-        "\(sum.values < Self.countedMax ? "" : "at least ")\(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes)))"
+        "\(sum.values < Self.countedValuesMax ? "" : "at least ")\(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes)))"
       let others = try await otherBuckets()
-      let named = others.prefix(Self.namedMax) + (others.count > Self.namedMax ? ["more"] : [])
+      let named = others.prefix(Self.listedBucketsMax) + (others.count > Self.listedBucketsMax ? ["more"] : [])
       Process.writeError(
         "kvctl: \(shown) covers \(amount)\(others.isEmpty ? "" : ", and also reaches \(Array(named).listed)")\n")
     } catch {
@@ -37,9 +37,9 @@ struct PrefixCoverage: Sendable {
     guard !prefix.contains(HTTPByte.slash) else { return [] }
     var request = ListRequest(prefix: prefix)
     request.delimiter = [HTTPByte.slash]
-    let listing = KeyListing(request, nodes, valuesMax: Self.countedMax)
+    let listing = KeyListing(request, nodes, valuesMax: Self.countedValuesMax)
     var folders = Set(await buckets().filter { $0.starts(with: prefix) })
-    while folders.count <= Self.namedMax + 1, let part = try await listing.next() { folders.formUnion(part.prefixes) }
+    while folders.count <= Self.listedBucketsMax + 1, let part = try await listing.next() { folders.formUnion(part.prefixes) }
     return folders.subtracting([prefix + [HTTPByte.slash]]).map { PrintableText.escape($0) }.sorted()
   }
 

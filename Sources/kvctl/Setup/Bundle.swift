@@ -31,7 +31,7 @@ struct Bundle: Equatable, Sendable {
   }
 
   static let bytesMax = 8 << 20
-  private static let opening = "kvnode-bundle=1"
+  private static let headerLine = "kvnode-bundle=1"
   private static let identifierDigits = 32
 
   let purpose: Purpose
@@ -44,13 +44,13 @@ struct Bundle: Equatable, Sendable {
   /// The settings of the other hosts. A new host refuses the bundle if its own security settings would differ.
   var settings = AgreedSettings(parsing: "")
   /// The validity period, in days, of a certificate that is issued for this bundle.
-  var days = HostCertificate.daysDefault
+  var certificateValidityDays = HostCertificate.daysDefault
 
   /// The cluster identifier recorded in the stores' layouts, by which a new host distinguishes its own former disks
   /// from those of another cluster.
-  var layoutCluster: String?
+  var layoutClusterID: String?
   /// Whether the host may reuse disks that hold the data of an earlier cluster (`--take-back`).
-  var takesBack = false
+  var mayReuseOldDisks = false
   var step: TakeOver.Step?
 
   static func newIdentifier() -> String { Hexadecimal.digits(.random(count: identifierDigits / 2)) }
@@ -65,20 +65,20 @@ struct Bundle: Equatable, Sendable {
 
   var bytes: [UInt8] {
     let head = [
-      Self.opening, "purpose=\(purpose.rawValue)", "cluster=\(cluster)", "host=\(host)",
-      "disks=\(disks.joined(separator: " "))", "settings=\(settings)", "days=\(days)",
+      Self.headerLine, "purpose=\(purpose.rawValue)", "cluster=\(cluster)", "host=\(host)",
+      "disks=\(disks.joined(separator: " "))", "settings=\(settings)", "days=\(certificateValidityDays)",
     ]
     // These lines are written only when needed, because earlier releases reject unknown lines.
     let further = [
-      layoutCluster.map { "layout=\($0)" }, takesBack ? "take-back=yes" : nil, step.map { "step=\($0.rawValue)" },
+      layoutClusterID.map { "layout=\($0)" }, mayReuseOldDisks ? "take-back=yes" : nil, step.map { "step=\($0.rawValue)" },
     ]
     let lines =
       head + further.compactMap(\.self)
       + HostFile.shared.compactMap { file in files[file].map { "\(file.rawValue)=\(Base64.encode($0))" } }
-    return [UInt8](lines: lines + [Self.ending(after: lines)])
+    return [UInt8](lines: lines + [Self.checksumLine(after: lines)])
   }
 
-  private static func ending(after lines: [String]) -> String {
+  private static func checksumLine(after lines: [String]) -> String {
     "sha256=\(Hexadecimal.digits(SHA256.digest([UInt8](lines: lines))))"
   }
 }
@@ -87,11 +87,11 @@ extension Bundle {
   /// Parses an encoded bundle. Errors never quote `bytes`, which may contain secrets.
   init(parsing bytes: [UInt8]) throws(SettingError) {
     let lines = bytes.count <= Self.bytesMax ? bytes.settingLines : []
-    guard lines.first == Self.opening else {
+    guard lines.first == Self.headerLine else {
       let isLater = lines.first?.hasPrefix("kvnode-bundle=") == true
       throw SettingError(expected: isLater ? "a bundle of this release; upgrade kvctl" : "a bundle that kvctl wrote")
     }
-    guard lines.last == Self.ending(after: lines.dropLast()) else {
+    guard lines.last == Self.checksumLine(after: lines.dropLast()) else {
       throw SettingError(expected: "a whole bundle, but this one is cut off or changed; copy it again")
     }
     let unknown = SettingError(
@@ -105,12 +105,12 @@ extension Bundle {
     guard let purpose = take("purpose").flatMap(Purpose.init), let cluster = take("cluster"),
       cluster.utf8.count == Self.identifierDigits, cluster.allSatisfy({ $0.isASCII && $0.isHexDigit }),
       let host = try? NodeName.parse(take("host") ?? ""), let settings = take("settings"),
-      let disks = take("disks")?.split(separator: " ").map(String.init), disks.allSatisfy(DiskSettings.isPlain),
+      let disks = take("disks")?.split(separator: " ").map(String.init), disks.allSatisfy(DiskSettings.hasOnlyAllowedCharacters),
       let days = take("days").flatMap({ Int($0) }), (1...HostCertificate.authorityDays).contains(days)
     else { throw unknown }
     self.init(
       purpose: purpose, cluster: cluster, host: host, disks: disks, settings: AgreedSettings(parsing: settings),
-      days: days, layoutCluster: take("layout"), takesBack: take("take-back") == "yes",
+      certificateValidityDays: days, layoutClusterID: take("layout"), mayReuseOldDisks: take("take-back") == "yes",
       step: take("step").flatMap(TakeOver.Step.init))
     guard (purpose == .takeOver) == (step != nil) else { throw unknown }
     for file in HostFile.shared {

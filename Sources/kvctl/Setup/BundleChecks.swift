@@ -46,7 +46,7 @@ struct BundleChecks {
       )
     }
     let others = (configuration.layoutHosts ?? []).subtracting([bundle.host])
-    guard bundle.purpose != .found || others.isEmpty || bundle.takesBack else {
+    guard bundle.purpose != .found || others.isEmpty || bundle.mayReuseOldDisks else {
       throw refusal(
         "\(configuration.dataDirectory) belongs to another cluster, with \(others.sorted().listed); take it back with --take-back, or erase it there with kvctl reset"
       )
@@ -108,7 +108,7 @@ enum OwnHost {
 
   /// If the machine no longer has its listed address, returns its entry with the machine's first address of the same
   /// family. Otherwise returns nil.
-  static func moved(in configuration: Configuration) -> Peer? {
+  static func entryWithNewAddress(in configuration: Configuration) -> Peer? {
     guard let own = configuration.peers.first(where: { $0.name == configuration.nodeName }),
       case .address(let listed) = own.address.host, !isOwn(own.address.host),
       let address = addresses.first(where: { "\($0)".contains(":") == "\(listed)".contains(":") })

@@ -6,7 +6,7 @@ import KVHTTP
 struct ClusterList: Equatable, Sendable {
   /// The prefix that comments out a removed host's line. The line is kept so that `kvctl host remove` can find the
   /// address when it is run again.
-  private static let removedOpening = "# Removed: "
+  private static let removedHostPrefix = "# Removed: "
 
   private var lines: [String]
 
@@ -46,9 +46,9 @@ struct ClusterList: Equatable, Sendable {
   }
 
   /// Returns the entry that the host called `name` had before it was removed.
-  func removed(_ name: String) -> Peer? {
-    lines.last { $0.hasPrefix("\(Self.removedOpening)\(name)=") }
-      .flatMap { try? Self.peer(parsing: String($0.dropFirst(Self.removedOpening.count))) }
+  func removedPeer(_ name: String) -> Peer? {
+    lines.last { $0.hasPrefix("\(Self.removedHostPrefix)\(name)=") }
+      .flatMap { try? Self.peer(parsing: String($0.dropFirst(Self.removedHostPrefix.count))) }
   }
 
   /// Returns the next revision of the list, with the given changes. `new` takes the place of `old`, or is appended if
@@ -57,12 +57,12 @@ struct ClusterList: Equatable, Sendable {
     -> ClusterList
   {
     var list = self
-    list.lines.removeAll { line in new.map { line.hasPrefix("\(Self.removedOpening)\($0.name)=") } ?? false }
+    list.lines.removeAll { line in new.map { line.hasPrefix("\(Self.removedHostPrefix)\($0.name)=") } ?? false }
     let section = list.indices(in: "Peers")
     let place = section.first { Self.key(of: list.lines[$0]) == old?.name && old != nil }
     let added = [new.map(Self.line)].compactMap(\.self)
     if let place, let old {
-      let note = old.name == new?.name ? [] : [Self.removedOpening + Self.line(old)]
+      let note = old.name == new?.name ? [] : [Self.removedHostPrefix + Self.line(old)]
       list.lines.replaceSubrange(place...place, with: added + note)
     } else if let last = section.last(where: { Self.key(of: list.lines[$0]) != nil }) {
       list.lines.insert(contentsOf: added, at: last + 1)
@@ -74,7 +74,7 @@ struct ClusterList: Equatable, Sendable {
 
   /// Returns the next revision of the list, with the addresses of `peers` updated. A file that kvctl does not maintain
   /// gets no revision number.
-  func moving(_ peers: [Peer]) -> ClusterList {
+  func updatingAddresses(_ peers: [Peer]) -> ClusterList {
     var list = self
     for index in indices(in: "Peers") {
       if let peer = peers.first(where: { $0.name == Self.key(of: lines[index]) }) {

@@ -17,7 +17,7 @@ struct DiskChecks {
   /// Fails if any of the bundle's disks is unusable. `planned` is the configuration after installing the bundle.
   init(_ bundle: Bundle, _ planned: Configuration, _ directory: HostDirectory) throws(CommandError) {
     dataPath = planned.dataDirectory
-    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    let mounts = try CommandError.wrappingFileError("the list of mounts") { () throws(SystemError) in try MountTable() }
     // A mistyped pattern must not put the values on the system's disk.
     if let pattern = bundle.disks.first(where: { mounts.disks(matching: [$0]).isEmpty }) {
       throw CommandError(
@@ -25,11 +25,11 @@ struct DiskChecks {
     }
     let inUse = try directory.configuration().diskPatterns
     var (devices, objections) = ([mounts.mount(holding: dataPath)?.device ?? "": dataPath], [String]())
-    for mount in mounts.disks(matching: planned.diskPatterns) where DiskSettings.isPlain(mount.path) {
+    for mount in mounts.disks(matching: planned.diskPatterns) where DiskSettings.hasOnlyAllowedCharacters(mount.path) {
       paths.append(mount.path)
       let twin = devices.updateValue(mount.path, forKey: mount.device)
       guard MountTable.matches(mount.path, bundle.disks) else { continue }
-      let found = try CommandError.naming(mount.path) { () throws(SystemError) -> String? in
+      let found = try CommandError.wrappingFileError(mount.path) { () throws(SystemError) -> String? in
         if let twin { return "is the same file system as \(twin); give each disk one of its own" }
         if directory.isStandard, let reason = Self.sandboxProblem(of: mount.path) { return reason }
         if let reason = try accessProblem(before: mount.path) { return reason }
@@ -75,14 +75,14 @@ struct DiskChecks {
     let content = try DiskFiles.content(of: path)
     if content == .otherFiles { return "is not empty; move its files away, or leave it out of --disks" }
     guard case .store(let label) = content, !isInUse else { return nil }
-    let found = (try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: path))) ?? nil
+    let found = (try? LayoutFile.readWithDiskID(inDataDirectory: DiskFiles.storePath(on: path))) ?? nil
     let layout = found?.contents.record.known
     // The label keeps the host's original name, so the name in the layout takes precedence.
     let name = layout?.members.first { $0.disk == found?.disk }?.name ?? label.name
     let erasing = "erase it there with kvctl reset --disks \(ShellWord(path))"
     let isOfCluster =
-      bundle.purpose == .enter && (bundle.layoutCluster == nil || bundle.layoutCluster == layout?.cluster.description)
-    guard isOfCluster || bundle.takesBack else {
+      bundle.purpose == .enter && (bundle.layoutClusterID == nil || bundle.layoutClusterID == layout?.cluster.description)
+    guard isOfCluster || bundle.mayReuseOldDisks else {
       let hosts = layout.map { " of \($0.current.desired.names.listed)" } ?? ""
       let taking = bundle.purpose == .found ? "take its values and keys back with --take-back, or " : ""
       return "is \(name) of an earlier cluster\(hosts); \(taking)\(erasing)"
@@ -96,7 +96,7 @@ struct DiskChecks {
 
   /// Makes the node's user the owner of the stores on the disks, because the user ID may differ after a reinstallation.
   /// A store's top directory is changed last, so an interrupted run is repeated.
-  static func giveToNode(_ configuration: Configuration) throws(CommandError) {
+  static func chownStoresToNodeUser(_ configuration: Configuration) throws(CommandError) {
     guard let node = try? File.status(ofPath: configuration.dataDirectory), let mounts = try? MountTable() else {
       return
     }

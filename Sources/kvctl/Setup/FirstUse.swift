@@ -25,16 +25,16 @@ struct FirstUse: Sendable {
   /// Whether existing values must be moved or get more copies, which may take hours.
   var movesValues = false
 
-  private var isClosed: Bool { member.configuration.access.usesClusterTokens }
+  private var requiresAccessKeys: Bool { member.configuration.access.usesClusterTokens }
 
   func run() throws(CommandError) {
-    try member.awaitSettling(patience: movesValues ? HostChange.settlingTimeout : Self.settlingTimeout)
+    try member.awaitRebalancing(patience: movesValues ? HostChange.settlingTimeout : Self.settlingTimeout)
     let nodes = try member.nodes()
     try Runtime.run { () async throws(CommandError) in try await Self.storeAndFetch(nodes) }
     let output = try StandardOutput()
     try output.write("The cluster serves: a value was stored, fetched and deleted.\n")
-    let hasKey = isClosed ? try createAdminAccessKey(nodes) : true
-    guard isNew || hasKey && isClosed else { return }
+    let hasKey = requiresAccessKeys ? try createAdminAccessKey(nodes) : true
+    guard isNew || hasKey && requiresAccessKeys else { return }
     try output.write(lines: (hasKey ? usage : Self.keyAdvice) + Self.undoAdvice)
   }
 
@@ -46,12 +46,12 @@ struct FirstUse: Sendable {
     )
     let entrance = try await NodeConnection.open(Array(nodes.all.prefix(1)), limits, subject: "PUT \(name)")
     let head = HTTPRequestHead(method: "PUT", target: target, fields: ["Content-Length": "\(value.count)"])
-    let answer = try await entrance.ask(head, value)
+    let answer = try await entrance.sendRequest(head, value)
     guard (200..<300).contains(answer.status) else { throw try await entrance.failure(answer, method: "PUT") }
     let exit = try await NodeConnection.open(Array(nodes.all.suffix(1)), limits, subject: "GET \(name)")
-    let fetched = try await exit.text(HTTPRequestHead(method: "GET", target: target), bytesMax: value.count)
+    let fetched = try await exit.fetchBody(HTTPRequestHead(method: "GET", target: target), bytesMax: value.count)
     exit.subject = "DEL \(name)"
-    let end = try await exit.ask(HTTPRequestHead(method: "DELETE", target: target))
+    let end = try await exit.sendRequest(HTTPRequestHead(method: "DELETE", target: target))
     guard end.status == 204 else { throw try await exit.failure(end, method: "DELETE") }
     guard fetched == value else { throw CommandError(.checksumMismatch, "GET \(name): other bytes than were stored") }
   }
@@ -68,7 +68,7 @@ struct FirstUse: Sendable {
       do throws(CommandError) { try await SettingsClient(nodes).add(token) } catch {
         // A cluster restored with `--take-back` already has its access keys.
         guard error.isConflict,
-          try await SettingsClient(nodes).ask(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
+          try await SettingsClient(nodes).sendRequest(.listTokens).rows.contains(where: { $0["name"] == Self.keyName })
         else { throw error }
         return false
       }
@@ -82,12 +82,12 @@ struct FirstUse: Sendable {
   private var usage: [String] {
     let (directory, configuration) = (member.directory, member.configuration)
     let address = (member.peer(named: configuration.nodeName) ?? configuration.peers[0]).address
-    guard isClosed else {
+    guard requiresAccessKeys else {
       return [
         "Every machine that reaches the hosts can read and change all values:", "",
         "  aws --endpoint-url \(ShellWord("http://\(address)")) --no-sign-request s3 ls",
         "  curl -f \(ShellWord("http://\(address)/?list"))",
-      ] + netcat(address, opening: "")
+      ] + netcatExamples(address, opening: "")
     }
     let (secret, authority) = (ShellWord(directory.path(of: .adminToken)), ShellWord(directory.path(of: .authority)))
     return [
@@ -96,11 +96,11 @@ struct FirstUse: Sendable {
         + "AWS_DEFAULT_REGION=\(configuration.s3.reportedRegion)",
       "  aws --endpoint-url \(ShellWord("https://\(address)")) --ca-bundle \(authority) s3 ls",
       "  curl -f --cacert \(authority) -u \"\(Self.keyName):$(cat \(secret))\" \(ShellWord("https://\(address)/?list"))",
-    ] + (configuration.tls.required == .no ? netcat(address, opening: "echo \"AUTH $(cat \(secret))\"; ") : [])
+    ] + (configuration.tls.required == .no ? netcatExamples(address, opening: "echo \"AUTH $(cat \(secret))\"; ") : [])
       + (configuration.http.servesPage ? ["", "The page is at https://\(address)/ and takes the same secret."] : [])
   }
 
-  private func netcat(_ address: PeerAddress, opening: String) -> [String] {
+  private func netcatExamples(_ address: PeerAddress, opening: String) -> [String] {
     ["echo PUT hello; echo world", "echo GET hello", "echo DEL hello"].map {
       "  (\(opening)\($0)) | nc -N \(ShellWord("\(address.host)")) \(address.port)"
     }

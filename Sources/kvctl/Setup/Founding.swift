@@ -17,7 +17,7 @@ struct Founding {
     /// Returns the default number of copies, which applies when `--copies` is not given.
     func defaultCopies(for peers: [Peer], _ current: Configuration) -> Int {
       let diskCount = (try? MountTable())?.disks(matching: disks + current.diskPatterns).count ?? 0
-      return SetupSettings.copies(peers, ownDiskCount: diskCount)
+      return SetupSettings.defaultCopies(peers, ownDiskCount: diskCount)
     }
   }
 
@@ -35,11 +35,11 @@ struct Founding {
     let present = found[.identifier] == nil ? [:] : found
     let cluster = present[.identifier]?.settingLines.first ?? Bundle.newIdentifier()
     let own = try Self.own(among: options.peers, current)
-    try Self.compare(options, present, current, directory)
+    try Self.checkAgainstEarlierRun(options, present, current, directory)
     var files = options.isOpen ? [:] : try SetupSettings.secrets(completing: present, cluster: cluster)
     if !options.isOpen { files[.names] = try CertificateName.file(present[.names], adding: options.names) }
     files[.accessSettings] =
-      present[.accessSettings] ?? SetupSettings.access(isOpen: options.isOpen, requiresTLS: options.requiresTLS)
+      present[.accessSettings] ?? SetupSettings.accessFileContents(isOpen: options.isOpen, requiresTLS: options.requiresTLS)
     let earlier = present[.list].map(ClusterList.init)
     let isSame = current.peers == options.peers && earlier != nil
     copies =
@@ -50,7 +50,7 @@ struct Founding {
     )
     files[.list] = !changesList ? present[.list] : (isSame ? earlier?.changing(copies: copies) ?? list : list).bytes
     var bundle = Bundle(purpose: .found, cluster: cluster, host: own.name, files: files)
-    bundle.takesBack = options.takesBack
+    bundle.mayReuseOldDisks = options.takesBack
     bundle.settings = try Self.settings(of: bundle, isRepeated: earlier != nil, current, directory)
     let isKeyDue = !options.isOpen && earlier == nil
     let secret = [UInt8](lines: [Token.newText])
@@ -75,7 +75,7 @@ struct Founding {
 
   /// Fails if the arguments contradict an earlier run of `kvctl init`. A second run completes the first: it may add
   /// disks and copies, and may correct the list of hosts until the hosts have agreed on one.
-  private static func compare(
+  private static func checkAgainstEarlierRun(
     _ options: Options, _ present: [HostFile: [UInt8]], _ current: Configuration, _ directory: HostDirectory
   ) throws(CommandError) {
     guard present[.accessSettings] != nil else { return }
@@ -107,7 +107,7 @@ struct Founding {
   ) throws(CommandError) -> AgreedSettings {
     guard !isRepeated else { return AgreedSettings(current, digest: SHA256.digest) }
     let files = [
-      (HostFile.hostSettings.rawValue, SetupSettings.host(bundle, directory)),
+      (HostFile.hostSettings.rawValue, SetupSettings.hostFileContents(bundle, directory)),
       (HostFile.accessSettings.rawValue, bundle.files[.accessSettings] ?? []),
     ]
     do throws(ConfigurationError) {

@@ -94,7 +94,7 @@ enum HostCertificate {
 
   /// Returns the validity period in days for a renewed certificate, or nil if renewal is not due. A certificate that is
   /// not yet valid was issued under a wrong clock, and is renewed too.
-  static func daysOfRenewal(validSeconds: (start: Int, end: Int), now: Int) -> Int? {
+  static func validityDaysIfRenewalDue(validSeconds: (start: Int, end: Int), now: Int) -> Int? {
     let (whole, left) = (validSeconds.end - validSeconds.start, validSeconds.end - now)
     guard left < max(whole / 2, renewalDaysMin / 2 * 86_400) || now < validSeconds.start else { return nil }
     return min(max(whole / 86_400, renewalDaysMin), authorityDays)

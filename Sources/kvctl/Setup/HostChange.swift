@@ -31,7 +31,7 @@ struct HostChange {
     var lost: [Peer] = []
     for peer in old where try !isUp(peer) { lost.append(peer) }
     let deliveries = deliveries(list, planned, report, lost: lost)
-    if let new, list == member.list { rollout.joined = report.joinedHosts.intersection([new.name]) }
+    if let new, list == member.list { rollout.alreadyJoinedHosts = report.joinedHosts.intersection([new.name]) }
     let steps = try rollout.check(deliveries)
     try rollout.checkMajority(of: planned.peers.filter { $0.name != new?.name })
     try output.write(lines: plan(planned, report, lost: lost) + steps + rollout.absentHostMessages)
@@ -48,9 +48,9 @@ struct HostChange {
       return try output.write("\(wait)kvctl status --wait ends when all copies are in place\(rest).\n")
     }
     try output.write("The cluster goes on by itself if you stop waiting with Ctrl-C.\n")
-    try Membership(member.directory).awaitSettling(patience: Self.settlingTimeout)
+    try Membership(member.directory).awaitRebalancing(patience: Self.settlingTimeout)
     try output.write("All copies are where they belong.\n")
-    for peer in leaving { try dismiss(peer, by: list, isUp: !lost.contains(peer)) }
+    for peer in leaving { try decommission(peer, by: list, isUp: !lost.contains(peer)) }
   }
 
   private var changedList: ClusterList {
@@ -76,7 +76,7 @@ struct HostChange {
   /// Returns whether the node of an old host responds. Fails if it does and a host of the same name is to be added at
   /// another address, because two nodes with one name must never run.
   private func isUp(_ old: Peer) throws(CommandError) -> Bool {
-    guard case .up(let status) = try member.answer(of: old), status.node == old.name else { return false }
+    guard case .up(let status) = try member.requestStatus(of: old), status.node == old.name else { return false }
     guard let new, new.name == old.name, new.address != old.address else { return true }
     throw CommandError(
       .failure,
@@ -93,7 +93,7 @@ struct HostChange {
       entry.bundle.files[.list] = list.bytes
       entry.bundle.disks = disks ?? (new.weight > 0 ? member.configuration.diskPatterns : [])
       entry.bundle.settings = AgreedSettings(member.configuration, digest: SHA256.digest)
-      if !entry.bundle.disks.isEmpty { entry.bundle.layoutCluster = report.layout?.layout?.cluster.description }
+      if !entry.bundle.disks.isEmpty { entry.bundle.layoutClusterID = report.layout?.layout?.cluster.description }
       deliveries.append(entry)
     }
     let staying = planned.peers.filter { $0.name != new?.name }
@@ -133,11 +133,11 @@ struct HostChange {
       lines.append(
         "A lost host's certificate and secrets stay valid until you run kvctl cert renew --ssh --new-authority.")
     }
-    return lines + [SetupSettings.caution(copies: after, planned.peers)].compactMap(\.self)
+    return lines + [SetupSettings.redundancyWarning(copies: after, planned.peers)].compactMap(\.self)
   }
 
   /// Stops a host that no longer stores values, and removes the cluster's secrets from it.
-  private func dismiss(_ peer: Peer, by list: ClusterList, isUp: Bool) throws(CommandError) {
+  private func decommission(_ peer: Peer, by list: ClusterList, isUp: Bool) throws(CommandError) {
     // The list's revision keeps this bundle from being used after the host was added again.
     let delivery = member.delivery(.leave, to: peer, [.list: list.bytes])
     if !isUp, (try? rollout.check([delivery])) == nil || rollout.absent.contains(peer.name) {

@@ -10,31 +10,31 @@ struct HostDirectory: Sendable {
   private static let statePath = "/var/lib/kvnode-state"
 
   /// The path of the main configuration file.
-  let main: String
+  let mainFilePath: String
   private let name: String?
 
   /// Locates the directories next to the configuration file that `option` names. Fails unless they are writable.
   init(_ option: ConfigurationOption) throws(CommandError) {
     name = option.name
-    main =
+    mainFilePath =
       name.map { $0.hasPrefix("/") ? $0 : "\(Process.resolvedPath(".") ?? ".")/\($0)" }
       ?? ConfigurationFiles.standardPath
-    guard main.hasSuffix(".conf") else {
-      throw CommandError(.usage, "\(main): expected the name of a configuration that ends in .conf")
+    guard mainFilePath.hasSuffix(".conf") else {
+      throw CommandError(.usage, "\(mainFilePath): expected the name of a configuration that ends in .conf")
     }
-    for path in [keys, dropIns] {
+    for path in [keysDirectory, dropIns] {
       do throws(SystemError) { try Directory(path: path).checkWritable() } catch {
         let advice =
-          error.isAbsent ? "install the package kvnode on this host" : "run this as root: \(ForgottenSudo.command)"
+          error.isAbsent ? "install the package kvnode on this host" : "run this as root: \(SudoAdvice.command)"
         throw CommandError(.failure, "\(path): \(error.reason); \(advice)")
       }
     }
   }
 
-  var keys: String { String(main.dropLast(".conf".count)) }
-  var dropIns: String { "\(main).d" }
+  var keysDirectory: String { String(mainFilePath.dropLast(".conf".count)) }
+  var dropIns: String { "\(mainFilePath).d" }
 
-  func path(of file: HostFile) -> String { "\(file.isDropIn ? dropIns : keys)/\(file.rawValue)" }
+  func path(of file: HostFile) -> String { "\(file.isDropIn ? dropIns : keysDirectory)/\(file.rawValue)" }
 
   /// Returns the contents of each `HostFile` that exists.
   func read() throws(CommandError) -> [HostFile: [UInt8]] {
@@ -48,16 +48,16 @@ struct HostDirectory: Sendable {
   }
 
   /// Returns the contents of all configuration files, by path.
-  func texts() throws(CommandError) -> [String: [UInt8]] {
+  func readConfigurationFiles() throws(CommandError) -> [String: [UInt8]] {
     let files = try translatingError({ CommandError(.configuration, "\($0)") }) { () throws(ConfigurationError) in
-      try ConfigurationFiles(named: name == nil ? nil : main).read()
+      try ConfigurationFiles(named: name == nil ? nil : mainFilePath).read()
     }
     return Dictionary(files.map { ($0.name, $0.contents) }) { $1 }
   }
 
   /// Returns the configuration that this host would have after writing `files`, by default its current one.
   func configuration(with files: [HostFile: [UInt8]] = [:]) throws(CommandError) -> Configuration {
-    try configuration(of: try texts().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
+    try configuration(of: try readConfigurationFiles().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
   }
 
   /// Parses the given configuration files, which are keyed by path.
@@ -72,9 +72,9 @@ struct HostDirectory: Sendable {
   /// Takes the lock that prevents other commands from changing the files. The lock is held until the returned file is
   /// closed.
   func lock() throws(CommandError) -> File {
-    let file = try CommandError.naming(keys) { () throws(SystemError) in try File(path: keys) }
-    guard try CommandError.naming(keys, { () throws(SystemError) in try file.lock() }) else {
-      throw CommandError(.failure, "another kvctl is changing \(keys); try again when it has ended")
+    let file = try CommandError.wrappingFileError(keysDirectory) { () throws(SystemError) in try File(path: keysDirectory) }
+    guard try CommandError.wrappingFileError(keysDirectory, { () throws(SystemError) in try file.lock() }) else {
+      throw CommandError(.failure, "another kvctl is changing \(keysDirectory); try again when it has ended")
     }
     return file
   }
@@ -82,15 +82,15 @@ struct HostDirectory: Sendable {
   /// Takes the lock that excludes other backups and restores, until the returned file is closed. It is separate from
   /// the lock of `kvctl host`, because a copy that takes hours must not block the replacement of a lost host.
   func lockForBackup() throws(CommandError) -> File {
-    let file = try CommandError.naming(dropIns) { () throws(SystemError) in try File(path: dropIns) }
-    guard try CommandError.naming(dropIns, { () throws(SystemError) in try file.lock() }) else {
+    let file = try CommandError.wrappingFileError(dropIns) { () throws(SystemError) in try File(path: dropIns) }
+    guard try CommandError.wrappingFileError(dropIns, { () throws(SystemError) in try file.lock() }) else {
       throw CommandError(.failure, "another backup or restore is running; try again when it has ended")
     }
     return file
   }
 
   func write(_ file: HostFile, _ contents: [UInt8]) throws(CommandError) {
-    try Self.write(contents, as: file.rawValue, in: file.isDropIn ? dropIns : keys, for: file.readers)
+    try Self.write(contents, as: file.rawValue, in: file.isDropIn ? dropIns : keysDirectory, for: file.readers)
   }
 
   /// Atomically replaces the configuration file at `path`, and preserves whether it is world-readable.
@@ -99,20 +99,20 @@ struct HostDirectory: Sendable {
     let isOpen = (try? File.status(ofPath: path))?.isReadableByAll ?? true
     try Self.write(
       contents, as: String(path[slash...].dropFirst()), in: String(path[...slash]), for: isOpen ? .all : .node,
-      ownedLike: keys)
+      ownedLike: keysDirectory)
   }
 
   /// Records for the packaged service that its stores were changed deliberately.
-  func forgetStores() throws(CommandError) {
+  func recordDeliberateStoreChange() throws(CommandError) {
     guard isStandard, Process.resolvedPath(Self.statePath) != nil else { return }
-    try CommandError.naming(Self.statePath) { () throws(SystemError) in
-      try StoreReplacement.confirm(inStateDirectory: try Directory(path: Self.statePath))
+    try CommandError.wrappingFileError(Self.statePath) { () throws(SystemError) in
+      try StoreReplacement.clearStoreRecords(inStateDirectory: try Directory(path: Self.statePath))
     }
   }
 
   func remove(_ file: HostFile) throws(CommandError) {
-    try CommandError.naming(path(of: file)) { () throws(SystemError) in
-      let directory = try Directory(path: file.isDropIn ? dropIns : keys)
+    try CommandError.wrappingFileError(path(of: file)) { () throws(SystemError) in
+      let directory = try Directory(path: file.isDropIn ? dropIns : keysDirectory)
       if try directory.removeFile(file.rawValue) { try directory.sync() }
     }
   }
@@ -121,7 +121,7 @@ struct HostDirectory: Sendable {
   static func write(
     _ contents: [UInt8], as name: String, in path: String, for readers: HostFile.Readers, ownedLike owner: String? = nil
   ) throws(CommandError) {
-    try CommandError.naming("\(path)/\(name)") { () throws(SystemError) in
+    try CommandError.wrappingFileError("\(path)/\(name)") { () throws(SystemError) in
       let directory = try Directory(path: path)
       let hidden = ".\(name).new"
       _ = try directory.removeFile(hidden)

@@ -50,20 +50,20 @@ extension [UInt8] {
       .filter { !$0.isEmpty && !$0.hasPrefix("#") }
   }
 
-  private static let revisionOpening = ConfigurationFiles.revisionOpening
+  private static let revisionPrefix = ConfigurationFiles.revisionOpening
 
   /// The number in the file's revision comment, or 0 if there is none. Of two versions of a file, the one with the
   /// higher number is newer.
   var revision: Int {
-    let line = TextFile.lines(of: self).first { $0.starts(with: Self.revisionOpening.utf8) }
-    return line.flatMap { UInt32(String(decoding: $0.dropFirst(Self.revisionOpening.count), as: UTF8.self)) }.map(
+    let line = TextFile.lines(of: self).first { $0.starts(with: Self.revisionPrefix.utf8) }
+    return line.flatMap { UInt32(String(decoding: $0.dropFirst(Self.revisionPrefix.count), as: UTF8.self)) }.map(
       Int.init) ?? 0
   }
 
   func with(revision: Int) -> [UInt8] {
     var lines = TextFile.lines(of: self)
-    let line = Array("\(Self.revisionOpening)\(revision)".utf8)[...]
-    if let index = lines.firstIndex(where: { $0.starts(with: Self.revisionOpening.utf8) }) {
+    let line = Array("\(Self.revisionPrefix)\(revision)".utf8)[...]
+    if let index = lines.firstIndex(where: { $0.starts(with: Self.revisionPrefix.utf8) }) {
       lines[index] = line
     } else {
       lines.insert(line, at: 0)

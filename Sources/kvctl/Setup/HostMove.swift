@@ -46,7 +46,7 @@ struct HostMove {
   /// can be repeated.
   func run(as member: Membership, shell: RemoteShell?, isDryRun: Bool, asks: Bool) throws(CommandError) {
     let output = try StandardOutput()
-    let (own, list) = (member.configuration.nodeName, member.list.moving(moved))
+    let (own, list) = (member.configuration.nodeName, member.list.updatingAddresses(moved))
     try check(try member.directory.configuration(with: [.list: list.bytes]))
     let rollout = Rollout(member, shell: shell)
     let deliveries = peers.putting(first: own).reversed().map { member.delivery(.update, to: $0, [.list: list.bytes]) }
@@ -63,7 +63,7 @@ struct HostMove {
       return try output.write("Run this command again once \(rollout.absent.listed) can be reached.\n")
     }
     guard rollout.usesSSH || peers.count == 1 else { return }
-    try Membership(member.directory).awaitSettling(patience: Self.settlingTimeout)
+    try Membership(member.directory).awaitRebalancing(patience: Self.settlingTimeout)
     try output.write("All hosts answer at their addresses. Clients that use an old address need the new one.\n")
   }
 

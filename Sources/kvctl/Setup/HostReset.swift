@@ -19,13 +19,13 @@ struct HostReset {
     (self.directory, configuration) = (directory, try directory.configuration())
     // Without the cluster identifier, files with these names belong to the administrator.
     files = present[.identifier] == nil ? [] : HostFile.allCases.filter { present[$0] != nil }
-    let mounts = try CommandError.naming("the list of mounts") { () throws(SystemError) in try MountTable() }
+    let mounts = try CommandError.wrappingFileError("the list of mounts") { () throws(SystemError) in try MountTable() }
     if let pattern = patterns.first(where: { mounts.disks(matching: [$0]).isEmpty }) {
       throw CommandError(.failure, "no disk is mounted at \(pattern)")
     }
     let disks = mounts.disks(matching: configuration.diskPatterns + patterns).map { DiskFiles.storePath(on: $0.path) }
     for path in ([configuration.dataDirectory] + disks).withoutRepeats {
-      if try CommandError.naming(path, { () throws(SystemError) in try DiskFiles.holdsStore(path) }) {
+      if try CommandError.wrappingFileError(path, { () throws(SystemError) in try DiskFiles.holdsStore(path) }) {
         stores.append(path)
       }
     }
@@ -50,13 +50,13 @@ struct HostReset {
     let replacements = try stores.map(HostStores.replacement)
     // Mark all stores before emptying any, so that a node never finds some intact and others empty.
     for step in [StoreReplacement.begin, StoreReplacement.erase] {
-      for (path, replacement) in zip(stores, replacements) { try CommandError.naming(path, step(replacement)) }
+      for (path, replacement) in zip(stores, replacements) { try CommandError.wrappingFileError(path, step(replacement)) }
     }
     for path in stores where path != configuration.dataDirectory {
       _ = try? Directory(path: String(path.dropLast(DiskFiles.storeName.count))).removeDirectory(DiskFiles.storeName)
     }
     _ = consume replacements
-    try directory.forgetStores()
+    try directory.recordDeliberateStoreChange()
     UnfinishedCommand.forget(in: directory)
     for file in files.reversed() { try directory.remove(file) }
     _ = consume lock

@@ -8,8 +8,8 @@ import KVStore
 struct Installation {
   private let bundle: Bundle
   private let directory: HostDirectory
-  private let present: [HostFile: [UInt8]]
-  private var written: [HostFile: [UInt8]] = [:]
+  private let currentFiles: [HostFile: [UInt8]]
+  private var filesToWrite: [HostFile: [UInt8]] = [:]
   /// The names and addresses for a new certificate, or nil if the host needs none.
   private var newCertificateHosts: [PeerAddress.Host]?
   private var service = Service.reload
@@ -17,23 +17,23 @@ struct Installation {
   private var disks: DiskChecks?
 
   /// The host's files after the installation.
-  private var files: [HostFile: [UInt8]] { present.merging(written) { $1 } }
+  private var files: [HostFile: [UInt8]] { currentFiles.merging(filesToWrite) { $1 } }
 
   private init(_ bundle: Bundle, _ directory: HostDirectory) throws(CommandError) {
-    (self.bundle, self.directory, present) = (bundle, directory, try directory.read())
-    guard bundle.purpose != .leave || present[.identifier] != nil else { return }
-    let checks = BundleChecks(bundle: bundle, directory: directory, present: present)
+    (self.bundle, self.directory, currentFiles) = (bundle, directory, try directory.read())
+    guard bundle.purpose != .leave || currentFiles[.identifier] != nil else { return }
+    let checks = BundleChecks(bundle: bundle, directory: directory, present: currentFiles)
     try checks.checkHost()
     guard bundle.purpose != .leave else { return }
     try chooseFiles()
-    let configuration = try directory.configuration(with: written)
-    try checks.check(configuration, written)
+    let configuration = try directory.configuration(with: filesToWrite)
+    try checks.check(configuration, filesToWrite)
     try chooseCertificate(configuration)
     if bundle.purpose == .catchUp { service = .reloadIfRunning }
     // Settings made for the cluster, such as DataDirectory=, may need a restart, so every run restarts the node until
     // the host has a layout.
-    if bundle.purpose.isForNewHost, present[.list] == nil || configuration.layoutHosts == nil { service = .start }
-    if written[.hostSettings] != nil { disks = try DiskChecks(bundle, configuration, directory) }
+    if bundle.purpose.isForNewHost, currentFiles[.list] == nil || configuration.layoutHosts == nil { service = .start }
+    if filesToWrite[.hostSettings] != nil { disks = try DiskChecks(bundle, configuration, directory) }
   }
 
   /// Installs a bundle or, in a dry run, only describes the changes. Returns messages for the user, in which lines that
@@ -42,11 +42,11 @@ struct Installation {
     let lock = try directory.lock()
     let lines: [String]
     if bundle.purpose == .takeOver {
-      lines = try HandMadeHost.run(bundle, in: directory, isDryRun: isDryRun)
+      lines = try ManuallyConfiguredHost.run(bundle, in: directory, isDryRun: isDryRun)
     } else {
       let installation = try Installation(bundle, directory)
-      if !isDryRun { try bundle.purpose == .leave ? installation.leave() : installation.install() }
-      lines = installation.lines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
+      if !isDryRun { try bundle.purpose == .leave ? installation.leaveCluster() : installation.install() }
+      lines = installation.summaryLines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
     }
     _ = consume lock
     return lines
@@ -57,30 +57,30 @@ struct Installation {
   /// access key.
   private mutating func chooseFiles() throws(CommandError) {
     let isRekeyed = bundle.purpose == .rekey || adoptsSecrets
-    for (file, contents) in bundle.files where present[file] != contents {
+    for (file, contents) in bundle.files where currentFiles[file] != contents {
       // An authority without its private key is left over from an interrupted run.
-      let isUnfinished = file == .authority && present[.authorityKey] == nil && present[.list] == nil
-      let follows = [.list, .names].contains(file) && contents.revision >= present[file]?.revision ?? 0
+      let isUnfinished = file == .authority && currentFiles[.authorityKey] == nil && currentFiles[.list] == nil
+      let follows = [.list, .names].contains(file) && contents.revision >= currentFiles[file]?.revision ?? 0
       let isKey = isRekeyed && [.authority, .authorityKey, .rootToken].contains(file)
-      if present[file] == nil || follows || isUnfinished || isKey { written[file] = contents }
+      if currentFiles[file] == nil || follows || isUnfinished || isKey { filesToWrite[file] = contents }
     }
-    if let sites = bundle.files[.sites] { written[.sites] = SiteList(present[.sites]).merging(SiteList(sites)).bytes }
-    if isRekeyed, let token = bundle.files[.rootToken], let tokens = present[.tokens] {
-      written[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
+    if let sites = bundle.files[.sites] { filesToWrite[.sites] = SiteCertificateList(currentFiles[.sites]).merging(SiteCertificateList(sites)).bytes }
+    if isRekeyed, let token = bundle.files[.rootToken], let tokens = currentFiles[.tokens] {
+      filesToWrite[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
     }
     if bundle.purpose.isForNewHost { try chooseFirstFiles() }
-    written[.nameSettings] = try SetupSettings.names(of: bundle.host, files, directory)
-    written = written.filter { present[$0] != $1 }
+    filesToWrite[.nameSettings] = try SetupSettings.namesFileContents(of: bundle.host, files, directory)
+    filesToWrite = filesToWrite.filter { currentFiles[$0] != $1 }
   }
 
   private mutating func chooseFirstFiles() throws(CommandError) {
-    if present[.identifier] == nil { written[.identifier] = [UInt8](lines: [bundle.cluster]) }
-    guard let settings = present[.hostSettings] else {
-      return written[.hostSettings] = SetupSettings.host(bundle, directory)
+    if currentFiles[.identifier] == nil { filesToWrite[.identifier] = [UInt8](lines: [bundle.cluster]) }
+    guard let settings = currentFiles[.hostSettings] else {
+      return filesToWrite[.hostSettings] = SetupSettings.hostFileContents(bundle, directory)
     }
     let patterns = try directory.configuration().diskPatterns
     let forgotten = bundle.purpose == .found && patterns.isEmpty ? SetupSettings.disks(bundle.disks) : []
-    if !forgotten.isEmpty { written[.hostSettings] = SettingsEdit.appending(forgotten, in: "Node", to: settings) }
+    if !forgotten.isEmpty { filesToWrite[.hostSettings] = SettingsEdit.appending(forgotten, in: "Node", to: settings) }
   }
 
   /// Whether the host adopts the bundle's authority and root's access key, because it rejoins a cluster whose authority
@@ -89,7 +89,7 @@ struct Installation {
   private var adoptsSecrets: Bool {
     guard bundle.purpose == .enter, bundle.files[.authorityKey]?.isEmpty == false, let sent = bundle.files[.authority],
       let later = try? CertificateChain(sent, named: ""),
-      let own = try? CertificateChain(present[.authority] ?? [], named: "")
+      let own = try? CertificateChain(currentFiles[.authority] ?? [], named: "")
     else { return false }
     return later.startSeconds >= own.startSeconds
   }
@@ -103,7 +103,7 @@ struct Installation {
         .failure, "\(bundle.host) does not use \(directory.path(of: .certificate)), so there is nothing to renew")
     }
     let hosts = try HostCertificate.requiredHosts(configuration, files[.names])
-    let own = try? CertificateChain(present[.certificate] ?? [], named: "")
+    let own = try? CertificateChain(currentFiles[.certificate] ?? [], named: "")
     let fits =
       own.map {
         hosts.allSatisfy($0.hosts.contains) && (bundle.purpose != .enter || $0.isIssued(by: files[.authority]))
@@ -117,19 +117,19 @@ struct Installation {
 
   private func closedPorts() throws(CommandError) -> [PortProbe] {
     guard bundle.files[.list] != nil, bundle.purpose != .leave else { return [] }
-    return try PortProbe.failures(try directory.configuration(with: written))
+    return try PortProbe.failures(try directory.configuration(with: filesToWrite))
   }
 
   private func install() throws(CommandError) {
-    let configuration = try directory.configuration(with: written)
-    var changed = written
+    let configuration = try directory.configuration(with: filesToWrite)
+    var changed = filesToWrite
     if let newCertificateHosts {
       changed[.certificate] = try HostCertificate.issue(
-        for: configuration, newCertificateHosts, days: bundle.days, by: files)
+        for: configuration, newCertificateHosts, days: bundle.certificateValidityDays, by: files)
     }
     let offer = Offer(of: files)
-    if Offer(sealed: present[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }
-    if bundle.purpose.isForNewHost { try DiskChecks.giveToNode(configuration) }
+    if Offer(sealed: currentFiles[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }
+    if bundle.purpose.isForNewHost { try DiskChecks.chownStoresToNodeUser(configuration) }
     for file in HostFile.allCases {
       if let contents = changed[file] { try directory.write(file, contents) }
     }
@@ -138,29 +138,29 @@ struct Installation {
 
   /// Stops the node and removes the cluster's files. The identifier is removed last, so an interrupted run can be
   /// repeated.
-  private func leave() throws(CommandError) {
-    guard present[.identifier] != nil else { return }
+  private func leaveCluster() throws(CommandError) {
+    guard currentFiles[.identifier] != nil else { return }
     try Service.stop.run()
     let dataPath = try directory.configuration().dataDirectory
-    try CommandError.naming(dataPath) { () throws(SystemError) in
+    try CommandError.wrappingFileError(dataPath) { () throws(SystemError) in
       try SettingsCopyFile.remove(fromDataDirectory: dataPath)
     }
     for file in HostFile.allCases.reversed() { try directory.remove(file) }
   }
 
-  private func lines(isDryRun: Bool) -> [String] {
+  private func summaryLines(isDryRun: Bool) -> [String] {
     let host = bundle.host
     guard bundle.purpose != .leave else {
-      guard present[.identifier] != nil else { return ["\(host): has none of the cluster's files"] }
-      let paths = HostFile.allCases.filter { present[$0] != nil }.map(directory.path)
+      guard currentFiles[.identifier] != nil else { return ["\(host): has none of the cluster's files"] }
+      let paths = HostFile.allCases.filter { currentFiles[$0] != nil }.map(directory.path)
       return [
         "\(host): \(isDryRun ? "would stop kvnode, and remove" : "stopped kvnode, and removed") \(paths.joined(separator: " "))"
       ]
     }
-    let files = HostFile.allCases.filter { written[$0] != nil || $0 == .certificate && newCertificateHosts != nil }
+    let files = HostFile.allCases.filter { filesToWrite[$0] != nil || $0 == .certificate && newCertificateHosts != nil }
     var lines: [String] = []
     for (place, group) in [
-      (directory.keys, files.filter { !$0.isDropIn }), (directory.dropIns, files.filter(\.isDropIn)),
+      (directory.keysDirectory, files.filter { !$0.isDropIn }), (directory.dropIns, files.filter(\.isDropIn)),
     ]
     where !group.isEmpty {
       lines.append(
@@ -172,7 +172,7 @@ struct Installation {
       lines += disks.takenBack.map { "\(host): \($0) is \($1) again, with its values" }
     }
     for file in files where isDryRun && file.isDropIn {
-      lines += ["  \(directory.path(of: file)):"] + (written[file] ?? []).settingLines.map { "    \($0)" }
+      lines += ["  \(directory.path(of: file)):"] + (filesToWrite[file] ?? []).settingLines.map { "    \($0)" }
     }
     return lines
   }
@@ -181,7 +181,7 @@ struct Installation {
 extension Configuration {
   /// The hosts in the layout stored in this host's data directory, or nil if the host was never in a cluster.
   var layoutHosts: Set<String>? {
-    let found = (try? LayoutFile.found(inDataDirectory: dataDirectory)) ?? nil
+    let found = (try? LayoutFile.readWithDiskID(inDataDirectory: dataDirectory)) ?? nil
     return found?.contents.record.known.map { Set($0.members.map(\.host)) }
   }
 }

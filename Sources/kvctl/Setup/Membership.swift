@@ -26,18 +26,18 @@ struct Membership: Sendable {
   func peer(named name: String) -> Peer? { configuration.peers.first { $0.name == name } }
 
   /// The hosts in their listed order, except that this host comes first.
-  var ownFirst: [Peer] { configuration.peers.putting(first: configuration.nodeName) }
+  var peersWithOwnHostFirst: [Peer] { configuration.peers.putting(first: configuration.nodeName) }
 
   /// Requests the status of the node on `peer`.
-  func answer(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
+  func requestStatus(of peer: Peer) throws(CommandError) -> ClusterReport.Entry.Answer {
     let nodes = try nodes()
     return try Runtime.value {
-      await ClusterStatusClient.answer(of: Endpoint(peer, nodes.connectionOptions), nodes.configuration.limits)
+      await ClusterStatusClient.requestStatus(of: Endpoint(peer, nodes.connectionOptions), nodes.configuration.limits)
     }
   }
 
   func isRunning(_ peer: Peer) throws(CommandError) -> Bool {
-    if case .down(_, let code, _) = try answer(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
+    if case .down(_, let code, _) = try requestStatus(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
   }
 
   /// Returns a delivery for `peer` whose bundle contains `files`.
@@ -57,12 +57,12 @@ struct Membership: Sendable {
   }
 
   /// Waits until the listed hosts, and no others, hold all values. Fails if there is no progress for `patience`.
-  func awaitSettling(patience: Duration) throws(CommandError) {
+  func awaitRebalancing(patience: Duration) throws(CommandError) {
     let wait = SettlingWait(client: ClusterStatusClient(nodes: try nodes()))
     let listed = Set(configuration.peers.filter { $0.weight > 0 }.map(\.name))
     let (own, disksOnly) = (configuration.nodeName, configuration.storesOnDisksOnly)
     _ = try Runtime.value { () async throws(CommandError) in
-      try await wait.settled(patience: patience) { report in
+      try await wait.waitUntilSettled(patience: patience) { report in
         guard let layout = report.layout?.layout else { return listed.count > 1 ? "no layout yet" : nil }
         guard Set(layout.current.members.map(\.host)) == listed else {
           return "the hosts have not agreed on the list yet"

@@ -30,15 +30,15 @@ struct Offer: Equatable {
 
   /// Derives the seal from the cluster identifier and the authority's private key. An open cluster has no authority,
   /// and uses the identifier alone.
-  private static func seal(_ own: [HostFile: [UInt8]]) -> Seal {
-    Seal(secret: (own[.identifier] ?? []) + (own[.authorityKey] ?? []))
+  private static func seal(_ own: [HostFile: [UInt8]]) -> MessageCipher {
+    MessageCipher(secret: (own[.identifier] ?? []) + (own[.authorityKey] ?? []))
   }
 
   /// Adopts the files of `other` that have a later revision, and merges the site certificates.
   mutating func merge(_ other: Offer) {
     for (file, contents) in other.files where files[file] != contents {
       if file == .sites {
-        files[file] = SiteList(files[file]).merging(SiteList(contents)).bytes
+        files[file] = SiteCertificateList(files[file]).merging(SiteCertificateList(contents)).bytes
       } else if contents.revision > files[file]?.revision ?? 0 {
         files[file] = contents
       }
@@ -74,7 +74,7 @@ struct Offer: Equatable {
   /// Fetches a host's sealed offer. Returns no bytes if the host has none, or runs an earlier release.
   private static func fetch(from endpoint: Endpoint, _ limits: Limits) async throws(CommandError) -> [UInt8] {
     let connection = try await NodeConnection.open([endpoint], limits, subject: "BUNDLE")
-    let answer = try await connection.ask(
+    let answer = try await connection.sendRequest(
       HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("bundle".utf8))))
     if [400, 404].contains(answer.status) { return [] }
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }

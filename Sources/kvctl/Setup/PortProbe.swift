@@ -5,7 +5,7 @@ import KVWire
 
 /// A failed attempt to connect to a host's port. In a dry run, each host reports its failed attempts, one per line.
 struct PortProbe: Equatable, Sendable {
-  private static let words = ": cannot connect to "
+  private static let messageSeparator = ": cannot connect to "
 
   /// The reason why the connection failed.
   enum Reason: Equatable, Sendable, CustomStringConvertible {
@@ -20,14 +20,14 @@ struct PortProbe: Equatable, Sendable {
   let target: String
   let reason: Reason
 
-  var line: String { "\(source)\(Self.words)\(target): \(reason)" }
+  var line: String { "\(source)\(Self.messageSeparator)\(target): \(reason)" }
 
   init(source: String, target: String, reason: Reason) {
     (self.source, self.target, self.reason) = (source, target, reason)
   }
 
   init?(line: String) {
-    let sides = line.split(separator: Self.words, maxSplits: 1)
+    let sides = line.split(separator: Self.messageSeparator, maxSplits: 1)
     let rest = sides.last?.split(separator: ": ", maxSplits: 1) ?? []
     guard sides.count == 2, rest.count == 2 else { return nil }
     self.init(

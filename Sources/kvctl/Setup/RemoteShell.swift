@@ -13,7 +13,7 @@ final class RemoteShell: Sendable {
   private static let passwordAttemptsMax = 3
 
   private let user: String?
-  private let known = Mutex<[PeerAddress: Login]>([:])
+  private let knownLogins = Mutex<[PeerAddress: Login]>([:])
   /// The last password that sudo accepted. The lock also serializes the password prompts at the terminal.
   private let password = Mutex<String?>(nil)
 
@@ -26,16 +26,16 @@ final class RemoteShell: Sendable {
     _ words: String, at peer: Peer, input: [UInt8], isAnswer: (ChildProcess) -> Bool, start: Start
   ) throws(CommandError) -> ChildProcess {
     var failures: [CommandError] = []
-    for var login in known.withLock({ $0[peer.address] }).map({ [$0] }) ?? attempts(for: peer) {
+    for var login in knownLogins.withLock({ $0[peer.address] }).map({ [$0] }) ?? loginsToTry(for: peer) {
       // An interactive attempt can only help if ssh itself refused all earlier attempts.
       if login.isInteractive, failures.contains(where: { $0.status != .unreachable }) { break }
       func attempt() throws(CommandError) -> ChildProcess {
-        try CommandError.naming("ssh \(login.name)") { () throws(SystemError) in
+        try CommandError.wrappingFileError("ssh \(login.name)") { () throws(SystemError) in
           try start(login.command(words), login.preamble + input)
         }
       }
       var child = try attempt()
-      if child.lacksPassword, login.password == nil, Terminal.isPresent {
+      if child.lacksPassword, login.password == nil, Terminal.hasControllingTerminal {
         login.password = try password(for: login)
         child = try attempt()
       }
@@ -44,7 +44,7 @@ final class RemoteShell: Sendable {
         failures.append(Self.failure(of: child, login))
         continue
       }
-      known.withLock { $0[peer.address] = login }
+      knownLogins.withLock { $0[peer.address] = login }
       if isDone { return child }
       let isEarlier = child.status == Int(ExitStatus.usage.rawValue)
       throw CommandError(.failure, "\(isEarlier ? "upgrade its kvctl: " : "")\(child.errorSummary)")
@@ -64,16 +64,16 @@ final class RemoteShell: Sendable {
       child.output.settingLines.contains { $0.allSatisfy("0123456789.".contains) }
     }
     _ = try run("--version", at: peer, input: [], isAnswer: isAnswer, start: start)
-    guard var login = known.withLock({ $0[peer.address] }), login.isInteractive else { return true }
+    guard var login = knownLogins.withLock({ $0[peer.address] }), login.isInteractive else { return true }
     login.isInteractive = false
     guard (try? start(login.command("--version"), login.preamble))?.status == 0 else { return false }
-    known.withLock { $0[peer.address] = login }
+    knownLogins.withLock { $0[peer.address] = login }
     return true
   }
 
   /// Returns the logins to try for `peer`. If there are several, all are tried non-interactively before the first may
   /// prompt.
-  private func attempts(for peer: Peer) -> [Login] {
+  private func loginsToTry(for peer: Peer) -> [Login] {
     let candidates = Login.candidates(for: peer, user: user)
     guard candidates.count > 1 else { return candidates }
     let silent = candidates.map { login in
@@ -81,7 +81,7 @@ final class RemoteShell: Sendable {
       login.isInteractive = false
       return login
     }
-    return silent + candidates.prefix(Terminal.isPresent ? 1 : 0)
+    return silent + candidates.prefix(Terminal.hasControllingTerminal ? 1 : 0)
   }
 
   /// Returns a password that sudo accepts for `login`, trying the last accepted one before prompting. Each password is
@@ -92,7 +92,7 @@ final class RemoteShell: Sendable {
       for attempt in (last == nil ? 1 : 0)...Self.passwordAttemptsMax {
         trial.password = attempt == 0 ? last : Terminal.password(prompt: "[sudo] password for \(login.name): ")
         guard let text = trial.password, !text.isEmpty else { break }
-        let child = try CommandError.naming("ssh \(login.name)") { () throws(SystemError) in
+        let child = try CommandError.wrappingFileError("ssh \(login.name)") { () throws(SystemError) in
           try ChildProcess(running: trial.command("--version"), input: trial.preamble, within: .seconds(600))
         }
         if child.status == 0 || child.lacksKvctl {
@@ -127,8 +127,8 @@ final class RemoteShell: Sendable {
 }
 
 extension ChildProcess {
-  private static let complaintLinesMax = 3
-  private static let opening = "kvctl: "
+  private static let errorLinesMax = 3
+  private static let errorPrefix = "kvctl: "
 
   /// The last lines of the process's standard error and standard output, joined into one line. If kvctl reported
   /// errors, only those are included.
@@ -136,13 +136,13 @@ extension ChildProcess {
     let texts = [errors, output].map {
       TextFile.lines(of: $0).filter { !$0.isEmpty }.map { PrintableText.sanitize($0) }
     }
-    let own = texts[0].filter { $0.hasPrefix(Self.opening) }.map { String($0.dropFirst(Self.opening.count)) }
-    let shown = own.isEmpty ? texts.flatMap { $0.suffix(Self.complaintLinesMax) } : own.suffix(Self.complaintLinesMax)
+    let own = texts[0].filter { $0.hasPrefix(Self.errorPrefix) }.map { String($0.dropFirst(Self.errorPrefix.count)) }
+    let shown = own.isEmpty ? texts.flatMap { $0.suffix(Self.errorLinesMax) } : own.suffix(Self.errorLinesMax)
     return shown.isEmpty ? "exit status \(status)" : shown.joined(separator: "; ")
   }
 
   fileprivate var hasErrorOfKvctl: Bool {
-    status != 0 && status != 255 && errors.settingLines.contains { $0.hasPrefix(Self.opening) }
+    status != 0 && status != 255 && errors.settingLines.contains { $0.hasPrefix(Self.errorPrefix) }
   }
 
   /// Whether sudo could not find kvctl. Only the prefix is matched, because sudo's messages are localized.

@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 
 /// The steps of `kvctl cert renew`. Each is complete on all hosts before the next begins, so the hosts always accept each other.
-struct Renewal {
+struct CertificateRenewal {
   let member: Membership
   /// The hosts that get a certificate, this one first.
   let peers: [Peer]
@@ -28,7 +28,7 @@ struct Renewal {
   private func step(_ purpose: Bundle.Purpose, _ files: [HostFile: [UInt8]]) -> [Rollout.Delivery] {
     peers.map { peer in
       var delivery = member.delivery(purpose, to: peer, files)
-      delivery.bundle.days = days
+      delivery.bundle.certificateValidityDays = days
       return delivery
     }
   }
@@ -43,7 +43,7 @@ struct Renewal {
     }
     let old = try HostCertificate.chain(contents, named: directory.path(of: .certificate))
     guard old.isIssued(by: trusted.firstCertificate),
-      let days = HostCertificate.daysOfRenewal(validSeconds: (old.startSeconds, old.endSeconds), now: now)
+      let days = HostCertificate.validityDaysIfRenewalDue(validSeconds: (old.startSeconds, old.endSeconds), now: now)
     else { return nil }
     let authority = try HostCertificate.chain(trusted, named: directory.path(of: .authority))
     guard authority.startSeconds <= now, now < authority.endSeconds else {

@@ -15,7 +15,7 @@ final class Rollout {
   private(set) var absent: [String] = []
   /// The new hosts that have already joined with their bundles from an earlier run, and therefore get no new bundle
   /// file.
-  var joined: Set<String> = []
+  var alreadyJoinedHosts: Set<String> = []
   private let directory: HostDirectory
   /// Nil if bundles are written to files instead of being sent through ssh.
   private let shell: RemoteShell?
@@ -64,7 +64,7 @@ final class Rollout {
       }
     }
     UnfinishedCommand.forget(in: directory)
-    let written = deliveries.filter { $0.peer.name != ownName && !usesSSH && !joined.contains($0.peer.name) }
+    let written = deliveries.filter { $0.peer.name != ownName && !usesSSH && !alreadyJoinedHosts.contains($0.peer.name) }
     guard !written.isEmpty else { return }
     let hasSecrets = written.contains { $0.bundle != $0.bundle.withoutSecrets }
     let caution =
@@ -117,7 +117,7 @@ final class Rollout {
     do throws(CommandError) {
       if peer.name == ownName { return try Installation.run(bundle, in: directory, isDryRun: isDryRun) }
       let name = BundleFile.name(for: peer.name)
-      guard shell != nil || joined.contains(peer.name) else {
+      guard shell != nil || alreadyJoinedHosts.contains(peer.name) else {
         if !isDryRun { try HostDirectory.write(bundle.bytes, as: name, in: ".", for: .root) }
         return ["\(peer.name): its bundle \(isDryRun ? "would be" : "is") ./\(name)"]
       }

@@ -34,7 +34,7 @@ enum Service {
   func run() throws(CommandError) {
     for words in commands {
       let name = "systemctl \(words[0]) \(unit)"
-      let child = try CommandError.naming(name) { () throws(SystemError) in
+      let child = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try ChildProcess(running: ["systemctl"] + words, within: Self.timeout)
       }
       guard child.status != 0 else { continue }

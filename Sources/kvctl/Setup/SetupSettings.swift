@@ -7,7 +7,7 @@ enum SetupSettings {
   private static let rootName = "root"
 
   /// Returns the contents of `host.conf`: the settings that differ between hosts, and the paths of the host's files.
-  static func host(_ bundle: Bundle, _ directory: HostDirectory) -> [UInt8] {
+  static func hostFileContents(_ bundle: Bundle, _ directory: HostDirectory) -> [UInt8] {
     var lines = ["# For this host alone.", "[Node]", "Name=\(bundle.host)"] + disks(bundle.disks)
     guard bundle.files[.authority] != nil else { return [UInt8](lines: lines) }
     let certificate = directory.path(of: .certificate)
@@ -22,7 +22,7 @@ enum SetupSettings {
   }
 
   /// Returns the contents of `access.conf`.
-  static func access(isOpen: Bool, requiresTLS: Bool) -> [UInt8] {
+  static func accessFileContents(isOpen: Bool, requiresTLS: Bool) -> [UInt8] {
     let head = ["# Keep it the same on all hosts. A new host gets a copy.", "[Access]"]
     guard !isOpen else { return [UInt8](lines: head + ["Open=yes"]) }
     let access = ["Anonymous=none", "ClusterTokens=yes", "AdminTokens=yes"]
@@ -32,7 +32,7 @@ enum SetupSettings {
 
   /// Returns the contents of `names.conf` for a host with `files`, or nil if the host needs no such file. A host that
   /// serves the web page accepts clients without an access key only under the names that it knows.
-  static func names(of host: String, _ files: [HostFile: [UInt8]], _ directory: HostDirectory) throws(CommandError)
+  static func namesFileContents(of host: String, _ files: [HostFile: [UInt8]], _ directory: HostDirectory) throws(CommandError)
     -> [UInt8]?
   {
     let names = try CertificateName.list(in: files[.names]).compactMap { $0.allowedHost(of: host) }
@@ -64,7 +64,7 @@ enum SetupSettings {
   static func tokens(_ contents: [UInt8], withRoot text: String) -> [UInt8] {
     var lines = TextFile.lines(of: contents).map { String(decoding: $0, as: UTF8.self) }
     if lines.last == "" { lines.removeLast() }
-    if let index = lines.firstIndex(where: isOfRoot) {
+    if let index = lines.firstIndex(where: isRootKeyLine) {
       lines[index] = rootLine(text)
     } else {
       lines.append(rootLine(text))
@@ -74,11 +74,11 @@ enum SetupSettings {
 
   /// Returns whether root's line in the tokens file `contents` matches `token`, the contents of `root.token`. Returns
   /// nil if there is no line for root.
-  static func isRoot(_ token: [UInt8]?, in contents: [UInt8]) -> Bool? {
-    contents.settingLines.first(where: isOfRoot).map { $0 == rootLine(token?.settingLines.first ?? "") }
+  static func matchesRootKey(_ token: [UInt8]?, in contents: [UInt8]) -> Bool? {
+    contents.settingLines.first(where: isRootKeyLine).map { $0 == rootLine(token?.settingLines.first ?? "") }
   }
 
-  private static func isOfRoot(_ line: String) -> Bool { line.filter { !$0.isWhitespace }.hasPrefix("\(rootName)=") }
+  private static func isRootKeyLine(_ line: String) -> Bool { line.filter { !$0.isWhitespace }.hasPrefix("\(rootName)=") }
 
   private static func rootLine(_ text: String) -> String {
     Token(name: rootName, digest: SHA256.digest(Array(text.utf8)), grants: .all).line
@@ -86,12 +86,12 @@ enum SetupSettings {
 
   /// Returns the default number of copies: three, or fewer if there are fewer disks. Each other host that stores values
   /// is assumed to have one disk.
-  static func copies(_ peers: [Peer], ownDiskCount: Int) -> Int {
+  static func defaultCopies(_ peers: [Peer], ownDiskCount: Int) -> Int {
     min(copiesWanted, max(1, peers.count { $0.weight > 0 } + max(ownDiskCount - 1, 0)))
   }
 
   /// Returns a warning about the failures that `copies` cannot tolerate, or nil if any one host may fail.
-  static func caution(copies: Int, _ peers: [Peer]) -> String? {
+  static func redundancyWarning(copies: Int, _ peers: [Peer]) -> String? {
     let command = ["kvctl", "init"] + peers.map(ClusterList.line) + ["--copies", "\(copiesWanted)", "--ssh"]
     let more =
       peers.count { $0.weight > 0 } >= copiesWanted

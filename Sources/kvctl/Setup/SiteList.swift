@@ -6,7 +6,7 @@ import KVLinux
 ///
 /// Any host may change the list. Of two entries for one site the later wins, so all hosts converge regardless of the
 /// order in which they receive the changes.
-struct SiteList: Equatable {
+struct SiteCertificateList: Equatable {
   /// A site's certificate, or a tombstone if it was removed.
   private struct Entry: Equatable {
     let changedAtSeconds: Int
@@ -17,7 +17,7 @@ struct SiteList: Equatable {
     var chain: CertificateChain? { try? CertificateChain([UInt8](lines: lines), named: "") }
   }
 
-  private static let opening = "# Site "
+  private static let entryHeaderPrefix = "# Site "
   private static let bytesMax = 512 << 10
 
   /// The entries, keyed by `key(for:)`. Releases before 0.11.0 used the first name in the certificate as the key.
@@ -26,8 +26,8 @@ struct SiteList: Equatable {
   init(_ contents: [UInt8]?) {
     var name = ""
     for line in TextFile.lines(of: contents ?? []).map({ String(decoding: $0, as: UTF8.self) }) where !line.isEmpty {
-      let words = line.dropFirst(Self.opening.count).split(separator: " ")
-      if line.hasPrefix(Self.opening), words.count == 2, let seconds = Int(words[1]), seconds < 1 << 40 {
+      let words = line.dropFirst(Self.entryHeaderPrefix.count).split(separator: " ")
+      if line.hasPrefix(Self.entryHeaderPrefix), words.count == 2, let seconds = Int(words[1]), seconds < 1 << 40 {
         name = String(words[0])
         entries[name] = Entry(changedAtSeconds: seconds)
       } else {
@@ -37,7 +37,7 @@ struct SiteList: Equatable {
   }
 
   var bytes: [UInt8] {
-    let all = entries.sorted { $0.key < $1.key }.flatMap { ["\(Self.opening)\($0) \($1.changedAtSeconds)"] + $1.lines }
+    let all = entries.sorted { $0.key < $1.key }.flatMap { ["\(Self.entryHeaderPrefix)\($0) \($1.changedAtSeconds)"] + $1.lines }
     return [UInt8](lines: ["# kvctl cert add and kvctl cert remove write this."] + all)
   }
 
@@ -48,7 +48,7 @@ struct SiteList: Equatable {
     certificates.contains { Set($0.domainNames) == Set(chain.domainNames) }
   }
 
-  func merging(_ other: SiteList) -> SiteList {
+  func merging(_ other: SiteCertificateList) -> SiteCertificateList {
     var list = self
     list.entries.merge(other.entries) {
       ($0.changedAtSeconds, $0.lines.joined()) < ($1.changedAtSeconds, $1.lines.joined()) ? $1 : $0

@@ -51,7 +51,7 @@ struct TakeOver {
     files[.list] = list.bytes
     // The clients of such a cluster have no access keys, so they must be reconfigured in any case.
     let getsUsualAccess = !desired.disks.isEmpty && !desired.isOpen && !current.access.hasTokens
-    if getsUsualAccess { files[.accessSettings] = SetupSettings.access(isOpen: false, requiresTLS: false) }
+    if getsUsualAccess { files[.accessSettings] = SetupSettings.accessFileContents(isOpen: false, requiresTLS: false) }
     let growth = try Growth(desired, peers, current)
     let (own, grown) = (current.nodeName, list.changing(copies: growth?.copies, placement: growth?.placement).bytes)
     let order = [.trust] + (desired.isOpen ? [] : Step.closing) + (growth == nil ? [] : [.addDisks, .addCopies])

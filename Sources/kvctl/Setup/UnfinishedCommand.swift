@@ -34,16 +34,16 @@ struct UnfinishedCommand: Equatable, Sendable {
   }
 
   func record(in directory: HostDirectory) throws(CommandError) {
-    try HostDirectory.write([UInt8](lines: [line]), as: Self.name, in: directory.keys, for: .root)
+    try HostDirectory.write([UInt8](lines: [line]), as: Self.name, in: directory.keysDirectory, for: .root)
   }
 
   /// Removes the record. A failure is ignored, because the status then only suggests repeating a command that has
   /// nothing left to do.
-  static func forget(in directory: HostDirectory) { try? Process.remove("\(directory.keys)/\(name)") }
+  static func forget(in directory: HostDirectory) { try? Process.remove("\(directory.keysDirectory)/\(name)") }
 
   /// Returns the problem that `kvctl status` reports, or nil if no command is unfinished.
   static func problem(in directory: HostDirectory, dataDirectory: String) -> Problem? {
-    let path = "\(directory.keys)/\(name)"
+    let path = "\(directory.keysDirectory)/\(name)"
     guard let line = try? File(path: path).contents(bytesMax: bytesMax).settingLines.first,
       let command = UnfinishedCommand(line: line), let recorded = try? File.status(ofPath: path)
     else { return nil }

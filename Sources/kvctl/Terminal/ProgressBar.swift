@@ -39,7 +39,7 @@ final class ProgressBar {
   }
 
   /// Adds `byteCount` to the progress, and redraws the line at most once per `period`.
-  func moved(_ byteCount: Int) {
+  func addTransferredBytes(_ byteCount: Int) {
     doneBytes += byteCount
     guard isShown else { return }
     let now = Instant.now
@@ -95,28 +95,28 @@ struct ProgressLine {
   /// when it is filled.
   func text(columns: Int) -> String {
     let room = max(columns - 1, 1)
-    let figures = figures
-    guard let share else { return Self.cut("\(label)  \(figures)", room) }
+    let figures = statisticsText
+    guard let completedFraction else { return Self.truncated("\(label)  \(figures)", room) }
     // If space is short, the label is shortened or dropped first, then the bar.
     let labelRoom = room - figures.count - Self.barCharactersMin - 6
-    let label = labelRoom >= 8 ? Self.cut(label, labelRoom) + "  " : ""
+    let label = labelRoom >= 8 ? Self.truncated(label, labelRoom) + "  " : ""
     let barRoom = room - label.count - figures.count - 4
-    guard barRoom >= Self.barCharactersMin else { return Self.cut(label + figures, room) }
+    guard barRoom >= Self.barCharactersMin else { return Self.truncated(label + figures, room) }
     let width = min(barRoom, Self.barCharactersMax)
-    let filled = Int((share * Double(width)).rounded(.down))
+    let filled = Int((completedFraction * Double(width)).rounded(.down))
     let bar = String(repeating: "=", count: filled) + String(repeating: " ", count: width - filled)
     return "\(label)[\(bar)]  \(figures)"
   }
 
-  private var share: Double? {
+  private var completedFraction: Double? {
     guard let totalBytes else { return nil }
     return totalBytes > 0 ? min(Double(doneBytes) / Double(totalBytes), 1) : 1
   }
 
-  private var figures: String {
+  private var statisticsText: String {
     var parts: [String] = []
-    if let share, let totalBytes {
-      parts.append("\(Int((share * 100).rounded(.down))) %")
+    if let completedFraction, let totalBytes {
+      parts.append("\(Int((completedFraction * 100).rounded(.down))) %")
       parts.append("\(Quantity.bytes(doneBytes)) of \(Quantity.bytes(totalBytes))")
     } else {
       parts.append(Quantity.bytes(doneBytes))
@@ -129,7 +129,7 @@ struct ProgressLine {
     return parts.joined(separator: "  ")
   }
 
-  private static func cut(_ text: String, _ room: Int) -> String {
+  private static func truncated(_ text: String, _ room: Int) -> String {
     text.count <= room ? text : room > 1 ? text.prefix(room - 1) + "…" : String(text.prefix(room))
   }
 }

@@ -21,7 +21,7 @@ struct BucketClient: Sendable {
         + (next.map { [("continuation-token", Array($0.utf8))] } ?? [])
       let query = parameters.map { Array("\($0)=".utf8) + PercentCoding.encode(component: $1) }.joined(
         separator: "&".utf8)
-      let text = try await ask("GET", HTTPTarget(key: [], query: Array(query)), subject: "BUCKETS")
+      let text = try await sendRequest("GET", HTTPTarget(key: [], query: Array(query)), subject: "BUCKETS")
       guard let page = try? XMLDocument.parse(text), let found = page["Buckets"] else {
         throw CommandError(.failure, "BUCKETS: the answer is not a list of buckets; upgrade the hosts")
       }
@@ -33,8 +33,8 @@ struct BucketClient: Sendable {
   }
 
   /// Returns true only if the bucket is known not to exist. Any other failure yields false.
-  func lacks(_ name: String) async -> Bool {
-    do throws(CommandError) { _ = try await ask("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name) } catch {
+  func isKnownAbsent(_ name: String) async -> Bool {
+    do throws(CommandError) { _ = try await sendRequest("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name) } catch {
       return error.status == .noSuchKey
     }
     return false
@@ -42,11 +42,11 @@ struct BucketClient: Sendable {
 
   /// Creates a bucket. An existing bucket is left unchanged.
   func create(_ name: String) async throws(CommandError) {
-    _ = try await ask("PUT", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
+    _ = try await sendRequest("PUT", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
   }
 
   func remove(_ name: String) async throws(CommandError) {
-    _ = try await ask("DELETE", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
+    _ = try await sendRequest("DELETE", HTTPTarget(key: Array(name.utf8)), subject: "BUCKET \(name)")
   }
 
   /// Parses a bucket name, with an optional `s3://` and trailing slash. Any other slash is rejected, because it would
@@ -60,7 +60,7 @@ struct BucketClient: Sendable {
   }
 
   /// Sends an S3 request whose body and response are small documents, and returns the response body.
-  func ask(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
+  func sendRequest(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
     async throws(CommandError) -> [UInt8]
   {
     var head = HTTPRequestHead(method: method, target: target, fields: Self.s3Fields)
@@ -68,13 +68,13 @@ struct BucketClient: Sendable {
     if method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
     if !body.isEmpty { head.fields.append("Content-MD5", Base64.encode(MD5.digest(body))) }
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: subject)
-    return try await Self.ask(head, body, over: connection, bytesMax: XMLDocument.bytesMax)
+    return try await Self.sendRequest(head, body, over: connection, bytesMax: XMLDocument.bytesMax)
   }
 
-  static func ask(_ head: HTTPRequestHead, _ body: [UInt8] = [], over connection: NodeConnection, bytesMax: Int)
+  static func sendRequest(_ head: HTTPRequestHead, _ body: [UInt8] = [], over connection: NodeConnection, bytesMax: Int)
     async throws(CommandError) -> [UInt8]
   {
-    let answer = try await connection.ask(head, body)
+    let answer = try await connection.sendRequest(head, body)
     let text = try await connection.receiveText(answer, method: head.method, bytesMax: bytesMax)
     guard !(200..<300).contains(answer.status) else { return text }
     let reason =

@@ -8,8 +8,8 @@ import KVLinux
 /// any others.
 struct ClusterStatusClient: Sendable {
   /// Longer than the ten seconds for which a node waits for the other hosts.
-  private static let answerTimeout = Duration.seconds(15)
-  private static let answerBytesMax = 16 << 20
+  private static let responseTimeout = Duration.seconds(15)
+  private static let responseBytesMax = 16 << 20
 
   let nodes: Nodes
   /// This host's configuration directory, if the request concerns this host's cluster and the user can read the
@@ -18,18 +18,18 @@ struct ClusterStatusClient: Sendable {
 
   /// Returns the status of all hosts. The hosts that were queried directly come first, in their given order.
   func report() async -> ClusterReport {
-    var report = await answers()
+    var report = await collectStatuses()
     report.needsRoot = nodes.connectionOptions.needsRoot
     report.unfinishedCommand = directory.flatMap {
       UnfinishedCommand.problem(in: $0, dataDirectory: nodes.configuration.dataDirectory)
     }
-    if directory != nil, nodes.configuration.isManaged { report.movedOwnHost = OwnHost.moved(in: nodes.configuration) }
+    if directory != nil, nodes.configuration.isManaged { report.movedOwnHost = OwnHost.entryWithNewAddress(in: nodes.configuration) }
     return report
   }
 
-  private func answers() async -> ClusterReport {
+  private func collectStatuses() async -> ClusterReport {
     let limits = nodes.configuration.limits
-    let asked = await nodes.each { ClusterReport.Entry(endpoint: $0, answer: await Self.answer(of: $0, limits)) }
+    let asked = await nodes.mapConcurrently { ClusterReport.Entry(endpoint: $0, answer: await Self.requestStatus(of: $0, limits)) }
     guard let spokesman = asked.first(where: { $0.status != nil })?.endpoint else {
       return ClusterReport(entries: asked, fingerprint: nodes.fingerprint)
     }
@@ -41,12 +41,12 @@ struct ClusterStatusClient: Sendable {
   }
 
   /// Requests one node's own status. A failure is returned as `.down`.
-  static func answer(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
+  static func requestStatus(of endpoint: Endpoint, _ limits: Limits) async -> ClusterReport.Entry.Answer {
     var isSilent = false
     do throws(CommandError) {
       let connection = try await NodeConnection.open([endpoint], limits.withShortTimeout, subject: "STATUS")
       defer { isSilent = connection.hasTimedOut }
-      let text = try await connection.text(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
+      let text = try await connection.fetchBody(StatusRequest.head(to: endpoint.address), bytesMax: NodeStatus.bytesMax)
       do throws(NodeStatusError) {
         return .up(try NodeStatus(parsing: text))
       } catch {
@@ -64,11 +64,11 @@ struct ClusterStatusClient: Sendable {
   /// Returns the status of all hosts as `spokesman` sees them, or an empty array if that request fails.
   private func hosts(as spokesman: Endpoint) async -> [ClusterStatusResponse.Host] {
     var limits = nodes.configuration.limits
-    limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
+    limits.idleTimeout = min(limits.idleTimeout, Self.responseTimeout)
     do {
       let connection = try await NodeConnection.open([spokesman], limits, subject: "STATUS")
       let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("cluster".utf8)))
-      return try ClusterStatusResponse(parsing: try await connection.text(head, bytesMax: Self.answerBytesMax)).hosts
+      return try ClusterStatusResponse(parsing: try await connection.fetchBody(head, bytesMax: Self.responseBytesMax)).hosts
     } catch {
       // Earlier releases do not support this request.
       return []

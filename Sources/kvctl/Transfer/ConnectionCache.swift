@@ -13,44 +13,44 @@ final class ConnectionCache {
 
   /// Runs `ask` on a connection to the first reachable candidate. If a cached connection turns out to be closed, `ask`
   /// runs once more on a new connection, so the request must be idempotent.
-  func with<Result>(
+  func withConnection<Result>(
     _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {
-    let candidates = UnresponsiveNodes.last(of: candidates)
+    let candidates = UnresponsiveNodes.responsiveFirst(of: candidates)
     if let address = candidates.first?.address, let kept = idle.removeValue(forKey: address) {
       kept.subject = subject
       do throws(CommandError) {
         let result = try await ask(kept)
-        keep(kept, address)
+        cacheIfReusable(kept, address)
         return result
       } catch {
         guard error.status == .unreachable else {
-          if error.status != .failure { keep(kept, address) }
+          if error.status != .failure { cacheIfReusable(kept, address) }
           throw error
         }
       }
     }
     let connection = try await NodeConnection.open(candidates, nodes.configuration.limits, subject: subject)
     let result = try await ask(connection)
-    if let first = candidates.first, connection.endpoint == first { keep(connection, first.address) }
+    if let first = candidates.first, connection.endpoint == first { cacheIfReusable(connection, first.address) }
     return result
   }
 
   /// Sends a request like `with`, and returns the connection so that the caller can stream the response body. The
   /// connection is reused only if the caller passes it to `giveBack` after reading the whole body.
-  func ask(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
+  func sendRequest(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
     async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
   {
-    let (connection, answer) = try await with(candidates, subject: subject) { connection async throws(CommandError) in
-      (connection, try await connection.ask(head, body))
+    let (connection, answer) = try await withConnection(candidates, subject: subject) { connection async throws(CommandError) in
+      (connection, try await connection.sendRequest(head, body))
     }
     idle[connection.endpoint.address] = nil
     return (connection, answer)
   }
 
-  func giveBack(_ connection: NodeConnection) { keep(connection, connection.endpoint.address) }
+  func returnForReuse(_ connection: NodeConnection) { cacheIfReusable(connection, connection.endpoint.address) }
 
-  private func keep(_ connection: NodeConnection, _ address: PeerAddress) {
+  private func cacheIfReusable(_ connection: NodeConnection, _ address: PeerAddress) {
     if connection.isReusable { idle[address] = connection }
   }
 }
@@ -63,7 +63,7 @@ enum UnresponsiveNodes {
   static func add(_ endpoint: Endpoint) { addresses.withLock { _ = $0.insert(endpoint.address) } }
 
   /// Returns `candidates` with the unresponsive nodes moved to the end.
-  static func last(of candidates: [Endpoint]) -> [Endpoint] {
+  static func responsiveFirst(of candidates: [Endpoint]) -> [Endpoint] {
     let silent = addresses.withLock { $0 }
     guard !silent.isEmpty, candidates.count > 1 else { return candidates }
     return candidates.filter { !silent.contains($0.address) } + candidates.filter { silent.contains($0.address) }

@@ -22,14 +22,14 @@ struct Deletion {
   func run(_ nodes: Nodes, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
     let (candidates, subject) = (nodes.candidates(for: key), "DEL \(key)")
     do throws(CommandError) {
-      return try await connections.with(candidates, subject: subject) { connection async throws(CommandError) in
+      return try await connections.withConnection(candidates, subject: subject) { connection async throws(CommandError) in
         try await run(over: connection)
       }
     } catch {
       // The condition also fails if the key has no value, so check for that case.
       guard error.status == .preconditionFailed else { throw error }
-      let status = try await connections.with(candidates, subject: subject) { connection async throws(CommandError) in
-        try await connection.ask(HTTPRequestHead(method: "HEAD", target: head.target)).status
+      let status = try await connections.withConnection(candidates, subject: subject) { connection async throws(CommandError) in
+        try await connection.sendRequest(HTTPRequestHead(method: "HEAD", target: head.target)).status
       }
       guard status == 404 else { throw error }
       return false
@@ -38,7 +38,7 @@ struct Deletion {
 
   /// Performs the deletion. Returns false if there was nothing to delete.
   func run(over connection: NodeConnection) async throws(CommandError) -> Bool {
-    let answer = try await connection.ask(head)
+    let answer = try await connection.sendRequest(head)
     guard answer.status == 204 || answer.status == 404 else {
       throw try await connection.failure(answer, method: "DELETE")
     }

@@ -10,7 +10,7 @@ struct Download {
   /// The version to download, or nil for the key's current value.
   var version: VersionName?
   /// Called with the number of bytes in each piece that arrives.
-  var moved: (Int) -> Void = { _ in }
+  var onBytesReceived: (Int) -> Void = { _ in }
 
   /// The result of verifying the downloaded bytes. A mismatch is thrown as an error.
   enum Verdict: Equatable {
@@ -21,7 +21,7 @@ struct Download {
 
   /// Downloads the whole value and passes it to `write` as it arrives. A checksum mismatch is detected only at the end.
   func run(to write: (RawSpan) throws(CommandError) -> Void) async throws(CommandError) -> Verdict {
-    let answer = try await connection.ask(.reading(.get, key, version), about: version)
+    let answer = try await connection.sendRequest(.readRequest(.get, key, version), about: version)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "GET") }
     let checksum = Checksum()
     try await receive(answer, checksum, to: write)
@@ -43,7 +43,7 @@ struct Download {
     guard version == nil, nodes.all.count > 1, !nodes.configuration.hasCache else {
       return try await run(into: &partial)
     }
-    let answer = try await connection.ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+    let answer = try await connection.sendRequest(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
     let value = ValueDescription(answer)
     if let entityTag = value.entityTag, value.byteCount ?? 0 > PartSize.splitBytesMin,
       let map = await PartMap.find(key, nodes), map.list.byteCount == value.byteCount
@@ -72,7 +72,7 @@ struct Download {
     try await read.run(from: partial.byteCount) { bytes throws(CommandError) in
       checksum.update(bytes)
       try partial.append(bytes)
-      progress.moved(bytes.byteCount)
+      progress.addTransferredBytes(bytes.byteCount)
     }
     guard partial.byteCount == read.byteCount else {
       return try await reconnected(nodes).finish(&partial, of: read.entityTag, checksum)
@@ -97,12 +97,12 @@ struct Download {
     _ partial: inout PartialFile, of resumed: EntityTag?, _ checksum: consuming Checksum
   ) async throws(CommandError) -> Verdict {
     progress.begin("GET \(key)", doneBytes: partial.byteCount)
-    var head = HTTPRequestHead.reading(.get, key, version)
+    var head = HTTPRequestHead.readRequest(.get, key, version)
     if let resumed {
       head.fields.append("Range", "bytes=\(partial.byteCount)-")
       head.fields.append("If-Range", resumed.field)
     }
-    let answer = try await connection.ask(head, about: version)
+    let answer = try await connection.sendRequest(head, about: version)
     let value = ValueDescription(answer)
     switch answer.status {
     case 206 where resumed != nil && value.entityTag == resumed:
@@ -137,8 +137,8 @@ struct Download {
     try await connection.receiveBody(answer) { bytes throws(CommandError) in
       checksum.update(bytes)
       try write(bytes)
-      progress.moved(bytes.byteCount)
-      moved(bytes.byteCount)
+      progress.addTransferredBytes(bytes.byteCount)
+      onBytesReceived(bytes.byteCount)
     }
   }
 

@@ -3,7 +3,7 @@ import KVCore
 /// Helpers for parsing the JSON responses of a node.
 extension JSONReader {
   /// Consumes a non-empty object. `take` is called with each member's name and must consume that member's value.
-  mutating func takeMembers(_ take: (String, inout JSONReader) throws(JSONError) -> Void) throws(JSONError) {
+  mutating func readMembers(_ take: (String, inout JSONReader) throws(JSONError) -> Void) throws(JSONError) {
     try self.consume(UInt8(ascii: "{"))
     repeat {
       let name = try readString()
@@ -13,7 +13,7 @@ extension JSONReader {
     try self.consume(UInt8(ascii: "}"))
   }
 
-  mutating func takeElements<Element>(_ take: (inout JSONReader) throws(JSONError) -> Element) throws(JSONError)
+  mutating func readElements<Element>(_ take: (inout JSONReader) throws(JSONError) -> Element) throws(JSONError)
     -> [Element]
   {
     try self.consume(UInt8(ascii: "["))
@@ -25,7 +25,7 @@ extension JSONReader {
   }
 
   /// Consumes a value of any type, and returns whether it is `true`.
-  mutating func takeFlag() throws(JSONError) -> Bool {
+  mutating func readFlag() throws(JSONError) -> Bool {
     var ahead = self
     try skipValue()
     return ahead.consumeIfNext(UInt8(ascii: "t"))

@@ -39,7 +39,7 @@ final class KeyListing {
   static let pageValuesMax = 10_000
 
   /// The names of the nodes whose values are missing from the listing, wholly or in part.
-  private var missing: Set<String> = []
+  private var missingNodes: Set<String> = []
   private var request: ListRequest
   private let nodes: Nodes
   private let connections: ConnectionCache
@@ -47,7 +47,7 @@ final class KeyListing {
   private let allowsIncomplete: Bool
   private var valuesLeft: Int
   private var lastKey: [UInt8]?
-  private var isOver = false
+  private var isFinished = false
 
   /// Creates a listing that fails at the first incomplete page. If `allowsIncomplete` is true, incomplete pages are accepted,
   /// and the caller must call `checkComplete` at the end.
@@ -66,10 +66,10 @@ final class KeyListing {
 
   /// Returns the next page, or nil after the last page.
   func next() async throws(CommandError) -> Page? {
-    guard !isOver, valuesLeft > 0 else { return nil }
+    guard !isFinished, valuesLeft > 0 else { return nil }
     request.limit = min(valuesLeft, Self.pageValuesMax)
-    let page = try await ask(request)
-    missing.formUnion(page.missing)
+    let page = try await requestPage(request)
+    missingNodes.formUnion(page.missingNodes)
     if !allowsIncomplete { try checkComplete() }
     var part = Page()
     for entry in page.entries {
@@ -81,7 +81,7 @@ final class KeyListing {
     try check(part, page.next)
     valuesLeft -= part.values.count
     if let next = page.next { request.from = next }
-    isOver = page.next == nil
+    isFinished = page.next == nil
     return part
   }
 
@@ -95,22 +95,22 @@ final class KeyListing {
       let bytes = values.reduce(0) { $0 + ($1.byteCount ?? 0) }
       sum = (sum.values + values.count, sum.bytes + bytes)
       progress.label = "LIST \(Quantity.values(sum.values))"
-      progress.moved(bytes)
+      progress.addTransferredBytes(bytes)
     }
     return sum
   }
 
   /// Throws if any page so far was incomplete.
   func checkComplete() throws(CommandError) {
-    guard !missing.isEmpty else { return }
-    let names = missing.sorted().joined(separator: ", ")
+    guard !missingNodes.isEmpty else { return }
+    let names = missingNodes.sorted().joined(separator: ", ")
     throw CommandError(
       .unreachable, "LIST: the listing is incomplete: \(names) did not answer or cannot read all values (kvctl status)")
   }
 
-  private func ask(_ request: ListRequest) async throws(CommandError) -> ListPage {
+  private func requestPage(_ request: ListRequest) async throws(CommandError) -> ListPage {
     try await retries.run { () async throws(CommandError) -> ListPage in
-      try await connections.with(nodes.candidates, subject: "LIST") {
+      try await connections.withConnection(nodes.candidates, subject: "LIST") {
         (connection) async throws(CommandError) -> ListPage in
         try await connection.page(request)
       }
@@ -135,7 +135,7 @@ final class KeyListing {
 extension NodeConnection {
   /// Fetches one page of a listing. The request's format must be `.lines`.
   func page(_ request: ListRequest) async throws(CommandError) -> ListPage {
-    let text = try await text(request.head(), bytesMax: ListPage.writtenBytesMax)
+    let text = try await fetchBody(request.head(), bytesMax: ListPage.encodedBytesMax)
     do throws(HTTPSyntaxError) {
       return try ListPage(parsing: text)
     } catch {

@@ -4,7 +4,7 @@ import KVCore
 /// The host that is responsible for a key, together with the key's other owners.
 struct KeyOwner: Sendable {
   /// Another owner of the key.
-  struct Other: Sendable {
+  struct OtherOwner: Sendable {
     let name: String
     let address: String?
 
@@ -15,7 +15,7 @@ struct KeyOwner: Sendable {
   /// The owner's address, or nil if no node knows it.
   let address: String?
   /// The key's other owners, in order. While values move, this includes the future owners.
-  var others: [Other] = []
+  var others: [OtherOwner] = []
   /// The `MemberName` of each copy's disk, if some host has several.
   var disks: [String] = []
   /// The version of the layout that names these owners, or nil if they were derived from the peer list.
@@ -31,9 +31,9 @@ struct KeyOwner: Sendable {
   /// Queries all nodes and returns the owner according to the newest layout, or according to the peer list if there is
   /// no layout.
   static func find(_ key: Key, _ nodes: Nodes) async -> KeyOwner? {
-    let reports = await nodes.each { endpoint in try? await LayoutClient.report(of: endpoint, nodes) }
+    let reports = await nodes.mapConcurrently { endpoint in try? await LayoutClient.report(of: endpoint, nodes) }
     let newest = reports.compactMap { $0 }.max { $0.layout?.version ?? 0 < $1.layout?.version ?? 0 }
-    if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? listed(key, nodes) { return owner }
+    if let owner = newest.flatMap({ KeyOwner(key, $0) }) ?? fromPeerList(key, nodes) { return owner }
     // The only node that was named may be a standalone node, which owns every key.
     guard reports.count == 1, let newest, newest.hosts.allSatisfy({ $0.desired.names.count <= 1 }) else { return nil }
     return KeyOwner(Peer(name: newest.node, address: nodes.all[0].address))
@@ -42,7 +42,7 @@ struct KeyOwner: Sendable {
   /// Returns the owner according to a single node, which has just responded to another request.
   static func find(_ key: Key, at endpoint: Endpoint, _ nodes: Nodes) async -> KeyOwner? {
     let report = try? await LayoutClient.report(of: endpoint, nodes)
-    return report.flatMap { KeyOwner(key, $0) } ?? listed(key, nodes)
+    return report.flatMap { KeyOwner(key, $0) } ?? fromPeerList(key, nodes)
   }
 
   private init?(_ key: Key, _ report: LayoutReport) {
@@ -54,16 +54,16 @@ struct KeyOwner: Sendable {
     version = layout.version
     // A host appears twice while one of its disks is being replaced.
     for other in names where other != name && !others.contains(where: { $0.name == other }) {
-      others.append(Other(name: other, address: report.address(of: other)))
+      others.append(OtherOwner(name: other, address: report.address(of: other)))
     }
   }
 
   private init(_ peer: Peer) { (name, address) = (peer.name, "\(peer.address)") }
 
-  private static func listed(_ key: Key, _ nodes: Nodes) -> KeyOwner? {
+  private static func fromPeerList(_ key: Key, _ nodes: Nodes) -> KeyOwner? {
     if let owner = nodes.owner(of: key) { return KeyOwner(owner) }
     // Without peers, the one node owns every key.
-    guard !nodes.isNamed, let only = nodes.all.first else { return nil }
+    guard !nodes.hasExplicitEndpoints, let only = nodes.all.first else { return nil }
     return KeyOwner(Peer(name: nodes.configuration.nodeName, address: only.address))
   }
 }

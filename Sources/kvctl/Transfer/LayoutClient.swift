@@ -21,7 +21,7 @@ enum LayoutClient {
 
   /// Requests the layout report over an open connection.
   static func report(_ connection: NodeConnection) async throws(CommandError) -> LayoutReport {
-    let text = try await connection.text(
+    let text = try await connection.fetchBody(
       LayoutRequest.head(to: connection.endpoint.address), bytesMax: LayoutReport.writtenBytesMax)
     do throws(ByteReader.Malformed) { return try LayoutReport(text) } catch {
       throw CommandError(.failure, "LAYOUT: \(connection.endpoint) answered with no layout: \(error)")
@@ -51,7 +51,7 @@ enum LayoutClient {
       target: HTTPTarget(
         key: Array("\(topic)/\(name)".utf8), query: query.isEmpty ? nil : Array(query.joined(separator: "&").utf8)),
       fields: ["Kvnode-Order": name, "Content-Length": "0"])
-    let answer = try await connection.ask(head)
+    let answer = try await connection.sendRequest(head)
     guard answer.status == 200 else { throw try await connection.failure(answer, method: "POST") }
     let text = try await connection.receiveText(answer, method: "POST", bytesMax: commandResponseBytesMax)
     return PrintableText.sanitize(text.prefix { $0 != UInt8(ascii: "\n") })

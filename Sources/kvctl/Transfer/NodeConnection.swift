@@ -33,7 +33,7 @@ final class NodeConnection {
   ) async throws(CommandError) -> NodeConnection {
     var failure = CommandError(.failure, subject: subject, "no node to ask")
     var slow: Endpoint?
-    for endpoint in UnresponsiveNodes.last(of: candidates) {
+    for endpoint in UnresponsiveNodes.responsiveFirst(of: candidates) {
       do throws(CommandError) {
         let connection = try await open(endpoint, limits, subject: subject)
         if candidates.count == 1 { return connection }
@@ -68,7 +68,7 @@ final class NodeConnection {
     } catch {
       (reason, advice) = ("\(error)", endpoint.advice(after: error))
       if case .tls(let error)? = error as? StreamError {
-        cause = error.isOutOfDate ? .certificateOutOfDate : error.isPeerUnencrypted ? .serverUnencrypted : nil
+        cause = error.isOutsideValidityPeriod ? .certificateOutOfDate : error.isPeerUnencrypted ? .serverUnencrypted : nil
       }
     }
     let ending = advice.map { "; \($0)" } ?? ""
@@ -89,7 +89,7 @@ final class NodeConnection {
     stream.idleTimeout = min(idleTimeout, Self.firstByteTimeout)
     defer { stream.idleTimeout = idleTimeout }
     do throws(CommandError) {
-      _ = try await ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: [])))
+      _ = try await sendRequest(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: [])))
       return true
     } catch {
       guard hasTimedOut else { throw error }
@@ -99,7 +99,7 @@ final class NodeConnection {
 
   /// Sends a request head and an optional small body, and returns the response head. The status is 100 if the request
   /// has `Expect: 100-continue` and the node is ready for the body.
-  func ask(_ head: HTTPRequestHead, _ body: [UInt8] = []) async throws(CommandError) -> HTTPResponseHead {
+  func sendRequest(_ head: HTTPRequestHead, _ body: [UInt8] = []) async throws(CommandError) -> HTTPResponseHead {
     var head = head
     if !head.fields.contains("Host") { head.fields.append("Host", "\(endpoint.address)") }
     if let token = endpoint.token { head.fields.append("Authorization", "Bearer \(token)") }
@@ -110,7 +110,7 @@ final class NodeConnection {
       if !body.isEmpty { try await stream.send(body) }
     } catch {
       // A node that refuses a body responds and closes the connection. Its response explains more than the reset.
-      guard hasArrived else { throw failure(error) }
+      guard hasPendingInput else { throw failure(error) }
     }
     return try await receiveHead()
   }
@@ -141,7 +141,7 @@ final class NodeConnection {
   }
 
   /// Whether the node has started to respond or has closed the connection.
-  var hasArrived: Bool { stream.hasArrived }
+  var hasPendingInput: Bool { stream.hasPendingInput }
 
   /// Sends bytes, waiting as often as needed.
   func send(_ bytes: ArraySlice<UInt8>, more: Bool = false) async throws(CommandError) {
@@ -160,7 +160,7 @@ final class NodeConnection {
       var consumerError: CommandError?
       let count: Int?
       do throws(BodyError) {
-        count = try body.pass(from: &stream) { bytes in
+        count = try body.consumeAvailable(from: &stream) { bytes in
           do throws(CommandError) { try consume(bytes) } catch { consumerError = error }
         }
       } catch {
@@ -187,7 +187,7 @@ final class NodeConnection {
     while !body.isComplete, piece.count < bytesMax {
       let count: Int?
       do throws(BodyError) {
-        count = try body.pass(from: &stream) { bytes in piece.append(copying: bytes) }
+        count = try body.consumeAvailable(from: &stream) { bytes in piece.append(copying: bytes) }
       } catch {
         throw failure(error)
       }
@@ -199,8 +199,8 @@ final class NodeConnection {
   }
 
   /// Sends a GET and returns the whole response body. Any status other than 200 is an error.
-  func text(_ head: HTTPRequestHead, bytesMax: Int) async throws(CommandError) -> [UInt8] {
-    let answer = try await ask(head)
+  func fetchBody(_ head: HTTPRequestHead, bytesMax: Int) async throws(CommandError) -> [UInt8] {
+    let answer = try await sendRequest(head)
     guard answer.status == 200 else { throw try await failure(answer, method: "GET") }
     return try await receiveText(answer, bytesMax: bytesMax)
   }

@@ -9,7 +9,7 @@ struct Nodes: Sendable {
   /// The configuration, or its defaults where none was read.
   private(set) var configuration: Configuration
   /// The nodes given with `--node`.
-  private let named: [Endpoint]
+  private let explicitEndpoints: [Endpoint]
   /// The connection options for all nodes. A named node's URL scheme can turn encryption off for that node.
   let connectionOptions: Endpoint.ConnectionOptions
 
@@ -18,7 +18,7 @@ struct Nodes: Sendable {
     connectionOptions: Endpoint.ConnectionOptions = .init()
   ) {
     (self.configuration, self.connectionOptions) = (configuration, connectionOptions)
-    named = addresses.map { Endpoint($0.address, connectionOptions.encrypting($0.isEncrypted)) }
+    explicitEndpoints = addresses.map { Endpoint($0.address, connectionOptions.encrypting($0.isEncrypted)) }
   }
 
   /// Creates a set that contains only this host's node.
@@ -38,13 +38,13 @@ struct Nodes: Sendable {
   }
 
   /// Whether the user named nodes explicitly. Only the addresses of such nodes are known.
-  var isNamed: Bool { !named.isEmpty }
+  var hasExplicitEndpoints: Bool { !explicitEndpoints.isEmpty }
 
   /// The configured peers in order, if there are any; otherwise the named nodes, or else this host's node.
   var all: [Endpoint] {
     let peers = configuration.peers.map { Endpoint($0, connectionOptions) }
     if !peers.isEmpty { return peers }
-    return named.isEmpty ? [ownNode] : named
+    return explicitEndpoints.isEmpty ? [ownNode] : explicitEndpoints
   }
 
   /// The fingerprint of the peer list, or nil if no peers are configured.
@@ -66,14 +66,14 @@ struct Nodes: Sendable {
   func candidates(for key: Key) -> [Endpoint] {
     let caching = configuration.hasCache ? topology.peer(named: configuration.nodeName) : nil
     guard let owner = (caching ?? owner(of: key)).map({ Endpoint($0, connectionOptions) }) else { return all }
-    return [owner] + named + all.filter { $0 != owner }
+    return [owner] + explicitEndpoints + all.filter { $0 != owner }
   }
 
   /// The nodes to try, in order, for a request about the cluster.
-  var candidates: [Endpoint] { configuration.peers.isEmpty ? all : named + all }
+  var candidates: [Endpoint] { configuration.peers.isEmpty ? all : explicitEndpoints + all }
 
   /// Runs `ask` for all nodes concurrently, and returns the results in the order of `all`.
-  func each<Answer: Sendable>(_ ask: @escaping @Sendable (Endpoint) async -> Answer) async -> [Answer] {
+  func mapConcurrently<Answer: Sendable>(_ ask: @escaping @Sendable (Endpoint) async -> Answer) async -> [Answer] {
     let (endpoints, executor) = (all, IOExecutor.current)
     return await withTaskGroup(of: (Int, Answer).self) { group in
       for (index, endpoint) in endpoints.enumerated() {
@@ -181,7 +181,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   /// The advice shown if the node requires an access key.
   var tokenAdvice: String {
     connectionOptions.needsRoot
-      ? "on this host, run it as root: \(ForgottenSudo.command)" : "--token-file FILE, or \(TokenOption.fileVariable)"
+      ? "on this host, run it as root: \(SudoAdvice.command)" : "--token-file FILE, or \(TokenOption.fileVariable)"
   }
 
   /// The TLS context, or nil if the connection is not encrypted.
@@ -190,7 +190,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
   /// Returns advice for the user about a failed connection, if there is any.
   func advice(after error: any Error) -> String? {
     guard case .tls(let error)? = error as? StreamError else { return advice }
-    return error.isOfUnknownAuthority ? connectionOptions.authorityAdvice : nil
+    return error.hasUntrustedIssuer ? connectionOptions.authorityAdvice : nil
   }
 
   /// Two endpoints are equal if they have the same name and address.

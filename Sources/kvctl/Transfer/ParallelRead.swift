@@ -32,7 +32,7 @@ struct ParallelRead: Sendable {
     // A hung host must not delay the fallback to a plain download, which uses the full timeout.
     limits.idleTimeout = min(limits.idleTimeout, limits.connectTimeout * 2)
     guard let entityTag = value.entityTag, let byteCount = value.byteCount, byteCount >= valueBytesMin,
-      let layout = await layout(at: endpoint, limits), layout.hasCopies
+      let layout = await layout(at: endpoint, limits), layout.isReplicated
     else { return nil }
     let names = Set(layout.coordinators(of: key.slot).map(\.host))
     let hosts = nodes.all.filter { $0.name.map(names.contains) ?? true }.prefix(hostsMax)
@@ -100,7 +100,7 @@ struct ParallelRead: Sendable {
         case .fetch(let range):
           let start = transfer.start + range * Self.rangeBytes
           let bytes = try await fetch(start..<min(start + Self.rangeBytes, byteCount), over: connection)
-          transfer.plan.withLock { $0.arrive(bytes, of: range, from: host, at: .now) }
+          transfer.plan.withLock { $0.recordArrival(bytes, of: range, from: host, at: .now) }
           transfer.events.continuation.yield(.arrived)
         }
       }
@@ -126,7 +126,7 @@ extension NodeConnection {
     let fields: HTTPFields = [
       "Range": "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)", "If-Match": entityTag.field,
     ]
-    let answer = try await ask(HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
+    let answer = try await sendRequest(HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
     if answer.status >= 400 { throw try await failure(answer, method: "GET") }
     guard answer.status == 206, ValueDescription(answer).entityTag == entityTag,
       answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound == offsets.lowerBound,

@@ -14,12 +14,12 @@ final class ParallelUpload<Part: Sendable>: Sendable {
 
   private let waiting: Mutex<[Part]>
   private let failed = Atomic(false)
-  private let fits: @Sendable (Part, _ host: String) -> Bool
+  private let isEligibleHost: @Sendable (Part, _ host: String) -> Bool
   private let work: Work
 
   /// Creates a transfer. `fits` returns whether a part may be transferred to or from the named host.
-  init(_ parts: [Part], fits: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work) {
-    (self.fits, self.work) = (fits, work)
+  init(_ parts: [Part], isEligibleHost: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work) {
+    (self.isEligibleHost, self.work) = (isEligibleHost, work)
     waiting = Mutex(parts)
   }
 
@@ -67,6 +67,6 @@ final class ParallelUpload<Part: Sendable>: Sendable {
   }
 
   private func claimPart(for host: String) -> Part? {
-    waiting.withLock { waiting in waiting.firstIndex { fits($0, host) }.map { waiting.remove(at: $0) } }
+    waiting.withLock { waiting in waiting.firstIndex { isEligibleHost($0, host) }.map { waiting.remove(at: $0) } }
   }
 }

@@ -26,7 +26,7 @@ struct PartialFile: ~Copyable {
     guard let finalName = FileName(last), let name = FileName(last + Array(".part".utf8)) else {
       throw CommandError(.failure, "\(finalPath).part: File name too long")
     }
-    let directory = try CommandError.naming(finalPath) { () throws(SystemError) in try Directory(path: directoryPath) }
+    let directory = try CommandError.wrappingFileError(finalPath) { () throws(SystemError) in try Directory(path: directoryPath) }
     return try open(name, for: finalName, in: directory, path: finalPath + ".part", finalPath: finalPath)
   }
 
@@ -67,7 +67,7 @@ struct PartialFile: ~Copyable {
   mutating func resume(
     updating checksum: borrowing Checksum, _ progress: ProgressBar
   ) throws(CommandError) -> EntityTag? {
-    let (status, tag) = try CommandError.naming(path) { () throws(SystemError) in
+    let (status, tag) = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       (try file.status(), try file.attribute(Self.attributeName, bytesMax: Self.attributeBytesMax))
     }
     guard status.byteCount > 0,
@@ -86,7 +86,7 @@ struct PartialFile: ~Copyable {
   ) throws(CommandError) {
     while byteCount < totalBytes {
       let offset = byteCount
-      let count = try CommandError.naming(path) { () throws(SystemError) in
+      let count = try CommandError.wrappingFileError(path) { () throws(SystemError) in
         try ThreadBuffer.withBytes { bytes throws(SystemError) in
           let count = min(try file.read(into: &bytes, at: offset), totalBytes - offset)
           checksum.update(bytes.bytes.extracting(first: count))
@@ -95,13 +95,13 @@ struct PartialFile: ~Copyable {
       }
       guard count > 0 else { throw CommandError(.failure, "\(path): it became shorter while it was read") }
       byteCount += count
-      progress.moved(count)
+      progress.addTransferredBytes(count)
     }
   }
 
   /// Empties the file and records the entity tag of the value that will be written to it.
   mutating func restart(entityTag: EntityTag?) throws(CommandError) {
-    try CommandError.naming(path) { () throws(SystemError) in
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in
       try file.removeAttribute(Self.attributeName)
       try file.truncate(byteCount: 0)
     }
@@ -114,7 +114,7 @@ struct PartialFile: ~Copyable {
   /// those bytes already existed. The entity tag is removed, so that no later run mistakes the contents for a
   /// contiguous prefix of the value.
   mutating func share(byteCount: Int) throws(CommandError) -> (file: SharedFile, keptBytes: Int) {
-    let keptBytes = try CommandError.naming(path) { () throws(SystemError) in
+    let keptBytes = try CommandError.wrappingFileError(path) { () throws(SystemError) in
       let keptBytes = min(try file.status().byteCount, byteCount)
       try file.removeAttribute(Self.attributeName)
       try file.truncate(byteCount: byteCount)
@@ -127,7 +127,7 @@ struct PartialFile: ~Copyable {
   /// Appends bytes to the file.
   mutating func append(_ bytes: RawSpan) throws(CommandError) {
     let offset = byteCount
-    try CommandError.naming(path) { () throws(SystemError) in try file.write(bytes, at: offset) }
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.write(bytes, at: offset) }
     byteCount += bytes.byteCount
   }
 
@@ -164,7 +164,7 @@ enum Destination: Equatable {
       self = .stream(path)
       return
     }
-    guard let status = try CommandError.naming(path, { () throws(SystemError) in try File.status(ofPath: path) }) else {
+    guard let status = try CommandError.wrappingFileError(path, { () throws(SystemError) in try File.status(ofPath: path) }) else {
       self = .file(path)
       return
     }

@@ -14,7 +14,7 @@ struct PartMap: Sendable {
     guard
       let connection = try? await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits.withShortTimeout, subject: "PARTS \(key)"),
-      let text = try? await connection.text(head, bytesMax: PartList.writtenBytesMax),
+      let text = try? await connection.fetchBody(head, bytesMax: PartList.encodedBytesMax),
       let list = PartList(parsing: text), let layout = try? await LayoutClient.report(connection).layout
     else { return nil }
     return PartMap(list: list, layout: layout)
@@ -41,21 +41,21 @@ struct PartsDownload {
     var lacking: [ValuePart] = []
     for part in map.list.parts {
       if part.offsets.upperBound <= keptBytes, try await file.checksum(of: part.offsets) == part.checksum {
-        progress.moved(part.offsets.count)
+        progress.addTransferredBytes(part.offsets.count)
       } else {
         lacking.append(part)
       }
     }
     let (key, map, entityTag) = (key, map, entityTag)
-    let transfer = ParallelUpload(lacking, fits: { map.owners(of: $0).contains($1) }) {
+    let transfer = ParallelUpload(lacking, isEligibleHost: { map.owners(of: $0).contains($1) }) {
       part, connection, moved throws(CommandError) in
       try await Self.fetch(part, of: key, entityTag, over: connection, into: file, moved)
     }
-    for part in await transfer.run(on: nodes, subject: "GET \(key)", moved: progress.moved) {
+    for part in await transfer.run(on: nodes, subject: "GET \(key)", moved: progress.addTransferredBytes) {
       let connection = try await NodeConnection.open(
         nodes.candidates(for: key), nodes.configuration.limits, subject: "GET \(key)")
       do throws(CommandError) {
-        try await Self.fetch(part, of: key, entityTag, over: connection, into: file, progress.moved)
+        try await Self.fetch(part, of: key, entityTag, over: connection, into: file, progress.addTransferredBytes)
       } catch {
         if error.status == .preconditionFailed { return false }
         throw error
@@ -71,7 +71,7 @@ struct PartsDownload {
     let checksum = Checksum()
     var offset = part.offsets.lowerBound
     try await connection.receive(part.offsets, of: key, entityTag) { bytes throws(CommandError) in
-      try CommandError.naming(file.name) { () throws(SystemError) in try file.file.write(bytes, at: offset) }
+      try CommandError.wrappingFileError(file.name) { () throws(SystemError) in try file.file.write(bytes, at: offset) }
       checksum.update(bytes)
       offset += bytes.byteCount
       moved(bytes.byteCount)

@@ -15,9 +15,9 @@ final class PermissionCheck: Sendable {
   }
 
   /// How long to wait for a host. A host that does not respond is not counted as refusing.
-  private static let answerTimeout = Duration.seconds(3)
+  private static let responseTimeout = Duration.seconds(3)
   /// No value has this tag, so a request under this condition changes nothing. Hosts check permissions before conditions.
-  private static let tagOfNoValue = "\"xxh3-\(String(repeating: "0", count: 32))\""
+  private static let unmatchableEntityTag = "\"xxh3-\(String(repeating: "0", count: 32))\""
 
   private let nodes: Nodes
   private let refusals = Mutex<[Change: Task<CommandError?, Never>]>([:])
@@ -30,32 +30,32 @@ final class PermissionCheck: Sendable {
     let executor = IOExecutor.current
     let answer = refusals.withLock { refusals in
       if let known = refusals[change] { return known }
-      let asked = Task(executorPreference: executor) { await self.askAll(change, key) }
+      let asked = Task(executorPreference: executor) { await self.probeAllNodes(change, key) }
       refusals[change] = asked
       return asked
     }
     return await answer.value
   }
 
-  private func askAll(_ change: Change, _ key: Key) async -> CommandError? {
+  private func probeAllNodes(_ change: Change, _ key: Key) async -> CommandError? {
     // Without a peer list, all requests go to the first node that was named.
     let only = nodes.configuration.peers.isEmpty ? nodes.all.first : nil
-    let answers = await nodes.each { endpoint in
-      only.map { $0 == endpoint } ?? true ? await self.ask(endpoint, change, key) : nil
+    let answers = await nodes.mapConcurrently { endpoint in
+      only.map { $0 == endpoint } ?? true ? await self.probe(endpoint, change, key) : nil
     }
     return answers.lazy.compactMap(\.self).first
   }
 
-  private func ask(_ endpoint: Endpoint, _ change: Change, _ key: Key) async -> CommandError? {
+  private func probe(_ endpoint: Endpoint, _ change: Change, _ key: Key) async -> CommandError? {
     var limits = nodes.configuration.limits
-    limits.idleTimeout = min(limits.idleTimeout, Self.answerTimeout)
+    limits.idleTimeout = min(limits.idleTimeout, Self.responseTimeout)
     var head = HTTPRequestHead(method: change.rawValue, target: HTTPTarget(key: key.bytes))
-    head.fields.append("If-Match", Self.tagOfNoValue)
+    head.fields.append("If-Match", Self.unmatchableEntityTag)
     if change == .store { head.fields.append("Content-Length", "0") }
     let (verb, participle) = change == .store ? ("PUT", "stored") : ("DEL", "deleted")
     do throws(CommandError) {
       let connection = try await NodeConnection.open([endpoint], limits, subject: "\(verb) \(key)")
-      let answer = try await connection.ask(head)
+      let answer = try await connection.sendRequest(head)
       guard answer.status == 401 || answer.status == 403 else { return nil }
       let reason = try await connection.failure(answer, method: change.rawValue).line.reason
       return CommandError(

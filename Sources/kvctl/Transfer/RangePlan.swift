@@ -26,7 +26,7 @@ struct RangePlan {
   /// For each range in flight, the hosts that are fetching it and their start times.
   private var inFlight: [Int: [Int: Instant]] = [:]
   private var lastDurations: [Int: Duration] = [:]
-  private var retired: Set<Int> = []
+  private var retiredHosts: Set<Int> = []
 
   /// Creates a plan in which at most `window` ranges are in flight or waiting to be delivered.
   init(rangeCount: Int, window: Int) { (self.rangeCount, self.window) = (rangeCount, window) }
@@ -36,7 +36,7 @@ struct RangePlan {
 
   /// Returns the next action for a free connection to `host`, and records any range that it assigns.
   mutating func assign(to host: Int, at now: Instant) -> Assignment {
-    guard !isComplete, !retired.contains(host) else { return .stop }
+    guard !isComplete, !retiredHosts.contains(host) else { return .stop }
     let patience = max(Self.overdueMin, lastDurations[host, default: .zero] * Self.overdueFactor)
     let missing = (next..<min(next + window, rangeCount)).filter { arrived[$0] == nil }
     let unassigned = missing.first { inFlight[$0, default: [:]].isEmpty }
@@ -49,17 +49,17 @@ struct RangePlan {
   }
 
   /// Records a range that `host` has sent. The bytes are dropped if another host was faster.
-  mutating func arrive(_ bytes: [UInt8], of range: Int, from host: Int, at now: Instant) {
+  mutating func recordArrival(_ bytes: [UInt8], of range: Int, from host: Int, at now: Instant) {
     guard let began = inFlight[range]?[host], let fetches = inFlight.removeValue(forKey: range) else { return }
     arrived[range] = bytes
     lastDurations[host] = now.since(began)
     // Two hosts that overtake each other must not both retire.
-    if !retired.contains(host) { retired.formUnion(fetches.filter { $0.value < began }.keys) }
+    if !retiredHosts.contains(host) { retiredHosts.formUnion(fetches.filter { $0.value < began }.keys) }
   }
 
   /// Retires a failed host and releases its ranges to the other hosts.
   mutating func fail(_ host: Int) {
-    retired.insert(host)
+    retiredHosts.insert(host)
     for range in inFlight.keys { inFlight[range]?[host] = nil }
   }
 

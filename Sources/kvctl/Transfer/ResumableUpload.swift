@@ -13,37 +13,37 @@ final class ResumableUpload {
   private static let retryTimeout = Duration.seconds(30)
 
   private let key: Key
-  private let terms: Upload.Terms
+  private let writeOptions: Upload.WriteOptions
   private let nodes: Nodes
   private let source: SharedFile
   private let status: File.Status
-  private let moved: (Int) -> Void
-  private let note: UploadResumeFile?
+  private let onBytesSent: (Int) -> Void
+  private let resumeFile: UploadResumeFile?
   private var handle: UploadHandle?
   /// The number of bytes that the cluster is known to have. `shownBytes` is the number that the progress bar shows.
   private var offset = 0
   private var shownBytes = 0
   /// The checksum of the file's first `summedBytes` bytes.
   private let checksum = Checksum()
-  private var summedBytes = 0
+  private var checksummedBytes = 0
   /// The checksum of the whole file, which is known in advance only if the parts were sent in parallel.
   private var wholeChecksum: ValueChecksum?
   private var hasTriedParallel = false
   private var hasReadUploadState = false
   /// Whether an earlier run completed the upload without seeing the response. Another client may have replaced or
   /// deleted the value since.
-  private var wasComplete = false
+  private var wasCompletedByEarlierRun = false
   /// Whether the cluster has declined the resumable upload but may accept the file in a single PUT.
-  private var isDeclined = false
+  private var isResumableUploadDeclined = false
 
   init(
-    _ file: borrowing File, _ status: File.Status, name: String, to key: Key, _ terms: Upload.Terms, _ nodes: Nodes,
-    moved: @escaping (Int) -> Void
+    _ file: borrowing File, _ status: File.Status, name: String, to key: Key, _ terms: Upload.WriteOptions, _ nodes: Nodes,
+    onBytesSent: @escaping (Int) -> Void
   ) throws(CommandError) {
     source = try SharedFile(sharing: file, name: name)
-    (self.key, self.terms, self.nodes, self.status, self.moved) = (key, terms, nodes, status, moved)
-    note = UploadResumeFile(key, terms, status)
-    handle = note?.handle
+    (self.key, self.writeOptions, self.nodes, self.status, self.onBytesSent) = (key, terms, nodes, status, onBytesSent)
+    resumeFile = UploadResumeFile(key, terms, status)
+    handle = resumeFile?.handle
   }
 
   /// Returns the checksum of the stored value, or nil if the caller must send the file in a single PUT. That is
@@ -54,21 +54,21 @@ final class ResumableUpload {
       let reached = (offset, shownBytes)
       do throws(CommandError) {
         let stored = try await attempt()
-        let isInForce = wasComplete ? try await holds(stored) : true
+        let isInForce = wasCompletedByEarlierRun ? try await storedValueMatches(stored) : true
         await discard()
         if isInForce { return stored }
       } catch {
         guard error.status == .unreachable, handle != nil else {
           // An upload that was refused for lack of space or of an access key is kept, so that it can be resumed later.
-          if isDeclined || handle == nil || error.status != .failure { await discard() }
-          if isDeclined { return nil }
+          if isResumableUploadDeclined || handle == nil || error.status != .failure { await discard() }
+          if isResumableUploadDeclined { return nil }
           throw error
         }
         if (offset, shownBytes) != reached || failureCount == 0 {
           (failureCount, deadline) = (0, .after(Self.retryTimeout))
         }
         guard Instant.now < deadline else {
-          throw CommandError(.unreachable, error.message + (note == nil ? "" : "; the same command goes on from there"))
+          throw CommandError(.unreachable, error.message + (resumeFile == nil ? "" : "; the same command goes on from there"))
         }
         _ = await IOExecutor.current.wait(
           until: .after(Retries.pause(afterFailure: min(failureCount, 4), chance: .random(in: 0...1))))
@@ -79,8 +79,8 @@ final class ResumableUpload {
 
   /// Returns whether the key's current value has the given checksum. The result is false if the access key may not
   /// read.
-  private func holds(_ checksum: ValueChecksum) async throws(CommandError) -> Bool {
-    let answer = try await connect().ask(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
+  private func storedValueMatches(_ checksum: ValueChecksum) async throws(CommandError) -> Bool {
+    let answer = try await connect().sendRequest(HTTPRequestHead(method: "HEAD", target: HTTPTarget(key: key.bytes)))
     return answer.status == 200 && ValueDescription(answer).entityTag?.matches(checksum) == true
   }
 
@@ -99,9 +99,9 @@ final class ResumableUpload {
       connection = try await connect()
       state = try await resume(over: &connection)
     }
-    if wholeChecksum == nil, offset > summedBytes {
-      try await source.read(summedBytes..<offset) { piece, offset in
-        sum(piece, at: offset)
+    if wholeChecksum == nil, offset > checksummedBytes {
+      try await source.read(checksummedBytes..<offset) { piece, offset in
+        addToChecksum(piece, at: offset)
         return true
       }
       connection = try await connect()
@@ -114,7 +114,7 @@ final class ResumableUpload {
     let isNoted = handle != nil && !hasReadUploadState
     var state: HTTPResponseHead?
     if let handle {
-      let answer = try await connection.ask(Self.head("GET", key, handle))
+      let answer = try await connection.sendRequest(Self.head("GET", key, handle))
       if answer.status == 204 {
         state = answer
       } else if [401, 403, 503].contains(answer.status) {
@@ -131,9 +131,9 @@ final class ResumableUpload {
     else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) does not tell how far the upload is")
     }
-    if isNoted { wasComplete = reported.fields[Field.complete] == "?1" }
+    if isNoted { wasCompletedByEarlierRun = reported.fields[Field.complete] == "?1" }
     (offset, hasReadUploadState) = (count, true)
-    show(count)
+    reportProgress(count)
     return reported
   }
 
@@ -141,14 +141,14 @@ final class ResumableUpload {
     // Uses POST, because earlier releases would treat such a PUT as storing an empty value.
     var head = HTTPRequestHead(method: "POST", target: HTTPTarget(key: key.bytes))
     head.fields = ["Content-Length": "0", Field.complete: "?0", Field.length: "\(status.byteCount)"]
-    terms.appendTypeAndConditions(to: &head.fields)
-    let answer = try await connection.ask(head)
+    writeOptions.appendTypeAndConditions(to: &head.fields)
+    let answer = try await connection.sendRequest(head)
     // A single PUT needs no free space beyond that of the value it replaces.
-    isDeclined = [405, 501, 507].contains(answer.status)
+    isResumableUploadDeclined = [405, 501, 507].contains(answer.status)
     guard answer.status == 201 else { throw try await connection.failure(answer, method: "POST") }
     handle = answer.fields["Location"]?.split(separator: "=").last.flatMap { UploadHandle(Array($0.utf8)[...]) }
     guard let handle else { throw CommandError(.failure, "PUT \(key): \(connection.endpoint) names no upload") }
-    note?.save(handle)
+    resumeFile?.save(handle)
     return answer
   }
 
@@ -159,21 +159,21 @@ final class ResumableUpload {
     if let wholeChecksum, rest.isEmpty, (try? source.file.status()) == status {
       head.fields.append(Field.checksum, wholeChecksum.entityTag)
     }
-    var answer = try await connection.ask(head)
+    var answer = try await connection.sendRequest(head)
     if answer.status == 100 {
       answer = try await source.send(rest, over: connection) { piece, offset in
-        if wholeChecksum == nil { sum(piece, at: offset) }
-        show(offset + piece.count)
+        if wholeChecksum == nil { addToChecksum(piece, at: offset) }
+        reportProgress(offset + piece.count)
       }
     }
     guard (200...299).contains(answer.status) else {
-      isDeclined = answer.status == 501 || answer.status == 507 && (offset == 0 || rest.isEmpty)
+      isResumableUploadDeclined = answer.status == 501 || answer.status == 507 && (offset == 0 || rest.isEmpty)
       let error = try await connection.failure(answer, method: "PATCH")
       // Retry if the upload has expired, this request stalled for too long, or the previous request has stored more
       // meanwhile.
       throw [404, 408, 409].contains(answer.status) ? CommandError(.unreachable, error.message) : error
     }
-    return try Upload.verified(answer, sent: wholeChecksum ?? checksum.value, key, at: connection.endpoint)
+    return try Upload.verifiedChecksum(answer, sent: wholeChecksum ?? checksum.value, key, at: connection.endpoint)
   }
 
   /// Sends whole parts to all hosts in parallel, so that no single link limits the speed. Failed parts are left to
@@ -188,20 +188,20 @@ final class ResumableUpload {
       var head = Self.patch(key, handle, part, isLast: false)
       head.fields.append(Field.wholePart, "?1")
       let checksum = Checksum()
-      var answer = try await connection.ask(head)
+      var answer = try await connection.sendRequest(head)
       guard answer.status == 100 else { throw try await connection.failure(answer, method: "PATCH") }
       answer = try await source.send(part, over: connection) { piece, _ in
         piece.withBytes { checksum.update($0) }
         moved(piece.count)
       }
       guard answer.status == 204 else { throw try await connection.failure(answer, method: "PATCH") }
-      _ = try Upload.verified(answer, sent: checksum.value, key, at: connection.endpoint)
+      _ = try Upload.verifiedChecksum(answer, sent: checksum.value, key, at: connection.endpoint)
     }
     async let whole = try? source.checksum(of: 0..<byteCount)
     var doneBytes = parts[0].lowerBound
     let left = await transfer.run(on: nodes, subject: "PUT \(key)") {
       doneBytes += $0
-      show(doneBytes)
+      reportProgress(doneBytes)
     }
     // The whole checksum is sent to the nodes only if this run has verified that every part was stored correctly.
     if parts[0].lowerBound == 0, left.isEmpty, !transfer.hasFailed { wholeChecksum = await whole }
@@ -225,25 +225,25 @@ final class ResumableUpload {
   }
 
   /// Adds each byte to the checksum exactly once, however often it is sent.
-  private func sum(_ piece: ArraySlice<UInt8>, at offset: Int) {
-    guard (offset..<offset + piece.count).contains(summedBytes) else { return }
-    piece.dropFirst(summedBytes - offset).withBytes { checksum.update($0) }
-    summedBytes = offset + piece.count
+  private func addToChecksum(_ piece: ArraySlice<UInt8>, at offset: Int) {
+    guard (offset..<offset + piece.count).contains(checksummedBytes) else { return }
+    piece.dropFirst(checksummedBytes - offset).withBytes { checksum.update($0) }
+    checksummedBytes = offset + piece.count
   }
 
-  private func show(_ doneBytes: Int) {
-    if doneBytes > shownBytes { moved(doneBytes - shownBytes) }
+  private func reportProgress(_ doneBytes: Int) {
+    if doneBytes > shownBytes { onBytesSent(doneBytes - shownBytes) }
     shownBytes = max(shownBytes, doneBytes)
   }
 
   /// Discards the upload and its local record. An upload that cannot be deleted now expires later.
   private func discard() async {
-    note?.remove()
+    resumeFile?.remove()
     guard let handle else { return }
-    (self.handle, wasComplete) = (nil, false)
+    (self.handle, wasCompletedByEarlierRun) = (nil, false)
     var head = Self.head("DELETE", key, handle)
     // Version 0.1.0 ignores the query. A condition that never holds keeps that version from deleting the value.
     head.fields.append("If-Match", "\"upload\"")
-    _ = try? await connect().ask(head)
+    _ = try? await connect().sendRequest(head)
   }
 }

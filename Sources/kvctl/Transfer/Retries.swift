@@ -6,7 +6,7 @@ struct Retries: Equatable, Sendable {
   /// The policy that never retries.
   static let none = Retries(retriesMax: 0)
   /// The default number of retries for commands that work on many values.
-  static let manyDefault = 5
+  static let bulkRetriesDefault = 5
   /// The largest permitted number of retries.
   static let limit = 1000
 

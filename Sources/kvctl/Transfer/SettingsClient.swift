@@ -5,9 +5,9 @@ import KVLinux
 
 /// A client that reads and changes the cluster's access keys and rules through any host.
 struct SettingsClient: Sendable {
-  private static let answerBytesMax = 16 << 20
+  private static let responseBytesMax = 16 << 20
   /// A long timeout, because a change waits for unresponsive hosts.
-  private static let answerTimeoutMin = Duration.seconds(60)
+  private static let responseTimeoutMin = Duration.seconds(60)
 
   private let nodes: Nodes
 
@@ -24,7 +24,7 @@ struct SettingsClient: Sendable {
 
   /// Makes a change, and warns about the hosts that have not confirmed it yet.
   func change(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) {
-    let absent = try await ask(request, body).unreached
+    let absent = try await sendRequest(request, body).unreached
     guard !absent.isEmpty else { return }
     let (subject, verb) = absent.count == 1 ? ("it", "serves") : ("they", "serve")
     Process.writeError(
@@ -36,14 +36,14 @@ struct SettingsClient: Sendable {
   func show(_ request: SettingsRequest, isJSON: Bool, table: (SettingsResponse) -> String) throws(CommandError)
     -> SettingsResponse
   {
-    let answer = try Runtime.value { () async throws(CommandError) in try await ask(request) }
+    let answer = try Runtime.value { () async throws(CommandError) in try await sendRequest(request) }
     try StandardOutput().write(isJSON ? "\(answer.text)\n" : table(answer))
     return answer
   }
 
   /// Prints a note for each rule of the given kinds on a shorter prefix, because those rules also apply to these keys.
   func reportWiderRules(than prefix: [UInt8], _ kinds: Set<PrefixRule.Kind>) async throws(CommandError) {
-    guard !kinds.isEmpty, let answer = try? await ask(.listRules) else { return }
+    guard !kinds.isEmpty, let answer = try? await sendRequest(.listRules) else { return }
     for row in answer.rows where kinds.contains(where: { $0.rawValue == row["kind"] }) {
       let encoded = Array((row["prefix"] ?? "").utf8)
       guard let wider = try? PercentCoding.decode(encoded.span), wider != prefix, prefix.starts(with: wider) else {
@@ -54,18 +54,18 @@ struct SettingsClient: Sendable {
     }
   }
 
-  func ask(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) -> SettingsResponse {
+  func sendRequest(_ request: SettingsRequest, _ body: [UInt8] = []) async throws(CommandError) -> SettingsResponse {
     var (head, limits) = (request.head, nodes.configuration.limits)
-    limits.idleTimeout = max(limits.idleTimeout, Self.answerTimeoutMin)
+    limits.idleTimeout = max(limits.idleTimeout, Self.responseTimeoutMin)
     if head.method == "PUT" { head.fields.append("Content-Length", "\(body.count)") }
     let connection = try await NodeConnection.open(nodes.candidates, limits, subject: request.name)
-    let answer = try await connection.ask(head, body)
+    let answer = try await connection.sendRequest(head, body)
     guard answer.status == 200 else {
       let response = try await connection.receiveError(answer, method: head.method)
       guard response.showsLack(ofRequest: request.name) else { throw connection.failure(response) }
       throw CommandError(.failure, "\(request.name): \(connection.endpoint) runs an earlier release; upgrade it")
     }
-    let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.answerBytesMax)
+    let text = try await connection.receiveText(answer, method: head.method, bytesMax: Self.responseBytesMax)
     let date = answer.fields["Date"].flatMap { HTTPDate.parse($0, now: .now) }
     do throws(JSONError) { return try SettingsResponse(parsing: text, date: date) } catch {
       throw CommandError(.failure, "\(request.name): the answer of \(connection.endpoint) cannot be read: \(error)")
@@ -88,10 +88,10 @@ struct SettingsResponse {
     self.date = date
     text = String(decoding: bytes, as: UTF8.self)
     var reader = JSONReader(bytes)
-    try reader.takeMembers { name, reader throws(JSONError) in
+    try reader.readMembers { name, reader throws(JSONError) in
       switch name {
-      case "tokens", "rules", "changes": rows = try reader.takeElements(Self.row)
-      case "unreached": unreached = try reader.takeElements(Self.printableValue)
+      case "tokens", "rules", "changes": rows = try reader.readElements(Self.row)
+      case "unreached": unreached = try reader.readElements(Self.printableValue)
       case "expiry": isExpiryPaused = try reader.readString() == "paused"
       case "time": self.date = try reader.readString("a time") { HTTPDate(timestamp: $0) }
       default: try reader.skipValue()
@@ -102,7 +102,7 @@ struct SettingsResponse {
 
   private static func row(_ reader: inout JSONReader) throws(JSONError) -> [String: String] {
     var row: [String: String] = [:]
-    try reader.takeMembers { name, reader throws(JSONError) in row[name] = try printableValue(&reader) }
+    try reader.readMembers { name, reader throws(JSONError) in row[name] = try printableValue(&reader) }
     return row
   }
 

@@ -11,7 +11,7 @@ final class SharedFile: Sendable {
   let name: String
 
   init(sharing file: borrowing File, name: String) throws(CommandError) {
-    self.file = try CommandError.naming(name) { () throws(SystemError) in try file.duplicate() }
+    self.file = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.duplicate() }
     self.name = name
   }
 
@@ -22,7 +22,7 @@ final class SharedFile: Sendable {
     var buffer = [UInt8](repeating: 0, count: Self.pieceBytes)
     var offset = offsets.lowerBound
     while offset < offsets.upperBound {
-      let count = try CommandError.naming(name) { () throws(SystemError) in
+      let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in
         try buffer.withMutableBytes { bytes throws(SystemError) in
           try file.read(into: &bytes, at: offset, bytesMax: offsets.upperBound - offset)
         }
@@ -51,10 +51,10 @@ final class SharedFile: Sendable {
     _ offsets: Range<Int>, over connection: NodeConnection, seeing see: (ArraySlice<UInt8>, _ offset: Int) -> Void
   ) async throws(CommandError) -> HTTPResponseHead {
     try await read(offsets) { piece, offset throws(CommandError) in
-      if connection.hasArrived { return false }
+      if connection.hasPendingInput { return false }
       do throws(CommandError) { try await connection.send(piece) } catch {
         // The node's response explains more than the reset.
-        if connection.hasArrived { return false }
+        if connection.hasPendingInput { return false }
         throw error
       }
       see(piece, offset)

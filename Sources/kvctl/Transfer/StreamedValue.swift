@@ -12,16 +12,16 @@ final class StreamedValue {
   /// The entity tag of the value being written, or nil if it is not known yet or the value has none.
   var entityTag: EntityTag?
   /// Whether only text may be written, because the output is a terminal.
-  let isForText: Bool
+  let allowsOnlyText: Bool
   private let label: String
   private let file: File
 
   /// Opens the output. The name `-` means standard output.
-  init(to name: String, isForText: Bool = false) throws(CommandError) {
-    self.isForText = isForText
+  init(to name: String, allowsOnlyText: Bool = false) throws(CommandError) {
+    self.allowsOnlyText = allowsOnlyText
     let label = name == "-" ? "standard output" : name
     self.label = label
-    file = try CommandError.naming(label) { () throws(SystemError) in
+    file = try CommandError.wrappingFileError(label) { () throws(SystemError) in
       name == "-" ? try File.standardOutput() : try File(outputPath: name)
     }
   }
@@ -35,7 +35,7 @@ final class StreamedValue {
 
   /// Writes the next bytes.
   func write(_ bytes: RawSpan) throws(CommandError) {
-    try CommandError.naming(label) { () throws(SystemError) in try file.writeNext(bytes) }
+    try CommandError.wrappingFileError(label) { () throws(SystemError) in try file.writeNext(bytes) }
     checksum.update(bytes)
     byteCount += bytes.byteCount
   }
@@ -44,7 +44,7 @@ final class StreamedValue {
 extension Download {
   /// Downloads the bytes that have not been written to `stream` yet. A checksum mismatch is detected only at the end.
   func run(into stream: StreamedValue) async throws(CommandError) -> Verdict {
-    let answer = try await connection.ask(try head(for: stream), about: version)
+    let answer = try await connection.sendRequest(try head(for: stream), about: version)
     let value = ValueDescription(answer)
     let start = stream.byteCount
     switch answer.status {
@@ -60,20 +60,20 @@ extension Download {
     }
     progress.totalBytes = value.byteCount
     try await connection.receiveBody(answer) { bytes throws(CommandError) in
-      guard !stream.isForText || stream.byteCount > 0 || StreamedValue.isText(bytes) else {
+      guard !stream.allowsOnlyText || stream.byteCount > 0 || StreamedValue.isText(bytes) else {
         throw CommandError(
           .failure,
           "GET \(key): it is not text, and would garble the terminal: use get -o FILE, a pipe, or get -o - to see it all the same"
         )
       }
       try stream.write(bytes)
-      progress.moved(bytes.byteCount)
+      progress.addTransferredBytes(bytes.byteCount)
     }
     return try verdict(stream.entityTag, stream.checksum)
   }
 
   private func head(for stream: StreamedValue) throws(CommandError) -> HTTPRequestHead {
-    var head = HTTPRequestHead.reading(.get, key, version)
+    var head = HTTPRequestHead.readRequest(.get, key, version)
     guard stream.byteCount > 0 else { return head }
     guard let entityTag = stream.entityTag else {
       throw CommandError(

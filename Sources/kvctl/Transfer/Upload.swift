@@ -6,7 +6,7 @@ import KVLinux
 /// Uploads a value to a node and verifies that the stored checksum matches the bytes that were read.
 struct Upload {
   /// The content type and the conditions with which a value is stored.
-  struct Terms: Equatable, Sendable {
+  struct WriteOptions: Equatable, Sendable {
     var contentType: String?
     /// If set, the upload succeeds only if the key's current value has this entity tag.
     var entityTag: EntityTag?
@@ -26,7 +26,7 @@ struct Upload {
   private static let bufferBytes = 256 * 1024
 
   let key: Key
-  let terms: Terms
+  let writeOptions: WriteOptions
   let connection: NodeConnection
   let progress: ProgressBar
 
@@ -37,20 +37,20 @@ struct Upload {
   func run(
     byteCount: Int?, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> ValueChecksum {
-    if let byteCount, byteCount <= Self.bufferBytes { return try await runAtOnce(byteCount: byteCount, from: read) }
+    if let byteCount, byteCount <= Self.bufferBytes { return try await runWithInlineBody(byteCount: byteCount, from: read) }
     let checksum = Checksum()
-    var answer = try await connection.ask(head(byteCount: byteCount))
+    var answer = try await connection.sendRequest(head(byteCount: byteCount))
     var isWhole = byteCount == 0
     if answer.status == 100 {
       isWhole = try await send(byteCount: byteCount, checksum, from: read)
       answer = try await connection.receiveHead()
     }
-    return try await conclude(answer, isWhole: isWhole, sent: checksum.value)
+    return try await receiveAndVerifyResponse(answer, isWhole: isWhole, sent: checksum.value)
   }
 
   /// Sends a value that fits into one buffer together with the head, which saves the round trip of
   /// `Expect: 100-continue`.
-  private func runAtOnce(
+  private func runWithInlineBody(
     byteCount: Int, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> ValueChecksum {
     let checksum = Checksum()
@@ -65,13 +65,13 @@ struct Upload {
       filled += count
     }
     value.withBytes { checksum.update($0) }
-    let answer = try await connection.ask(head(byteCount: byteCount, awaitsConsent: false), value)
-    progress.moved(byteCount)
-    return try await conclude(answer, isWhole: true, sent: checksum.value)
+    let answer = try await connection.sendRequest(head(byteCount: byteCount, awaitsConsent: false), value)
+    progress.addTransferredBytes(byteCount)
+    return try await receiveAndVerifyResponse(answer, isWhole: true, sent: checksum.value)
   }
 
   /// Reads the response and verifies that the node has stored the bytes that were sent.
-  private func conclude(
+  private func receiveAndVerifyResponse(
     _ answer: HTTPResponseHead, isWhole: Bool, sent: ValueChecksum
   ) async throws(CommandError) -> ValueChecksum {
     guard (200...299).contains(answer.status) else { throw try await connection.failure(answer, method: "PUT") }
@@ -79,11 +79,11 @@ struct Upload {
     guard isWhole else {
       throw CommandError(.failure, "PUT \(key): \(connection.endpoint) answered before it had the value")
     }
-    return try Self.verified(answer, sent: sent, key, at: connection.endpoint)
+    return try Self.verifiedChecksum(answer, sent: sent, key, at: connection.endpoint)
   }
 
   /// Returns `sent` if the response reports the same checksum for the stored value, and throws otherwise.
-  static func verified(
+  static func verifiedChecksum(
     _ answer: HTTPResponseHead, sent: ValueChecksum, _ key: Key, at endpoint: Endpoint
   ) throws(CommandError) -> ValueChecksum {
     guard let stored = ValueDescription(answer).entityTag else {
@@ -107,8 +107,8 @@ struct Upload {
     } else {
       fields.append("Transfer-Encoding", "chunked")
     }
-    terms.appendTypeAndConditions(to: &fields)
-    if let key = terms.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
+    writeOptions.appendTypeAndConditions(to: &fields)
+    if let key = writeOptions.idempotencyKey { fields.append(IdempotencyKey.fieldName, key.field) }
     if awaitsConsent { fields.append("Expect", "100-continue") }
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: key.bytes), fields: fields)
   }
@@ -121,7 +121,7 @@ struct Upload {
     var sent = 0
     while sent != byteCount {
       let count = try Self.fill(&buffer, bytesMax: byteCount.map { $0 - sent } ?? .max, checksum, from: read)
-      if connection.hasArrived { return false }
+      if connection.hasPendingInput { return false }
       guard count > 0 else {
         guard byteCount == nil else { throw truncatedSourceError }
         try await connection.send(ChunkHead.lastChunk[...])
@@ -132,11 +132,11 @@ struct Upload {
       } catch {
         // A node that refuses the rest of a value responds and closes the connection. Its response explains more than
         // the reset.
-        if connection.hasArrived { return false }
+        if connection.hasPendingInput { return false }
         throw error
       }
       sent += count
-      progress.moved(count)
+      progress.addTransferredBytes(count)
     }
     return true
   }

@@ -12,7 +12,7 @@ final class UploadResumeFile {
 
   /// Opens and locks the file. Returns nil if the cache directory is unavailable or another kvctl is sending the same
   /// upload; the upload then cannot be resumed after this process ends.
-  init?(_ key: Key, _ terms: Upload.Terms, _ status: File.Status) {
+  init?(_ key: Key, _ terms: Upload.WriteOptions, _ status: File.Status) {
     guard let cache = Process.environment("XDG_CACHE_HOME") ?? Process.environment("HOME").map({ "\($0)/.cache" }),
       (try? Directory(path: cache, making: true)) != nil, (try? Directory(path: "\(cache)/kvctl", making: true)) != nil
     else { return nil }

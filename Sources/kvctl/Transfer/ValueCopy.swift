@@ -13,7 +13,7 @@ struct ValueCopy {
   let source: Key
   let target: Key
   /// Whether the target must have no value.
-  let isNew: Bool
+  let requiresAbsentTarget: Bool
   let nodes: Nodes
   let progress: ProgressBar
 
@@ -21,11 +21,11 @@ struct ValueCopy {
   func run() async throws(CommandError) -> EntityTag? {
     let limits = nodes.configuration.limits
     let from = try await NodeConnection.open(nodes.candidates(for: source), limits, subject: "GET \(source)")
-    let found = try await from.ask(HTTPRequestHead(method: "GET", target: HTTPTarget(key: source.bytes)))
+    let found = try await from.sendRequest(HTTPRequestHead(method: "GET", target: HTTPTarget(key: source.bytes)))
     guard found.status == 200 else { throw try await from.failure(found, method: "GET") }
     let value = ValueDescription(found)
     let to = try await NodeConnection.open(nodes.candidates(for: target), limits, subject: "PUT \(target)")
-    let consent = try await to.ask(head(try kept(of: found, at: from), found.fields))
+    let consent = try await to.sendRequest(head(try storedFields(of: found, at: from), found.fields))
     guard consent.status == 100 else {
       throw (200...299).contains(consent.status)
         ? CommandError(.failure, "PUT \(target): \(to.endpoint) answered before it had the value")
@@ -39,7 +39,7 @@ struct ValueCopy {
       try await send(ChunkHead.encoded(byteCount: piece.count), to, more: true)
       try await send(piece, to, more: true)
       try await send(ChunkHead.chunkEnd, to)
-      progress.moved(piece.count)
+      progress.addTransferredBytes(piece.count)
     }
     if let tag = value.entityTag, !tag.matches(checksum.value) {
       throw CommandError(
@@ -60,7 +60,7 @@ struct ValueCopy {
   }
 
   /// Returns the header fields that are stored with the source value, so that the target gets them too.
-  private func kept(
+  private func storedFields(
     of head: HTTPResponseHead, at connection: NodeConnection
   ) throws(CommandError) -> ValueFields {
     do throws(HTTPSyntaxError) {
@@ -77,7 +77,7 @@ struct ValueCopy {
     let digests = (try? StatedDigest.parse(found)) ?? []
     StatedDigest.append(digests, to: &fields)
     StatedDigest.append(wanted: digests.map(\.algorithm), to: &fields)
-    if isNew { fields.append("If-None-Match", "*") }
+    if requiresAbsentTarget { fields.append("If-None-Match", "*") }
     fields.append("Expect", "100-continue")
     return HTTPRequestHead(method: "PUT", target: HTTPTarget(key: target.bytes), fields: fields)
   }

@@ -30,17 +30,17 @@ struct KeyVersion: Equatable, Sendable {
   /// Whether this is an old version with a value, which uses space in addition to the key's current value.
   var isOldValue: Bool { !isCurrent && !isMarker }
 
-  var isOfFollower: Bool { writer.flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }?.isFollower == true }
+  var isWrittenByFollower: Bool { writer.flatMap { VersionWriter(digits: ArraySlice($0.utf8)) }?.isFollower == true }
 
   /// Returns whether this version directly succeeds `older`, with no version missing between them. At a second site, a
   /// version replaces its predecessor some time after it was stored at the source.
-  func follows(_ older: KeyVersion) -> Bool {
-    guard isOfFollower, let end = older.replacedAt else { return time == older.replacedAt }
-    return time.milliseconds <= end.milliseconds + VersionRecord.leadMillisecondsMax
+  func directlySucceeds(_ older: KeyVersion) -> Bool {
+    guard isWrittenByFollower, let end = older.replacedAt else { return time == older.replacedAt }
+    return time.milliseconds <= end.milliseconds + VersionRecord.clockSkewMillisecondsMax
   }
 
   /// Returns whether both values have the same entity tag, size and content type.
-  func looksLike(_ other: KeyVersion) -> Bool {
+  func hasSameTagSizeAndType(_ other: KeyVersion) -> Bool {
     entityTag != nil && (entityTag, byteCount, contentType) == (other.entityTag, other.byteCount, other.contentType)
   }
 }
@@ -54,7 +54,7 @@ extension KeyVersion {
     var (key, name, time) = (Key?.none, VersionName?.none, Moment?.none)
     var (replacedAt, until, size) = (Moment?.none, Moment?.none, 0)
     var (texts, setFlags) = ([String: String](), [WritableKeyPath<KeyVersion, Bool>]())
-    try reader.takeMembers { member, reader throws(JSONError) in
+    try reader.readMembers { member, reader throws(JSONError) in
       switch member {
       case "key": key = try reader.readString("a key") { try? Key(PercentCoding.decode($0.span)) }
       case "version": name = try reader.readString("the id of a version") { VersionName($0) }
@@ -65,7 +65,7 @@ extension KeyVersion {
         guard case .integer(let count) = try reader.readValue(), count >= 0 else { throw reader.expected("a size") }
         size = count
       case "etag", "tag", "type", "writer", "lock": texts[member] = try reader.readString()
-      default: if try reader.takeFlag(), let flag = flags[member] { setFlags.append(flag) }
+      default: if try reader.readFlag(), let flag = flags[member] { setFlags.append(flag) }
       }
     }
     guard let key, let name, let time else { throw reader.expected("a version with its key, id and time") }
@@ -85,9 +85,9 @@ struct KeyVersionPage: Equatable, Sendable {
 
   init(parsing bytes: [UInt8]) throws(JSONError) {
     var (reader, hasVersions) = (JSONReader(bytes), false)
-    try reader.takeMembers { name, reader throws(JSONError) in
+    try reader.readMembers { name, reader throws(JSONError) in
       switch name {
-      case "versions": (versions, hasVersions) = (try reader.takeElements(KeyVersion.parse), true)
+      case "versions": (versions, hasVersions) = (try reader.readElements(KeyVersion.parse), true)
       case "next": next = try reader.readString("the start of a page", VersionCursor.init(token:))
       default: try reader.skipValue()
       }

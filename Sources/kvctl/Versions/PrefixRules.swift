@@ -5,7 +5,7 @@ import KVHTTP
 /// them.
 struct PrefixRules: Equatable, Sendable {
   /// The state of a prefix that follows another store or is being imported.
-  struct Followed: Equatable, Sendable {
+  struct FollowedPrefixState: Equatable, Sendable {
     let source: String
     /// The time at which following began, or nil for an import.
     let since: Moment?
@@ -24,29 +24,29 @@ struct PrefixRules: Equatable, Sendable {
   }
 
   /// The time span of each prefix's keep rule.
-  var seconds: [[UInt8]: Int] = [:]
+  var keepSecondsByPrefix: [[UInt8]: Int] = [:]
   /// Whether S3 versioning is enabled, for the prefix of each bucket that has ever had versioning.
   var versioning: [[UInt8]: Bool] = [:]
   /// The number of seconds after which an S3 lifecycle rule may remove old versions, for each prefix that has such a
   /// rule.
   var lifecycleSeconds: [[UInt8]: Int] = [:]
-  var followed: [[UInt8]: Followed] = [:]
-  var sizes: [QuotaUsage] = []
+  var followed: [[UInt8]: FollowedPrefixState] = [:]
+  var quotaUsages: [QuotaUsage] = []
   /// Whether all expiry is paused, as it is after a restore.
   var isExpiryPaused = false
   /// The cluster's time when the rules were read.
   var now: Moment
 
   /// Returns how long the keep rules retain a key's replaced values, or nil if no keep rule applies.
-  func keepSeconds(of key: [UInt8]) -> Int? { seconds.filter { key.starts(with: $0.key) }.values.max() }
+  func keepSeconds(of key: [UInt8]) -> Int? { keepSecondsByPrefix.filter { key.starts(with: $0.key) }.values.max() }
 
   /// Returns whether a write of the key keeps the replaced version. For a prefix, returns whether that holds for all
   /// keys below it.
-  func keeps(_ key: [UInt8]) -> Bool { keepSeconds(of: key) != nil || isVersioned(key) }
+  func keepsOldVersions(_ key: [UInt8]) -> Bool { keepSeconds(of: key) != nil || isVersioned(key) }
 
   /// Returns how long old versions are known to be retained, or nil if no rule states a period, as with S3 versioning
   /// without a lifecycle rule.
-  func limitSeconds(of key: [UInt8]) -> Int? {
+  func knownRetentionSeconds(of key: [UInt8]) -> Int? {
     guard isVersioned(key) else { return keepSeconds(of: key) }
     return lifecycleSeconds.filter { key.starts(with: $0.key) }.values.min().map { max($0, keepSeconds(of: key) ?? 0) }
   }
@@ -54,10 +54,10 @@ struct PrefixRules: Equatable, Sendable {
   private func isVersioned(_ key: [UInt8]) -> Bool { versioning.contains { $0.value && key.starts(with: $0.key) } }
 
   /// Splits a listing request into the parts that can have old versions, in order and without overlap.
-  func parts(of request: VersionListRequest) -> [VersionListRequest] {
-    let prefixes = Array(seconds.keys) + versioning.keys
+  func versionedSubrequests(of request: VersionListRequest) -> [VersionListRequest] {
+    let prefixes = Array(keepSecondsByPrefix.keys) + versioning.keys
     if prefixes.contains(where: { request.prefix.starts(with: $0) }) { return [request] }
-    guard !request.isOfOneKey else { return [] }
+    guard !request.listsExactKeyOnly else { return [] }
     var outermost: [[UInt8]] = []
     for prefix in prefixes.sorted(by: { $0.lexicographicallyPrecedes($1) }) where prefix.starts(with: request.prefix) {
       if outermost.last.map({ prefix.starts(with: $0) }) != true { outermost.append(prefix) }
@@ -66,7 +66,7 @@ struct PrefixRules: Equatable, Sendable {
   }
 
   /// Returns whether these rules allow an old version to be removed now. S3 versioning may still keep the version.
-  func releases(_ version: KeyVersion) -> Bool {
+  func allowsRemoval(_ version: KeyVersion) -> Bool {
     guard !version.hasLegalHold, version.lockedUntil ?? now <= now else { return false }
     return version.replacedAt ?? now <= now.earlier(bySeconds: keepSeconds(of: version.key.bytes) ?? 0)
   }
@@ -75,7 +75,7 @@ struct PrefixRules: Equatable, Sendable {
 extension PrefixRules {
   static func read(_ nodes: Nodes, by request: SettingsRequest = .listRules) async throws(CommandError) -> PrefixRules {
     let askedAt = Moment.now
-    let answer = try await SettingsClient(nodes).ask(request)
+    let answer = try await SettingsClient(nodes).sendRequest(request)
     var rules = PrefixRules(now: Moment(date: answer.date, askedAt: askedAt, answeredAt: .now))
     rules.isExpiryPaused = answer.isExpiryPaused
     for row in answer.rows {
@@ -83,14 +83,14 @@ extension PrefixRules {
       guard let prefix = try? PercentCoding.decode(encoded.span) else { continue }
       let seconds = { (name: String) in row[name].flatMap { Int($0) }.map { min(max($0, 0), Expiry.secondsMax) } }
       switch row["kind"].flatMap(PrefixRule.Kind.init) {
-      case .keep?: rules.seconds[prefix] = seconds("seconds")
+      case .keep?: rules.keepSecondsByPrefix[prefix] = seconds("seconds")
       case .expiry?:
         rules.lifecycleSeconds[prefix] = [rules.lifecycleSeconds[prefix], seconds("old_version_seconds")].compactMap(
           \.self
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
-      case .following?: rules.followed[prefix] = Followed(row)
-      case .size?: rules.sizes.append(quotaUse(in: row, prefix: prefix))
+      case .following?: rules.followed[prefix] = FollowedPrefixState(row)
+      case .size?: rules.quotaUsages.append(quotaUse(in: row, prefix: prefix))
       default: break
       }
     }
@@ -102,7 +102,7 @@ extension PrefixRules {
   static func text(of row: [String: String]) -> String? {
     guard row["kind"] == PrefixRule.Kind.size.rawValue else { return row["text"] }
     let use = quotaUse(in: row, prefix: [])
-    return PrefixRule(prefix: [], .size(bytes: use.size.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
+    return PrefixRule(prefix: [], .size(bytes: use.quota.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
   }
 
   private static func quotaUse(in row: [String: String], prefix: [UInt8]) -> QuotaUsage {

@@ -71,31 +71,31 @@ struct UndoPlanner: Sendable {
   private var isUndecided = false
   /// A version at a second site whose own time is unreliable. It became current when the next older version was
   /// replaced.
-  private var undated: KeyVersion?
+  private var versionWithUnreliableTime: KeyVersion?
 
   init(_ key: Key, _ goal: UndoGoal, _ rules: PrefixRules) { (self.key, self.goal, self.rules) = (key, goal, rules) }
 
   /// Adds the next older version. `now` is the cluster's time, if that is later than the time at which the rules were
   /// read.
   mutating func add(_ version: KeyVersion, now: Moment? = nil) {
-    if var newer = undated.take() {
+    if var newer = versionWithUnreliableTime.take() {
       newer.time = version.replacedAt ?? newer.time
       addDated(newer, now: now)
     }
-    guard version.writer != VersionWriter.followerOfMisdated.description else { return undated = version }
+    guard version.writer != VersionWriter.followerWithUnreliableTime.description else { return versionWithUnreliableTime = version }
     addDated(version, now: now)
   }
 
   private mutating func addDated(_ version: KeyVersion, now: Moment?) {
     var version = version
     // The first site's clock may be a little ahead.
-    if version.isOfFollower, let end = version.replacedAt { version.time = min(version.time, end) }
+    if version.isWrittenByFollower, let end = version.replacedAt { version.time = min(version.time, end) }
     if version.isCurrent { current = version }
     guard target == nil else { return }
     isUndecided = isUndecided || version.isUndecided
-    let follows = oldestUndone?.follows(version) ?? true
+    let follows = oldestUndone?.directlySucceeds(version) ?? true
     let isMisdated =
-      version.time.milliseconds > (now ?? rules.now).milliseconds + VersionRecord.leadMillisecondsMax
+      version.time.milliseconds > (now ?? rules.now).milliseconds + VersionRecord.clockSkewMillisecondsMax
       || version.time > version.replacedAt ?? version.time
     switch goal {
     case .state(let time):
@@ -122,7 +122,7 @@ struct UndoPlanner: Sendable {
   /// The decision, once all versions have been added.
   var step: UndoStep {
     var whole = self
-    if let oldest = whole.undated.take() { whole.addDated(oldest, now: nil) }
+    if let oldest = whole.versionWithUnreliableTime.take() { whole.addDated(oldest, now: nil) }
     return UndoStep(
       key: key, current: whole.current, action: whole.isUndecided ? .impossible(.undecided) : whole.action)
   }
@@ -134,10 +134,10 @@ struct UndoPlanner: Sendable {
     case .state(let time):
       if case .version(let version)? = target, !version.isCurrent { return change(to: .version(version)) }
       if let current, current.time <= time { return .none }
-      return change(to: target ?? start(after: time))
+      return change(to: target ?? stateBeforeListedVersions(after: time))
     case .before(_, let since):
       guard oldestUndone != nil else { return .none }
-      let target = target ?? start(after: since)
+      let target = target ?? stateBeforeListedVersions(after: since)
       if undoesCurrent { return change(to: target) }
       switch change(to: target) {
       case .staysDeleted: return .staysDeleted
@@ -151,16 +151,16 @@ struct UndoPlanner: Sendable {
 
   /// Returns the key's state at a time before all its listed versions. A creation proves that the key had no value only
   /// if a deletion between that time and the creation would still be listed.
-  private func start(after time: Moment) -> Target {
-    guard let first = oldestUndone, first.isCreation, first.writer != VersionWriter.followerOfMisdated.description
+  private func stateBeforeListedVersions(after time: Moment) -> Target {
+    guard let first = oldestUndone, first.isCreation, first.writer != VersionWriter.followerWithUnreliableTime.description
     else { return .unknown }
-    guard let seconds = rules.limitSeconds(of: key.bytes) else { return .noValue }
+    guard let seconds = rules.knownRetentionSeconds(of: key.bytes) else { return .noValue }
     let isProven = rules.now.earlier(bySeconds: seconds) <= first.time && first.time.earlier(bySeconds: seconds) <= time
     return isProven ? .noValue : .unknown
   }
 
   private func change(to target: Target) -> UndoStep.Action {
-    let isSafe = !hasValue || rules.keeps(key.bytes)
+    let isSafe = !hasValue || rules.keepsOldVersions(key.bytes)
     switch target {
     case .unknown: return .impossible(.missing)
     case .misdated: return .impossible(.misdated)

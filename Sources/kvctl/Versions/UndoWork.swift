@@ -26,24 +26,24 @@ final class UndoWork: Sendable {
     var now: Moment { rules.now.earlier(bySeconds: -Int(Instant.now.since(begunAt).components.seconds)) }
   }
 
-  let report: ManyReport
+  let report: BulkReport
   private let context: Context
   private let isDryRun: Bool
   /// Whether this pass records its plan, so that the user can confirm it.
   private let remembersPlan: Bool
   /// The fingerprints of the steps that the user has confirmed, or nil if no confirmation was required.
-  private let confirmed: Set<Int>?
+  private let confirmedStepFingerprints: Set<Int>?
   private let linesLeft: Atomic<Int>
-  private let planned = Mutex<Set<Int>>([])
+  private let plannedStepFingerprints = Mutex<Set<Int>>([])
   private let hasListed = Atomic(false)
 
   init(
     _ order: Context, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil,
     linesMax: Int = .max
   ) {
-    (self.context, self.isDryRun, confirmed) = (order, isDryRun, plan?.planned.withLock { $0 })
+    (self.context, self.isDryRun, confirmedStepFingerprints) = (order, isDryRun, plan?.plannedStepFingerprints.withLock { $0 })
     self.remembersPlan = remembersPlan
-    report = ManyReport(isDryRun: isDryRun)
+    report = BulkReport(isDryRun: isDryRun)
     linesLeft = Atomic(linesMax)
   }
 
@@ -60,12 +60,12 @@ final class UndoWork: Sendable {
       work: { (step, connections) async throws(CommandError) in try await self.apply(step, connections) })
   }
 
-  private var isOver: Bool { report.isStopped || report.hasEnded }
+  private var shouldStop: Bool { report.isStopped || report.hasEnded }
 
   private func plan(_ queue: JobQueue<UndoStep>) async throws(CommandError) {
     let listing = VersionListing(context.requests, context.nodes, retries: context.retries)
     var plan = UndoPlan(context.goal, context.rules)
-    while !isOver {
+    while !shouldStop {
       let versions = try await listing.next()
       if versions?.isEmpty == false { hasListed.store(true, ordering: .relaxed) }
       for step in plan.add(versions, now: context.now) where step.action != .none { await queue.add(step) }
@@ -74,11 +74,11 @@ final class UndoWork: Sendable {
   }
 
   private func apply(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) {
-    guard !isOver else { return }
-    if try await isReached(step, connections) { return report.add(.unchanged) }
+    guard !shouldStop else { return }
+    if try await isGoalReached(step, connections) { return report.add(.unchanged) }
     switch step.action {
     case .none, .staysDeleted: break
-    case .overwritten: report.leaveOut("\(step.key)", "another client has written it since")
+    case .overwritten: report.recordSkipped("\(step.key)", "another client has written it since")
     case .impossible(let obstacle): throw failure(obstacle, step)
     case .restore(let version):
       let head = VersionRequest.restore(ValueRequest(.put, step.key), version.name).head
@@ -90,15 +90,15 @@ final class UndoWork: Sendable {
   }
 
   private func change(
-    _ step: UndoStep, _ head: HTTPRequestHead, _ outcome: ManyReport.Outcome, _ line: String,
+    _ step: UndoStep, _ head: HTTPRequestHead, _ outcome: BulkReport.Outcome, _ line: String,
     _ connections: ConnectionCache
   ) async throws(CommandError) {
     let raced = CommandError(.preconditionFailed, "\(context.label) \(step.key): it was written meanwhile, and stays")
-    if confirmed?.contains(step.fingerprint) == false { throw raced }
-    if remembersPlan { planned.withLock { _ = $0.insert(step.fingerprint) } }
+    if confirmedStepFingerprints?.contains(step.fingerprint) == false { throw raced }
+    if remembersPlan { plannedStepFingerprints.withLock { _ = $0.insert(step.fingerprint) } }
     if !isDryRun, try await !send(head, onConditionOf: step, connections) {
       // An attempt whose response was lost may have made the change.
-      guard let again = try await replanned(step.key), try await isReached(again, connections) else { throw raced }
+      guard let again = try await replanned(step.key), try await isGoalReached(again, connections) else { throw raced }
     }
     report.add(outcome)
     if linesLeft.subtract(1, ordering: .relaxed).newValue >= 0 { Process.writeOutput("\(line)\n") }
@@ -113,14 +113,14 @@ final class UndoWork: Sendable {
     if head.method == "PUT" { head.fields.append("Content-Length", "0") }
     switch (step.current?.name, step.current?.entityTag) {
     case (nil, _): head.fields.append("If-None-Match", "*")
-    case (.number(let number)?, _): head.fields.append(VersionTerms.expectedField, number.description)
+    case (.number(let number)?, _): head.fields.append(VersioningOptions.expectedField, number.description)
     case (.null?, let entityTag?): head.fields.append("If-Match", entityTag.matchField)
     case (.null?, nil):
       throw CommandError(
         .failure, "\(context.label) \(step.key): its value has neither an id nor a checksum, and stays")
     }
-    return try await ask(about: step.key, connections) { [head] (connection) async throws(CommandError) in
-      let answer = try await connection.ask(head)
+    return try await sendRequest(about: step.key, connections) { [head] (connection) async throws(CommandError) in
+      let answer = try await connection.sendRequest(head)
       guard (200...299).contains(answer.status) || answer.status == 412 else {
         throw try await connection.failure(answer, method: head.method)
       }
@@ -138,11 +138,11 @@ final class UndoWork: Sendable {
 
   /// Returns whether the key already matches the goal. The headers are compared too, because the same bytes may have
   /// been stored with different headers, which listings do not show.
-  private func isReached(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
+  private func isGoalReached(_ step: UndoStep, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
     switch step.action {
     case .staysDeleted: return true
     case .restore(let version), .overwritten(let version?):
-      guard let current = step.current, !current.isDamaged, current.looksLike(version),
+      guard let current = step.current, !current.isDamaged, current.hasSameTagSizeAndType(version),
         let fields = try await fields(of: version, connections)
       else { return false }
       return try await self.fields(of: current, connections) == fields
@@ -153,19 +153,19 @@ final class UndoWork: Sendable {
   /// Returns the header fields stored with a version, or nil if the version no longer exists.
   private func fields(of version: KeyVersion, _ connections: ConnectionCache) async throws(CommandError) -> ValueFields?
   {
-    try await ask(about: version.key, connections) { (connection) async throws(CommandError) -> ValueFields? in
-      let answer = try await connection.ask(.reading(.head, version.key, version.name))
+    try await sendRequest(about: version.key, connections) { (connection) async throws(CommandError) -> ValueFields? in
+      let answer = try await connection.sendRequest(.readRequest(.head, version.key, version.name))
       if answer.status == 404 { return nil }
       guard answer.status == 200 else { throw try await connection.failure(answer, method: "HEAD") }
       return try? ValueFields(answer.fields)
     }
   }
 
-  private func ask<Answer>(
+  private func sendRequest<Answer>(
     about key: Key, _ connections: ConnectionCache, _ client: (NodeConnection) async throws(CommandError) -> Answer
   ) async throws(CommandError) -> Answer {
     try await context.retries.run { () async throws(CommandError) -> Answer in
-      try await connections.with(context.nodes.candidates(for: key), subject: "\(context.label) \(key)", client)
+      try await connections.withConnection(context.nodes.candidates(for: key), subject: "\(context.label) \(key)", client)
     }
   }
 

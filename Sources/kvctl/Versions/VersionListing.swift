@@ -23,7 +23,7 @@ final class VersionListing {
   func next() async throws(CommandError) -> [KeyVersion]? {
     guard var request = requests.popFirst() else { return nil }
     let page = try await retries.run { () async throws(CommandError) -> KeyVersionPage in
-      try await connections.with(nodes.candidates, subject: "VERSIONS") { (connection) async throws(CommandError) in
+      try await connections.withConnection(nodes.candidates, subject: "VERSIONS") { (connection) async throws(CommandError) in
         try await Self.page(request, over: connection)
       }
     }
@@ -49,7 +49,7 @@ final class VersionListing {
   private static func page(_ request: VersionListRequest, over connection: NodeConnection) async throws(CommandError)
     -> KeyVersionPage
   {
-    let answer = try await connection.ask(VersionRequest.list(request).head)
+    let answer = try await connection.sendRequest(VersionRequest.list(request).head)
     // An earlier release ignores the query, and answers with the key's value or its absence.
     let earlier = CommandError(.failure, "VERSIONS: \(connection.endpoint) runs an earlier release; upgrade it")
     guard answer.status != 404, !answer.fields.contains("Last-Modified") else { throw earlier }
@@ -65,5 +65,5 @@ final class VersionListing {
 }
 
 extension VersionListRequest {
-  init(of key: Key) { self.init(prefix: key.bytes, isOfOneKey: true) }
+  init(of key: Key) { self.init(prefix: key.bytes, listsExactKeyOnly: true) }
 }

@@ -7,13 +7,13 @@ struct VersionsText: Sendable {
   /// Whether keys are percent-encoded.
   let isEncoded: Bool
   /// Whether sizes have units.
-  let isForPeople: Bool
+  let isHumanReadable: Bool
   /// The names of the access keys that are known, by their `VersionWriter`.
   var writers: [String: String] = [:]
   private(set) var count = 0
 
-  init(isJSON: Bool, isEncoded: Bool, isForPeople: Bool) {
-    (self.isJSON, self.isEncoded, self.isForPeople) = (isJSON, isEncoded, isForPeople)
+  init(isJSON: Bool, isEncoded: Bool, isHumanReadable: Bool) {
+    (self.isJSON, self.isEncoded, self.isHumanReadable) = (isJSON, isEncoded, isHumanReadable)
   }
 
   var header: String { Self.line(["VERSION", "TIME", "SIZE", "STATE", "WRITER", "KEY"]) }
@@ -25,7 +25,7 @@ struct VersionsText: Sendable {
   mutating func entry(_ version: KeyVersion) -> String {
     count += 1
     if isJSON { return "\(count == 1 ? Self.opening : ",")\(json(version))" }
-    let size = version.isMarker ? "-" : isForPeople ? Quantity.bytes(version.byteCount) : "\(version.byteCount)"
+    let size = version.isMarker ? "-" : isHumanReadable ? Quantity.bytes(version.byteCount) : "\(version.byteCount)"
     let writer = version.writer.map { writers[$0] ?? Self.printable($0) } ?? "-"
     let key = isEncoded ? version.key.encodedText : "\(version.key)"
     return Self.line(["\(version.name)", "\(version.time)", size, Self.state(version), writer, key])

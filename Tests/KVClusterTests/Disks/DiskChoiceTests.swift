@@ -59,7 +59,7 @@ import Testing
     func remove(_ numbers: Set<Int>) throws -> [String] {
       try leaving([3], copies: 1) {
         $0.makeReadOnly(["h0/1", "h0/2"])
-        $0.hellos["h0"]?.leaving.formUnion(numbers)
+        $0.hellos["h0"]?.leavingDiskNumbers.formUnion(numbers)
       }
     }
     let obstacle = #expect(throws: LayoutPlan.Obstacle.self) { try remove([1]) }
@@ -78,9 +78,9 @@ import Testing
   }
 
   @Test func theOnlyCopyLeavesOnlyADiskThatAnswers() throws {
-    #expect(try leaving([2], copies: 1) { $0.hellos["h0"]?.leaving = [0, 2] } == ["h0/2"])
+    #expect(try leaving([2], copies: 1) { $0.hellos["h0"]?.leavingDiskNumbers = [0, 2] } == ["h0/2"])
     let found = try leaving([2], copies: 1) {
-      $0.hellos["h0"]?.leaving = [0, 2]
+      $0.hellos["h0"]?.leavingDiskNumbers = [0, 2]
       $0.hellos["h0/2"] = nil
     }
     #expect(found == ["h0/2 cannot leave: too few of the disks with its values answer"])

@@ -9,7 +9,7 @@ import Testing
 
   private func greeting(_ host: String, _ disks: [String]) throws -> HostHeartbeat {
     var hello = try #require(fixture.hellos[host])
-    hello.overdue = [7, 60]
+    hello.overdueDiskNumbers = [7, 60]
     return HostHeartbeat(hello, disks: disks.compactMap { fixture.hellos[$0] })
   }
 

@@ -17,7 +17,7 @@ struct DiskFixture {
       hosts: sizes.indices.map { DesiredHost(name: "h\($0)", zone: zones?[$0]) }, copies: copies, rule: rule)
     for (host, sizes) in sizes.enumerated() {
       for (number, size) in ([1] + sizes).enumerated() { mount(number, on: host, mebibytes: size) }
-      hellos["h\(host)"]?.leaving = [0]
+      hellos["h\(host)"]?.leavingDiskNumbers = [0]
     }
   }
 
@@ -32,7 +32,7 @@ struct DiskFixture {
   mutating func fail(_ names: [String]) {
     for name in names {
       hellos[name] = nil
-      hellos[MemberName.host(of: name)]?.overdue.insert(MemberName.disk(of: name))
+      hellos[MemberName.host(of: name)]?.overdueDiskNumbers.insert(MemberName.disk(of: name))
     }
   }
 
@@ -46,7 +46,7 @@ struct DiskFixture {
   /// That of h0.
   func plan(_ layout: Layout? = nil) -> LayoutPlan {
     let all = hellos.values.sorted { $0.name < $1.name }
-    return LayoutPlan(known: layout, own: all[0], heartbeats: Array(all[1...]), digest: MD5.digest)
+    return LayoutPlan(known: layout, ownHeartbeat: all[0], heartbeats: Array(all[1...]), digest: MD5.digest)
   }
 
   /// The first layout, with weights by size alone: correcting them takes seconds without optimization.

@@ -8,7 +8,7 @@ import Testing
 
   @Test(arguments: [([[1000, 4000], [2000, 8000]], 1), ([[3000, 3000, 4000, 4000]], 3)])
   func disksFillInProportionToTheirSize(sizes: [[Int]], copies: Int) throws {
-    let list = try #require(DiskFixture(sizes, copies: copies).plan().founding())
+    let list = try #require(DiskFixture(sizes, copies: copies).plan().foundingMemberList())
     let counts = Dictionary(list.ownerNames(every: 1).joined().map { ($0, 1.0) }, uniquingKeysWith: +)
     let slotsPerMebibyte = Double(copies * Slot.count) / Double(sizes.joined().reduce(0, +))
     for member in list.members {
@@ -35,15 +35,15 @@ import Testing
   @Test func aFirstListIsWeighedAgainOnlyForOtherDisks() throws {
     let fixture = DiskFixture([[1000, 4000]], copies: 1)
     let rough = try fixture.roughLayout.current
-    try #require(fixture.plan().founding() != rough)
-    #expect(fixture.plan().founding(reusing: rough) == rough)
+    try #require(fixture.plan().foundingMemberList() != rough)
+    #expect(fixture.plan().foundingMemberList(reusing: rough) == rough)
     let other = DiskFixture([[1000, 2000]], copies: 1).plan()
-    #expect(other.founding(reusing: rough) == other.founding())
+    #expect(other.foundingMemberList(reusing: rough) == other.foundingMemberList())
   }
 
   @Test func aNewDiskTakesItsShareFromItsOwnHostAndRangesStay() throws {
     let owners = { (counts: [Int]) in
-      try #require(DiskFixture(Self.equalDisks(counts), copies: 1, rule: .ranges).plan().founding())
+      try #require(DiskFixture(Self.equalDisks(counts), copies: 1, rule: .ranges).plan().foundingMemberList())
         .ownerNames(every: 16).map { $0[0] }
     }
     let (before, after) = (try owners([2, 2]), try owners([3, 2]))
@@ -71,7 +71,7 @@ import Testing
     ] as [([Int], Int, [String]?, String)])
   func saysWhatIsSurvived(counts: [Int], copies: Int, zones: [String]?, loss: String) throws {
     let layout = try DiskFixture(Self.equalDisks(counts), copies: copies, zones: zones).roughLayout
-    #expect(layout.current.survival == "Survives the loss of \(loss)")
+    #expect(layout.current.faultToleranceDescription == "Survives the loss of \(loss)")
   }
 
   /// More votes never spoil a majority, so it is enough that no set and all the others are both one.

@@ -50,7 +50,7 @@ import Testing
       (without, [2], .leaving), (without, [], .removed),
     ]
     for (layout, busy, role) in steps {
-      table.follow(layout, host: "h0", working: [:], busy: busy, overdue: isOverdue ? [2] : [])
+      table.updateRoles(layout, host: "h0", working: [:], busy: busy, overdue: isOverdue ? [2] : [])
       #expect(table.entries.mapValues(\.role) == [1: .storing, 2: role])
     }
     #expect(table.entries[2]?.isGivenUp == isOverdue)

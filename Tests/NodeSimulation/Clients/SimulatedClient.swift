@@ -87,7 +87,7 @@ struct SimulatedClient: Sendable {
       }
       var reader = BodyReader(try head.bodyFraming(requestMethod: method))
       while !reader.isComplete {
-        if try reader.pass(from: &stream, to: { reply.body.append(copying: $0) }) == nil {
+        if try reader.consumeAvailable(from: &stream, to: { reply.body.append(copying: $0) }) == nil {
           try await stream.wait(.readable)
         }
       }

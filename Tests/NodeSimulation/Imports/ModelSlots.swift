@@ -18,8 +18,8 @@ extension ModelSource {
     }
     guard let group = request.group else { return answer }
     answer.slotDigests = digests(group)
-    answer.listings = request.places.map { place in
-      (all[Slot(group: group, place: place)] ?? []).filter { $0.key.utf8.starts(with: request.prefix) }.map {
+    answer.listings = request.slotIndices.map { place in
+      (all[Slot(group: group, indexInGroup: place)] ?? []).filter { $0.key.utf8.starts(with: request.prefix) }.map {
         key, history in
         SlotKey(key: Array(key.utf8), versions: history.reversed().enumerated().map { $1.inSlot(isCurrent: $0 == 0) })
       }

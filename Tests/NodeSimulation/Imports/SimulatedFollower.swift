@@ -7,41 +7,41 @@ import Synchronization
 struct SimulatedFollower: Sendable {
   /// One prefix is in a bucket without versions, the other in that with them.
   static let listings = [
-    SourceListRequest(bucket: "second", prefix: [], isOfVersions: false),
-    SourceListRequest(bucket: VersionedKey.bucket, prefix: Array("second/".utf8), isOfVersions: true),
+    SourceListRequest(bucket: "second", prefix: [], listsVersions: false),
+    SourceListRequest(bucket: VersionedKey.bucket, prefix: Array("second/".utf8), listsVersions: true),
   ]
 
   let listing: SourceListRequest
   private var sites: SimulatedSites
   var keepSeconds = 30 * 86_400
   var isHolding = false
-  private(set) var notes = SlotNotes(terms: "")
+  private(set) var notes = SlotDigestCache(terms: "")
 
   init(_ listing: SourceListRequest, _ sites: SimulatedSites) {
     (self.listing, self.sites) = (listing, sites)
-    self.sites.missing = listing.isOfVersions ? MissingTimes() : nil
+    self.sites.missing = listing.listsVersions ? MissingTimes() : nil
   }
 
-  var prefix: String { String(decoding: listing.wholePrefix, as: UTF8.self) }
+  var prefix: String { String(decoding: listing.prefixWithBucket, as: UTF8.self) }
 
   /// What a file would have of its notes.
   var savedNotes: [UInt8] { (0..<Slot.groupCount).flatMap(notes.bytes(ofGroup:)) }
 
-  mutating func restart(with saved: [UInt8]) { notes = SlotNotes(terms: "", saved: saved) }
+  mutating func restart(with saved: [UInt8]) { notes = SlotDigestCache(terms: "", saved: saved) }
 
   /// Returns how many keys it has worked on; nil if something has failed.
   func pass() async -> Int? {
     var sites = sites
     sites.policy = SitePolicy(keepSeconds: keepSeconds, nowMilliseconds: sites.nowMilliseconds)
-    sites.policy?.isHolding = isHolding
-    sites.policy?.seesDetails = true
-    let all = SlotsRequest(prefix: listing.wholePrefix)
+    sites.policy?.isRemovalPaused = isHolding
+    sites.policy?.detectsTagAndLockChanges = true
+    let all = SlotsRequest(prefix: listing.prefixWithBucket)
     guard let source = try? await sites.sourceSlots(all), let target = try? await sites.targetSlots(all) else {
       return nil
     }
     var (workedCount, isComplete) = (0, true)
-    for group in notes.groups(source: source, target: target, atMilliseconds: sites.nowMilliseconds) {
-      let visit: ()? = try? await GroupVisit(of: group, below: listing, notes, sites).run {
+    for group in notes.groupsToCompare(source: source, target: target, atMilliseconds: sites.nowMilliseconds) {
+      let visit: ()? = try? await GroupReconciliation(of: group, below: listing, notes, sites).run {
         key, listed async throws(Unsettled) in
         let outcome = try? await KeyImport(of: key, sites).run(listed: listed)
         let isDone = if case .reached(let plan)? = outcome { plan.obstacle == nil } else { false }

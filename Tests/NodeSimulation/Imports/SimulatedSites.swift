@@ -57,7 +57,7 @@ struct SimulatedSites: SlotSites, Sendable {
     return try? ValueFields(reply.fields).importMark
   }
 
-  func copy(_ version: SourceVersion, over present: Expectation) async throws(Unsettled) -> Expectation? {
+  func copy(_ version: SourceVersion, over present: ExpectedKeyState) async throws(Unsettled) -> ExpectedKeyState? {
     let history = source.history(of: Self.name(version.key))
     guard let found = history.first(where: { $0.listed.fingerprint == version.fingerprint }), let value = found.value
     else {
@@ -70,7 +70,7 @@ struct SimulatedSites: SlotSites, Sendable {
     return try await write("PUT", version.key, fields, Values.bytes(of: value))
   }
 
-  func delete(as marker: SourceVersion, over present: Expectation) async throws(Unsettled) -> Expectation? {
+  func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(Unsettled) -> ExpectedKeyState? {
     try await write("DELETE", marker.key, fields(of: marker, over: present), nil)
   }
 
@@ -95,16 +95,16 @@ struct SimulatedSites: SlotSites, Sendable {
     }
   }
 
-  private static var followerLines: [String] { HTTPFields.ofFollower.map { "\($0.name): \($0.value)" } }
+  private static var followerLines: [String] { HTTPFields.followerIdentification.map { "\($0.name): \($0.value)" } }
 
   private func write(_ method: String, _ key: [UInt8], _ fields: HTTPFields, _ bytes: [UInt8]?) async throws(Unsettled)
-    -> Expectation?
+    -> ExpectedKeyState?
   {
     let reply = await client.send(
       method, Self.name(key), fields.map { "\($0.name): \($0.value)" }, bytes ?? [], to: drawHost())
     if reply.outcome == .refused { return nil }
     guard reply.outcome == .done else { throw Unsettled("a follower's \(method) fails with \(reply.status ?? 0)") }
-    return Expectation(after: reply.fields, bytes.map(Values.checksum))
+    return ExpectedKeyState(after: reply.fields, bytes.map(Values.checksum))
   }
 
   private static func name(_ key: [UInt8]) -> String { String(decoding: key, as: UTF8.self) }

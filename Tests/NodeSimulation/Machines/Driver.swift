@@ -140,7 +140,7 @@ final class Driver: Sendable {
     let now = Instant.now
     for index in state.outlooks.indices
     where ready >> index & 1 == 1 || state.outlooks[index].wakesAt <= now.nanoseconds {
-      state.lanes[state.outlooks[index].number].executor.gather(at: now, polling: ready >> index & 1 == 1)
+      state.lanes[state.outlooks[index].number].executor.enqueueReadyTasks(at: now, polling: ready >> index & 1 == 1)
       refresh(index, &state)
     }
     return true

@@ -64,7 +64,7 @@ extension Maintenance {
       await store.indexer.compareIndex(of: 0)
     }
     // This change comes while the map is being synced.
-    check.disk.before(.sync) { store.index.suspect([0]) }
+    check.disk.before(.sync) { store.index.markForComparison([0]) }
     rest(store)
     if DiskTree(check.disk.image).files["data/index/clean"] != nil {
       throw Violation("a changed index counts as synced")

@@ -12,7 +12,7 @@ extension Maintenance {
       try check.retrying(after: .rename, store.features.allowVersions)
     }
     for key in keys {
-      let stored = try await required(store.records.held(key)).registerValue
+      let stored = try await required(store.records.acceptedValue(key)).registerValue
       let record = VersionRecord(number: VersionID(try store.votes.ballot(above: .none)), storedAtMilliseconds: 1)
       let version = RegisterValue(
         blob: stored.blob, kind: .value, valueBytes: stored.valueBytes,

@@ -28,26 +28,26 @@ extension Maintenance {
     let store = try await openFilled()
     let slots = keys.map(\.slot)
     try await check.expectSafe("the joining of some slots") {
-      _ = try store.joining.leaveForCluster { !slots.contains($0) }
+      _ = try store.joining.moveValuesToJoining { !slots.contains($0) }
     }
     for key in keys { try await put(key, in: store) }
-    try await check.expectSafe("a return to taken names") { try store.joining.returnFromJoining() }
-    try await check.expectSafe("the joining of whole groups") { _ = try store.joining.leaveForCluster { _ in false } }
-    try await check.expectSafe("a return from joining") { try store.joining.returnFromJoining() }
+    try await check.expectSafe("a return to taken names") { try store.joining.moveValuesBackFromJoining() }
+    try await check.expectSafe("the joining of whole groups") { _ = try store.joining.moveValuesToJoining { _ in false } }
+    try await check.expectSafe("a return from joining") { try store.joining.moveValuesBackFromJoining() }
     try await check.expectSafe("a repeated joining") {
-      try check.retrying(after: .rename) { _ = try store.joining.leaveForCluster { _ in false } }
+      try check.retrying(after: .rename) { _ = try store.joining.moveValuesToJoining { _ in false } }
     }
     try await check.expectSafe("a repeated return") {
-      try check.retrying(after: .rename, store.joining.returnFromJoining)
+      try check.retrying(after: .rename, store.joining.moveValuesBackFromJoining)
     }
-    _ = try store.joining.leaveForCluster { _ in false }
-    let taken = try await required(store.shelves.place(of: keys[0], in: StoreName.joining))
+    _ = try store.joining.moveValuesToJoining { _ in false }
+    let taken = try await required(store.holdingDirectories.place(of: keys[0], in: StoreName.joining))
     try await check.expectSafe("the removal of a joined value", discards: true) {
-      try await store.shelves.removeStored(taken.name, in: taken.place)
+      try await store.holdingDirectories.removeStored(taken.name, in: taken.place)
     }
-    let outdated = try await required(store.shelves.place(of: keys[1], in: StoreName.joining))
+    let outdated = try await required(store.holdingDirectories.place(of: keys[1], in: StoreName.joining))
     try await check.expectSafe("the setting aside of a joining value") {
-      try store.shelves.putAside(outdated.name, of: keys[1], in: outdated.place)
+      try store.holdingDirectories.putAside(outdated.name, of: keys[1], in: outdated.place)
     }
   }
 
@@ -59,20 +59,20 @@ extension Maintenance {
       try await check.expectSafe("an adoption") {
         try adoption.importFile(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
       }
-      let (place, name) = try await required(store.shelves.place(of: key, in: StoreName.joining))
-      try await check.expectSafe("a refusal") { try store.shelves.refuse(key, name, in: place, because: "it differs") }
+      let (place, name) = try await required(store.holdingDirectories.place(of: key, in: StoreName.joining))
+      try await check.expectSafe("a refusal") { try store.holdingDirectories.refuse(key, name, in: place, because: "it differs") }
       try await check.expectSafe("the retry of a refused value") {
         _ = try adoption.retry(key, as: key, replacing: true)
       }
       try await check.expectSafe("the choice of the value to replace") {
-        try store.shelves.open(name, in: place)?.noteReplaced(entityTag: "\"0\"")
+        try store.holdingDirectories.open(name, in: place)?.noteReplaced(entityTag: "\"0\"")
       }
       check.disk.before(.rename) { throw Violation("no room") }
-      try? store.shelves.refuse(key, name, in: place, because: "it is late")
-      if try place.directory.openFile(name)?.attribute(StoreName.replacedAttribute, bytesMax: 64) == nil {
+      try? store.holdingDirectories.refuse(key, name, in: place, because: "it is late")
+      if try place.directory.openFile(name)?.attribute(StoreName.replacedEntityTagAttribute, bytesMax: 64) == nil {
         throw Violation("a failed refusal forgets which value was to be replaced")
       }
-      try store.shelves.refuse(key, name, in: place, because: "it is late")
+      try store.holdingDirectories.refuse(key, name, in: place, because: "it is late")
       try await check.expectSafe("the removal of a refused value", discards: true) { _ = try adoption.remove(key) }
     }
   }

@@ -15,7 +15,7 @@ extension Maintenance {
       try replacement.finish(format: format)
     }
     try await check.expectSafe("a restore's confirmation") {
-      try StoreReplacement.confirm(inStateDirectory: Directory(path: statePath))
+      try StoreReplacement.clearStoreRecords(inStateDirectory: Directory(path: statePath))
     }
     try replacement.begin()
     try await check.expectDurable("the emptying of a store") { try replacement.erase() }

@@ -101,7 +101,7 @@ extension NodeWorld {
       if difference != nil, mayRot {
         // The node learns of a check's marks from quarantine/, which it reads before it counts its values.
         _ = await comesTrue(withinSeconds: 30, pauseSeconds: 0.05) {
-          await client.status(of: host.index)?.isCounting != true
+          await client.status(of: host.index)?.isCountingValues != true
         }
         difference = await host.indexDifference()
       }

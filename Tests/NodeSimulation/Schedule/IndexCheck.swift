@@ -26,7 +26,7 @@ struct IndexCheck {
     var expected: [ListedValue] = []
     for group in ValuePath.shards.indices {
       try forEachFile(group) { key, place, name in
-        guard let value = try store.shelves.open(name, in: place) else { return }
+        guard let value = try store.holdingDirectories.open(name, in: place) else { return }
         expected.append(ListedValue(key: key.bytes, value.head))
       }
     }
@@ -41,7 +41,7 @@ struct IndexCheck {
       guard let file = try place.directory.openFile(name) else { return }
       let own = try ValueAttribute.read(file, of: key)
       let (attributes, hash) = (
-        try file.ownAttributes(), Hexadecimal.digits(Array(SHA256.digest(key.bytes).prefix(16)))
+        try file.ownerSettableAttributes(), Hexadecimal.digits(Array(SHA256.digest(key.bytes).prefix(16)))
       )
       let marked = try (attributes["user.kvnode.marked.\(hash)"] ?? attributes["user.kvnode.marked"]).map {
         try ValueAttribute(decoding: $0)
@@ -49,7 +49,7 @@ struct IndexCheck {
       let ballot = try required(own ?? marked).ballot
       let status = try file.status()
       let isWhole =
-        try !readsLabels || (PackedLabel.read(file, status, own)?.valueBytes ?? status.byteCount) == own?.valueBytes
+        try !readsLabels || (CompressedFileHeader.read(file, status, own)?.valueBytes ?? status.byteCount) == own?.valueBytes
       digest.add(KeyState(key: key, ballot: ballot, hasBytes: own != nil && isWhole), key.slot)
     }
     return digest

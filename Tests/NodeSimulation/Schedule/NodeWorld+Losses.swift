@@ -56,10 +56,10 @@ extension NodeWorld {
     let names = Keys.all.map(Keys.name) + versions.keys.map(\.name)
     var found: [String: Readable] = [:]
     for (stored, content) in contents where content.record?.isMarker != true {
-      let key = stored.versionOf?.key ?? stored
+      let key = stored.clientKeyAndVersion?.key ?? stored
       guard let name = names.first(where: { $0.utf8.elementsEqual(key.bytes) }) else { continue }
       let parts = content.parts?.map(\.name.key)
-      found[name + (stored.versionOf?.number.map { "?version=\($0)" } ?? "")] = Readable(
+      found[name + (stored.clientKeyAndVersion?.number.map { "?version=\($0)" } ?? "")] = Readable(
         bytes: try parts?.flatMap { try required(contents[$0]).bytes } ?? content.bytes,
         keys: Set([key, stored] + (parts ?? [])))
     }

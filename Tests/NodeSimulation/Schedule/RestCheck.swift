@@ -44,7 +44,7 @@ extension NodeWorld {
     // With TLS, a host that has missed its removal may not ask the new owners, and so keeps its values.
     for host in administrator.members + (setting.has(.readme) ? [] : formerMembers) {
       guard let status = await client.status(of: host.index) else { throw Unsettled("\(host.name) reports no status") }
-      if status.stranded > 0 { throw Unsettled("\(host.name) keeps values that have moved") }
+      if status.strandedValueCount > 0 { throw Unsettled("\(host.name) keeps values that have moved") }
       if statuses.count < administrator.members.count {
         if status.problems.contains(where: { $0.code == .expiryPaused }) {
           // The administrator follows the status. Without a restore, no pause may begin.

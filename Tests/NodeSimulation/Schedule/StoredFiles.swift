@@ -51,14 +51,14 @@ extension SimulatedHost {
         let attribute = try ValueAttribute.read(file, of: key)
         if let attribute, attribute.isDeletion, attribute.versionRecord == nil { continue }
         let path = ([store] + place.path + [name]).joined(separator: "/")
-        if !allowsPacked, (try? PackedLabel.read(file, file.status(), attribute)) != nil {
+        if !allowsPacked, (try? CompressedFileHeader.read(file, file.status(), attribute)) != nil {
           throw Violation("\(path) is packed, which the file 'format' does not allow")
         }
         if !allowsVersions, attribute?.versionRecord != nil {
           throw Violation("\(path) is a version, which the file 'format' does not allow")
         }
-        let isDescribed = try !file.ownAttributes().isEmpty
-        let lacksRoom = try Quarantine.markedName(file, file.status()) == Quarantine.noRoomName
+        let isDescribed = try !file.ownerSettableAttributes().isEmpty
+        let lacksRoom = try Quarantine.quarantinedFileName(file, file.status()) == Quarantine.noSpaceName
         files.append(
           StoredFile(
             key: key, path: path, isDescribed: isDescribed, lacksRoom: lacksRoom,
@@ -84,7 +84,7 @@ extension SimulatedHost {
         record: marker.versionRecord)
     }
     guard let value = try StoredValue.read(file, status, of: key), let attribute = value.attribute else { return nil }
-    let bytes = try PlainReader(value.label).bytes(value.file, 0..<attribute.valueBytes)
+    let bytes = try DecompressingReader(value.compressionLabel).bytes(value.file, 0..<attribute.valueBytes)
     guard Values.checksum(of: bytes) == attribute.checksum else { return nil }
     return StoredFile.Content(
       version: attribute.blob, fields: value.head.fields, checksum: attribute.checksum, bytes: bytes,

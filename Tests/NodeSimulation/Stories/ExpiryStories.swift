@@ -73,7 +73,7 @@ extension NodeWorld {
   }
 
   private func showFailingExpiry(until mend: () async throws -> Void) async throws {
-    let patienceSeconds = Standstill.threshold / .seconds(1)
+    let patienceSeconds = StallDetector.threshold / .seconds(1)
     await pause(patienceSeconds - 30)
     guard await !reportsProblem(.expiryFailing) else { throw Violation("a short failure of expiry is a problem") }
     guard await comesTrue(withinSeconds: 120, pauseSeconds: 5, { await reportsProblem(.expiryFailing) }) else {

@@ -36,7 +36,7 @@ extension NodeWorld {
     try await setVersioning("Enabled")
     let second = [
       "\(SourceMetadata.field): time=1&null",
-      "\(VersionTerms.expectedField): \(try await importedVersions(of: Self.versioned)[0].id)",
+      "\(VersioningOptions.expectedField): \(try await importedVersions(of: Self.versioned)[0].id)",
     ]
     try reach("a second null is stated", if: await client.send("PUT", Self.versioned, second, to: 0).outcome == .done)
     guard try await importedVersions(of: Self.versioned).count == 3 else {

@@ -105,7 +105,7 @@ extension NodeWorld {
     try await report(since: since, complete: since + 1, of: prefix, on: [200])
     try await report(since: since, complete: nil, of: prefix, on: [200])
     try await expectComplete(true, "a host does not tell up to when the site is complete")
-    await pause(Double(SecondSite.troubleSecondsMax) + 5)
+    await pause(Double(SecondSite.failureSecondsMax) + 5)
     guard await reportsProblem(.followerBehind) else { throw Violation("no status reports a silent follower") }
     try await restore(backup)
     try await report(since: since, complete: nil, of: prefix, on: [200])
@@ -128,7 +128,7 @@ extension NodeWorld {
   @discardableResult
   private func report(since: Int64, complete: Int64?, of prefix: String, on statuses: Set<Int>) async throws -> Reply {
     var report = FollowerReport(sinceMilliseconds: since)
-    report.completeMilliseconds = complete
+    report.completeUpToMilliseconds = complete
     return try await insist(
       "PUT", "?rules&follower=\(prefix)&report=\(Hexadecimal.digits(report.bytes))", at: hosts[0], on: statuses)
   }
@@ -137,7 +137,7 @@ extension NodeWorld {
     await pause(12)
     for host in hosts.prefix(3) {
       let status = try required(await client.status(of: host.index))
-      guard status.follows != nil, (status.completeMilliseconds != nil) == isComplete else {
+      guard status.followedPrefixesText != nil, (status.completeUpToMilliseconds != nil) == isComplete else {
         throw Violation(complaint)
       }
     }
@@ -147,7 +147,7 @@ extension NodeWorld {
   fileprivate func listSlotsWithoutHosts() async throws {
     let key = try Key("\(Keys.bucket)/listed".utf8)
     let all = SlotsRequest(prefix: Array("\(Keys.bucket)/".utf8))
-    let one = SlotsRequest(prefix: all.prefix, group: key.slot.group, places: [key.slot.place])
+    let one = SlotsRequest(prefix: all.prefix, group: key.slot.group, slotIndices: [key.slot.indexInGroup])
     for (number, host) in zip(1..., hosts.prefix(3)) {
       let other = hosts[number % 3]
       host.kill()

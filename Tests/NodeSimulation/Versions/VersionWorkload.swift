@@ -86,7 +86,7 @@ struct VersionWorkload: Sendable {
 
   @discardableResult
   func put(_ key: VersionedKey, expecting id: String? = nil, at host: Int) async throws -> VersionOperation {
-    let (value, headers) = (plain.history.newValue(), id.map { ["\(VersionTerms.expectedField): \($0)"] } ?? [])
+    let (value, headers) = (plain.history.newValue(), id.map { ["\(VersioningOptions.expectedField): \($0)"] } ?? [])
     return try await key.record(.put(expected: id), value: value) { operation in
       let reply = await client.send("PUT", key.name, headers, Values.bytes(of: value), to: host)
       try take(reply, refusal: 412, ofWriting: value, key, &operation)

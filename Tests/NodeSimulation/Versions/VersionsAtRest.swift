@@ -47,11 +47,11 @@ extension NodeWorld {
     }
     var found: [StoredVersion] = []
     for (stored, content) in all {
-      let key = stored.versionOf?.key ?? stored
+      let key = stored.clientKeyAndVersion?.key ?? stored
       guard let name = versions.keys.first(where: { $0.name.utf8.elementsEqual(key.bytes) })?.name else { continue }
       let parts = content.parts?.map(\.name.key)
       for used in [stored] + (parts ?? []) { others[used] = nil }
-      guard stored == key || stored.versionOf?.number == content.record?.number else {
+      guard stored == key || stored.clientKeyAndVersion?.number == content.record?.number else {
         throw Violation("the file of an old version has the record of another")
       }
       // The current version may have been kept already.

@@ -16,8 +16,8 @@ extension DiskKeeper {
   mutating func updateOutages() {
     for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
       guard let run = runs[number] else {
-        let isSeen = outages[number] != nil && matching.contains { $0.path == entry.path && $0.source == entry.device }
-        if entry.role != .removed, !isSeen { note(Outage(state: .missing, reason: Self.absence), of: number) }
+        let isSeen = outages[number] != nil && configuredMounts.contains { $0.path == entry.path && $0.source == entry.device }
+        if entry.role != .removed, !isSeen { note(Outage(state: .missing, reason: Self.notMountedReason), of: number) }
         continue
       }
       switch run.phase {
@@ -36,7 +36,7 @@ extension DiskKeeper {
         note(Outage(state: .failed, reason: reason), of: number)
         // After a failed sync, the page cache may hold data that is not on the disk, so the disk is not retried
         // automatically.
-        idle[run.device] = Idle(retryAt: run.failedSync == nil ? .after(Self.retryPause) : nil)
+        unusedFileSystems[run.device] = UnusedFileSystem(retryAt: run.failedSync == nil ? .after(Self.retryPause) : nil)
       }
     }
   }
@@ -48,18 +48,18 @@ extension DiskKeeper {
       guard run.failedSync == nil, let store = run.node?.parts.store, store.isRemounted.load(ordering: .relaxed) else {
         return false
       }
-      return store.isOpenedReadOnly || members.newest?.current.copies == 1
+      return store.isOpenedReadOnly || members.newestLayout?.current.copies == 1
     }.map(\.device)
   }
 
-  private static let absence = "it is not mounted at a path of Disks="
+  private static let notMountedReason = "it is not mounted at a path of Disks="
 
   private mutating func updateOutages(_ node: DiskNode, _ run: DiskRun, _ number: Int) {
     let (health, failedSync) = (node.parts.health, node.parts.store.syncs.failedReason)
     guard mounts.has(device: run.device), !health.isOverdue else {
       note(
         mounts.has(device: run.device)
-          ? Outage(state: .hanging, reason: "\(DiskThreads.Hanging())") : Outage(state: .missing, reason: Self.absence),
+          ? Outage(state: .hanging, reason: "\(DiskThreads.DiskTimeoutError())") : Outage(state: .missing, reason: Self.notMountedReason),
         of: number)
       return run.stop()
     }
@@ -73,10 +73,10 @@ extension DiskKeeper {
     guard failedSync != nil || Instant.now.since(since) >= Self.errorGracePeriod else { return }
     note(Outage(state: .failed, reason: reason), of: number)
     // Without other copies, keeping the remaining values readable matters more than allowing the disk to be unmounted.
-    guard members.newest?.current.copies != 1 else { return }
+    guard members.newestLayout?.current.copies != 1 else { return }
     if node.parts.store.isOpenedReadOnly, host.replica.layouts.status.dependsOnDisk(named: name(number)) { return }
     run.stop()
-    idle[run.device] = Idle(retryAt: .after(Self.retryPause))
+    unusedFileSystems[run.device] = UnusedFileSystem(retryAt: .after(Self.retryPause))
   }
 
   mutating func note(_ outage: Outage, of number: Int) {
@@ -87,7 +87,7 @@ extension DiskKeeper {
       outageCounts[number, default: 0] += 1
       host.logger.error(
         "\(name(number)) is out of service: \(outage.reason)",
-        metadata: ["path": "\(Self.shown(table.entries[number]?.path ?? ""))"])
+        metadata: ["path": "\(Self.printableExcerpt(table.entries[number]?.path ?? ""))"])
     }
     outages[number] = outage
   }

@@ -9,7 +9,7 @@ extension DiskKeeper {
   typealias Mount = MountTable.Mount
 
   /// The mounts that `Disks=` names.
-  var matching: [Mount] {
+  var configuredMounts: [Mount] {
     Array(mounts.disks(matching: configuration.diskPatterns).prefix(2 * MemberName.diskNumbers.count))
   }
 
@@ -17,14 +17,14 @@ extension DiskKeeper {
   func conflict(of mount: Mount, among all: [Mount]) -> String? {
     if mount.device == mounts.mount(holding: configuration.dataDirectory)?.device { return "holds DataDirectory=" }
     return all.first { $0.device == mount.device }.flatMap {
-      $0 == mount ? nil : "is the same file system as \(Self.shown($0.path))"
+      $0 == mount ? nil : "is the same file system as \(Self.printableExcerpt($0.path))"
     }
   }
 
   /// Like `scan`, but also reopens the file systems for which `intent` is not `.none`, even if they were skipped
   /// before.
   mutating func rescan(_ intent: (Mount) -> DiskTable.Intent) async {
-    await reopen(matching.filter { intent($0) != .none }.map(\.device), intent)
+    await reopen(configuredMounts.filter { intent($0) != .none }.map(\.device), intent)
   }
 
   /// Stops the failed stores on the given devices, and scans these devices again. A store must be reopened to accept
@@ -40,20 +40,20 @@ extension DiskKeeper {
       await DiskSet.wait { readOnly.allSatisfy(\.hasEnded) }
       updateOutages()
     }
-    for device in devices { idle[device] = nil }
+    for device in devices { unusedFileSystems[device] = nil }
     await scan(intent)
   }
 
   /// Examines new file systems, and opens those that are or become this host's disks. Waits for all of them, so that
   /// the cluster learns of them together and moves values only once.
   mutating func scan(_ intent: (Mount) -> DiskTable.Intent) async {
-    do { mounts = try system.mounts() } catch { return complain("the mounted file systems cannot be listed: \(error)") }
-    let all = matching
-    idle = idle.filter { device, idle in
+    do { mounts = try system.mounts() } catch { return logError("the mounted file systems cannot be listed: \(error)") }
+    let all = configuredMounts
+    unusedFileSystems = unusedFileSystems.filter { device, idle in
       all.contains { $0.device == device } && idle.retryAt.map { Instant.now < $0 } ?? true
     }
     let new = all.filter { mount in
-      idle[mount.device] == nil && !runs.values.contains { $0.device == mount.device }
+      unusedFileSystems[mount.device] == nil && !runs.values.contains { $0.device == mount.device }
         && conflict(of: mount, among: all) == nil
     }
     guard !new.isEmpty else { return }
@@ -65,13 +65,13 @@ extension DiskKeeper {
       let intent = intent(sight.mount) == .takeIfEmpty && !mayTake ? .none : intent(sight.mount)
       do {
         guard let (number, id) = try await claim(sight, intent, taken: claimed.map(\.number)) else { continue }
-        enter(sight.mount, as: number, id: id, sight.serialNumber, isAdded: intent == .add)
+        addToTable(sight.mount, as: number, id: id, sight.serialNumber, isAdded: intent == .add)
         claimed.append((number, sight.mount, id))
       } catch {
         noteFailure(of: sight.mount, error)
       }
     }
-    do throws(Failure) { try await save() } catch { complain(error.message) }
+    do throws(Failure) { try await save() } catch { logError(error.message) }
     let opening = claimed.filter { table.entries[$0.number]?.id == $0.id }.compactMap {
       open($0.mount, as: $0.number, id: $0.id)
     }
@@ -91,7 +91,7 @@ extension DiskKeeper {
 
     init(_ mount: Mount) throws {
       var content = try DiskFiles.content(of: mount.path)
-      let found = try? LayoutFile.found(inDataDirectory: DiskFiles.storePath(on: mount.path))
+      let found = try? LayoutFile.readWithDiskID(inDataDirectory: DiskFiles.storePath(on: mount.path))
       // The label keeps the host's original name, so the current name is taken from the layout.
       if case .store(let label) = content,
         let member = found?.contents.record.known?.lists.last?.members.first(where: { $0.disk == found?.disk })
@@ -122,8 +122,8 @@ extension DiskKeeper {
     Int, id: String
   )? {
     let (mount, content) = (sight.mount, sight.content)
-    let isMember = members.newest?.members.contains { $0.disk == sight.disk } ?? false
-    let hasOnlyCopies = sight.layout.map { $0.cluster == members.newest?.cluster && $0.current.copies == 1 } ?? false
+    let isMember = members.newestLayout?.members.contains { $0.disk == sight.disk } ?? false
+    let hasOnlyCopies = sight.layout.map { $0.cluster == members.newestLayout?.cluster && $0.current.copies == 1 } ?? false
     let claim = { [table, host = configuration.nodeName] (intent: DiskTable.Intent) in
       table.claim(content, intent, host: host, isMember: isMember, hasOnlyCopies: hasOnlyCopies)
     }
@@ -132,26 +132,26 @@ extension DiskKeeper {
       let isInUse =
         table.entries[number]?.id == content.label?.id && runs[number].map { mounts.has(device: $0.device) } == true
       guard isInUse || taken.contains(number) else { return content.label.map { (number, $0.id) } }
-      idle[mount.device] = Idle(complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
+      unusedFileSystems[mount.device] = UnusedFileSystem(complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
     case .new(let number):
       let label = try await threads.perform(on: mount.device) { [name = name(number)] in
         try DiskFiles.label(mount.path, as: name)
       }.get()
-      host.logger.notice("\(Self.shown(mount.path)) is \(label.name) from now on")
+      host.logger.notice("\(Self.printableExcerpt(mount.path)) is \(label.name) from now on")
       (table.entries[number], outages[number], outageCounts[number]) = (nil, nil, nil)
       return (number, label.id)
     case .removed(let number):
-      idle[mount.device] = Idle()
+      unusedFileSystems[mount.device] = UnusedFileSystem()
       table.entries[number]?.path = mount.path
       table.entries[number]?.device = mount.source
     case .unused(let reason):
       let canBeAdded = if case .unused = claim(.add) { false } else { true }
-      idle[mount.device] = Idle(complaint: reason, isEmpty: content.isEmpty, canBeAdded: canBeAdded)
+      unusedFileSystems[mount.device] = UnusedFileSystem(complaint: reason, isEmpty: content.isEmpty, canBeAdded: canBeAdded)
     }
     return nil
   }
 
-  private mutating func enter(_ mount: Mount, as number: Int, id: String, _ serialNumber: String?, isAdded: Bool) {
+  private mutating func addToTable(_ mount: Mount, as number: Int, id: String, _ serialNumber: String?, isAdded: Bool) {
     if table.entries[0] == nil { table.entries[0] = DiskTable.Entry(hasOwnValues ? .storing : .removed) }
     let (own, path) = (mounts.mount(holding: configuration.dataDirectory), host.dataPath)
     table.entries[0]?.place(at: path, own?.source ?? "", own?.serialNumber)
@@ -164,13 +164,13 @@ extension DiskKeeper {
   /// Whether the data directory has values.
   var hasOwnValues: Bool {
     let usage = host.store.usage
-    return usage.total.count.values > 0 || !usage.isCounted && !host.replica.layouts.isFresh
+    return usage.total.count.values > 0 || !usage.isCounted && !host.replica.layouts.wasEmptyAtStartup
   }
 
   private mutating func open(_ mount: Mount, as number: Int, id: String) -> DiskRun? {
     do {
       let loan = try threads.lend(to: mount.device)
-      let configuration = configuration.ofDisk(number, in: DiskFiles.storePath(on: mount.path))
+      let configuration = configuration.forDisk(number, in: DiskFiles.storePath(on: mount.path))
       let run = DiskRun(device: mount.device, loan) { [host, info] in
         // The file system may have been unmounted since it was examined.
         guard try DiskFiles.content(of: mount.path).label?.id == id else { throw SystemError.absent(call: "open") }
@@ -187,10 +187,10 @@ extension DiskKeeper {
   /// Records that a file system cannot be used. The failure is attributed to the disk that was last mounted there.
   private mutating func noteFailure(of mount: Mount, _ error: any Error) {
     let found = table.entries.first { $1.path == mount.path && $1.device == mount.source && runs[$0] == nil }
-    idle[mount.device] = Idle(
+    unusedFileSystems[mount.device] = UnusedFileSystem(
       complaint: found == nil ? "cannot be used: \(error)" : nil, retryAt: .after(Self.retryPause))
     guard let (number, entry) = found, entry.role != .removed else { return }
-    note(Outage(state: error is DiskThreads.Hanging ? .hanging : .failed, reason: "\(error)"), of: number)
+    note(Outage(state: error is DiskThreads.DiskTimeoutError ? .hanging : .failed, reason: "\(error)"), of: number)
   }
 }
 

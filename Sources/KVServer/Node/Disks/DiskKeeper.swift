@@ -16,7 +16,7 @@ struct DiskKeeper: Worker {
   }
 
   /// A file system that has been examined and is not in use.
-  struct Idle: Sendable {
+  struct UnusedFileSystem: Sendable {
     /// The reason why the file system is unused. Nil if the state of its disk already explains that.
     var complaint: String?
     /// The time at which to examine the file system again. Nil if that waits for an administrator's command or a new
@@ -47,9 +47,9 @@ struct DiskKeeper: Worker {
   var outageCounts: [Int: Int] = [:]
   var errorsSince: [Int: Instant] = [:]
   /// The unused file systems, by device.
-  var idle: [String: Idle] = [:]
+  var unusedFileSystems: [String: UnusedFileSystem] = [:]
   private var nextTrim = Instant.now
-  private var trouble = RepeatedError()
+  private var repeatedError = ErrorLogThrottle()
 
   init(host: NodeParts, _ info: NodeInfo, _ system: DiskSystem, _ disks: DiskSet) throws {
     let table: DiskTable
@@ -57,7 +57,7 @@ struct DiskKeeper: Worker {
       throw StoreRefusal(
         description: "data directory \(host.dataPath): \(error); remove that file to have the disks found anew")
     }
-    if !table.entries.isEmpty { _ = host.current.replace(by: host.current.value.configuration.listingItself) }
+    if !table.entries.isEmpty { _ = host.current.replace(by: host.current.value.configuration.withSelfAsDefaultPeer) }
     (self.host, self.table, saved, self.info, self.system, self.disks) = (host, table, table, info, system, disks)
     threads = DiskThreads { [executors = host.executors] in try system.threads(executors) }
   }
@@ -65,11 +65,11 @@ struct DiskKeeper: Worker {
   var configuration: Configuration { host.current.value.configuration }
   var members: HostMembers { host.replica.peerRequests.host }
   private var isNeeded: Bool {
-    !configuration.diskPatterns.isEmpty || !table.entries.isEmpty || members.newest?.current.hasDisks == true
+    !configuration.diskPatterns.isEmpty || !table.entries.isEmpty || members.newestLayout?.current.hasDisks == true
   }
 
   var pace: Duration { isNeeded ? .seconds(2) : Self.idlePace }
-  var events: [Event] { [disks.news] }
+  var events: [Event] { [disks.wakeup] }
 
   func name(_ number: Int) -> String { MemberName.of(configuration.nodeName, disk: number) }
 
@@ -100,7 +100,7 @@ struct DiskKeeper: Worker {
       await reopen(remountedDevices)
     }
     await settle()
-    if isReloaded { members.exchange() }
+    if isReloaded { members.exchangeLocalState() }
     if !runs.isEmpty, Instant.now >= nextTrim {
       Process.trimHeap()
       nextTrim = .after(Self.trimPause)
@@ -122,21 +122,21 @@ struct DiskKeeper: Worker {
     saved = table
   }
 
-  mutating func complain(_ text: String) { if trouble.note(text, at: .now) { host.logger.error("\(text)") } }
+  mutating func logError(_ text: String) { if repeatedError.note(text, at: .now) { host.logger.error("\(text)") } }
 
   /// The disks that the host reports to the cluster. A read-only disk is included, because values can still be copied
   /// from it.
-  var working: [Int: DiskNode] {
+  var reportedDisks: [Int: DiskNode] {
     runs.compactMapValues(\.node).filter { outages[$0] == nil || $1.parts.store.isOpenedReadOnly }
   }
 
   /// The disks that layout changes no longer wait for: they have been out of service for `DiskGrace=`, or an
   /// administrator has removed them while a running change still depends on them.
-  var overdue: Set<Int> {
-    let awaited = members.newest?.next?.members.map(\.name) ?? []
+  var disksPastGracePeriod: Set<Int> {
+    let awaited = members.newestLayout?.next?.members.map(\.name) ?? []
     let found = outages.filter { number, outage in
       let isRemoved =
-        table.entries[number]?.role == .leaving && working[number] == nil && awaited.contains(name(number))
+        table.entries[number]?.role == .leaving && reportedDisks[number] == nil && awaited.contains(name(number))
       return isRemoved || configuration.diskGrace.map { Instant.now.since(outage.since) >= $0 } ?? false
     }
     return Set(found.keys)
@@ -144,20 +144,20 @@ struct DiskKeeper: Worker {
 
   private mutating func settle() async {
     updateOutages()
-    if let layout = members.newest, !runs.contains(where: { $1.isOpening && outages[$0] == nil }) {
+    if let layout = members.newestLayout, !runs.contains(where: { $1.isOpening && outages[$0] == nil }) {
       let before = table
       if configuration.storesOnDisksOnly, table.entries[0]?.role == .storing,
-        (try? checkOthersSuffice(without: 0)) != nil
+        (try? checkEnoughDisksRemain(without: 0)) != nil
       {
         table.entries[0]?.role = .leaving
       }
-      table.follow(
-        layout, host: configuration.nodeName, working: working.mapValues(\.parts.store.disk),
-        busy: Set(working.filter(\.value.isBusy).keys), overdue: overdue)
+      table.updateRoles(
+        layout, host: configuration.nodeName, working: reportedDisks.mapValues(\.parts.store.disk),
+        busy: Set(reportedDisks.filter(\.value.isBusy).keys), overdue: disksPastGracePeriod)
       for (number, entry) in table.entries where entry.isGivenUp && before.entries[number]?.isGivenUp != true {
         host.logger.warning("\(name(number)) is given up: replace or remove it; kvctl status shows the commands")
       }
-      do throws(Failure) { try await save() } catch { complain(error.message) }
+      do throws(Failure) { try await save() } catch { logError(error.message) }
     }
     for (number, entry) in table.entries where entry.role == .removed {
       runs[number]?.stop(.emptied)

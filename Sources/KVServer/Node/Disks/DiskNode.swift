@@ -20,7 +20,7 @@ final class DiskNode: Sendable {
     parts = try NodeParts(configuration, diskID: id, of: host, executors)
     let files = parts.makeValueService()
     requests = RequestHandler(
-      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.all, sizes: parts.ruleNotices.sizes),
+      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.clusterStatus, quotaLedger: parts.ruleNotices.quotaLedger),
       node: info,
       peerRequests: files.peerRequests)
     status = parts.makeStatus(parts.makeDiskNotices())
@@ -40,11 +40,11 @@ final class DiskNode: Sendable {
 
   func adopt(_ host: Configuration) {
     let own = parts.current.value.configuration
-    let configuration = host.ofDisk(MemberName.disk(of: own.nodeName), in: own.dataDirectory)
+    let configuration = host.forDisk(MemberName.disk(of: own.nodeName), in: own.dataDirectory)
     guard configuration != own else { return }
     _ = parts.current.replace(by: configuration)
     _ = parts.replica.coordinator.backgroundTasks.submit(about: nil) { [layouts = parts.replica.layouts] in
-      await layouts.reloaded()
+      await layouts.applyReloadedConfiguration()
     }
   }
 }

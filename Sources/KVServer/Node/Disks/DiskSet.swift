@@ -24,14 +24,14 @@ final class DiskSet: Sendable {
   private static let commandTimeout = Duration.seconds(50)
 
   /// Signalled when a command arrives or the configuration is reloaded.
-  let news = Event()
+  let wakeup = Event()
   private let findings = Mutex(Findings())
   private let requests = Mutex<[Request]>([])
   private let host = Mutex(Host())
   private let isReloaded = Atomic(false)
 
   var reports: DiskReports { findings.withLock { $0.reports } }
-  var serving: [DiskNode] { findings.withLock { $0.serving }.sorted { $0.key < $1.key }.map(\.value) }
+  var servingDisks: [DiskNode] { findings.withLock { $0.serving }.sorted { $0.key < $1.key }.map(\.value) }
 
   /// Returns the handler of a disk that accepts requests. The data directory has the number 0.
   subscript(number: Int) -> RequestHandler? {
@@ -45,7 +45,7 @@ final class DiskSet: Sendable {
 
   func noteReload() {
     isReloaded.store(true, ordering: .relaxed)
-    news.signal()
+    wakeup.signal()
   }
 
   func takeReload() -> Bool { isReloaded.exchange(false, ordering: .relaxed) }
@@ -58,7 +58,7 @@ final class DiskSet: Sendable {
       requests.append((order, reply))
       return true
     }
-    news.signal()
+    wakeup.signal()
     guard isTaken, case .message(let result) = await reply.next(until: .after(Self.commandTimeout)) else {
       throw Failure(.unavailable, "DISK: the node is still busy with its disks; kvctl disk list shows what comes of it")
     }
@@ -76,7 +76,7 @@ final class DiskSet: Sendable {
 
   /// Forces the process to exit if it has not stopped after a timeout. A task that waits for a disk cannot be
   /// cancelled, and would keep the node from stopping.
-  func exitIfHeldUp(on threads: IOExecutor, _ logger: Logger, _ forceExit: @escaping @Sendable () -> Void) {
+  func exitIfShutdownHangs(on threads: IOExecutor, _ logger: Logger, _ forceExit: @escaping @Sendable () -> Void) {
     guard !reports.disks.isEmpty else { return }
     Task(executorPreference: threads) {
       _ = await threads.wait(until: .after(DiskThreads.operationTimeout))

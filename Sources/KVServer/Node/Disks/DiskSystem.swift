@@ -39,7 +39,7 @@ final class DiskThreads: Sendable {
   }
 
   /// The error for a disk that does not respond in time.
-  struct Hanging: Error, CustomStringConvertible {
+  struct DiskTimeoutError: Error, CustomStringConvertible {
     var description: String { "it does not answer" }
   }
 
@@ -55,7 +55,7 @@ final class DiskThreads: Sendable {
   /// them.
   func lend(to device: String) throws -> Loan {
     let executors = try state.withLock { state in
-      guard !state.devices.contains(device) else { throw Hanging() }
+      guard !state.devices.contains(device) else { throw DiskTimeoutError() }
       let executors = try state.free.popLast() ?? make()
       state.devices.insert(device)
       return executors
@@ -70,7 +70,7 @@ final class DiskThreads: Sendable {
     let mailbox = Mailbox<Result<Outcome, any Error>>()
     Task(executorPreference: IOExecutor.current) { mailbox.put(await self.wait(on: device, for: calls)) }
     guard case .message(let result) = await mailbox.next(until: .after(Self.operationTimeout)) else {
-      return .failure(Hanging())
+      return .failure(DiskTimeoutError())
     }
     return result
   }

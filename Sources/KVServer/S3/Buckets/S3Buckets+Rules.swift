@@ -48,8 +48,8 @@ extension S3Buckets {
     var policy = try mappingFailures { () throws(S3Error) in
       try S3BucketPolicy(document, for: rules, present: exchange.cluster.settings.rules)
     }
-    try exchange.checkDenialsHold(policy)
-    if await !mayOpenVersions(by: policy, exchange, at: client) { policy = policy.withoutVersions }
+    try exchange.checkDenialsAreEnforceable(policy)
+    if await !mayExposeOldVersions(by: policy, exchange, at: client) { policy = policy.withoutVersions }
     if policy.rules.contains(where: { $0.publicAccess != nil }) { try Self.check(.byPolicy, isNotBlockedIn: bucket) }
     try await setRules(exchange, at: client) { rules.setPolicy(policy, in: &$0) }
     return .written(HTTPResponseHead(status: 204), [])
@@ -58,7 +58,7 @@ extension S3Buckets {
   /// Returns whether the policy's rules about old versions may take effect. Earlier releases accepted such a policy but
   /// kept the versions private. Putting it must still succeed during an upgrade, and for a client that may only repeat
   /// the current state.
-  private func mayOpenVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
+  private func mayExposeOldVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
     -> Bool
   {
     guard policy != policy.withoutVersions else { return true }
@@ -66,7 +66,7 @@ extension S3Buckets {
     exchange.rules.setPolicy(policy, in: &edited)
     guard edited != exchange.cluster.settings else { return true }
     guard mayManage(exchange, at: client) else { return false }
-    return await settings(exchange).hostsUnfit(for: edited).isEmpty
+    return await settings(exchange).incompatibleHosts(for: edited).isEmpty
   }
 
   func setACL(_ acl: S3BucketACL, _ exchange: S3Exchange, _ bucket: S3Properties, at client: borrowing Client)
@@ -76,7 +76,7 @@ extension S3Buckets {
     try await setRules(exchange, at: client, isSo: exchange.has(acl)) { exchange.rules.setACL(acl, in: &$0) }
   }
 
-  private static func check(_ way: S3Openness, isNotBlockedIn bucket: S3Properties) throws(ExchangeError) {
+  private static func check(_ way: S3PublicAccessMechanisms, isNotBlockedIn bucket: S3Properties) throws(ExchangeError) {
     guard bucket.publicAccessBlock?.blocked.contains(way) == true else { return }
     throw ExchangeError(
       S3Error(.accessDenied, "the bucket's PublicAccessBlock forbids public access; change that first"))
@@ -120,7 +120,7 @@ extension S3Buckets {
       try await record.changeWriteRules(of: exchange.rules.prefix, subject, change)
       return true
     }
-    let unfit = await record.hostsUnfit(for: edited)
+    let unfit = await record.incompatibleHosts(for: edited)
     guard unfit.isEmpty else { throw .refused(.needsHosts(unfit, for: "rules of this kind", subject)) }
     do throws(ExchangeError) {
       // Do this even if nothing seems to change: a failed request may have changed the record without updating this
@@ -141,32 +141,32 @@ extension S3Buckets {
   }
 
   func mayManage(_ exchange: S3Exchange, at client: borrowing Client) -> Bool {
-    access.permits(exchange.needToManage, to: exchange.caller, at: client, exchange.cluster.access)
+    access.permits(exchange.managePermission, to: exchange.caller, at: client, exchange.cluster.access)
   }
 
   func checkMayManage(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
     try await access.check(
-      [exchange.needToManage], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
+      [exchange.managePermission], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
   }
 }
 
 extension S3Exchange {
   var rules: S3BucketRules { S3BucketRules(of: bucket) }
 
-  var needToManage: RequiredPermission { RequiredPermission(.manage, keys: rules.prefix) }
+  var managePermission: RequiredPermission { RequiredPermission(.manage, keyOrPrefix: rules.prefix) }
 
   /// The permissions that `Anonymous=` or an open cluster gives to clients on other hosts, regardless of rules.
   private var configuredGrants: Grants { cluster.configuration.access.anonymousGrants(isOwnHost: false) }
 
   /// Throws if the policy denies access that the configuration grants. A denial only restricts public rules.
-  fileprivate func checkDenialsHold(_ policy: S3BucketPolicy) throws(ExchangeError) {
+  fileprivate func checkDenialsAreEnforceable(_ policy: S3BucketPolicy) throws(ExchangeError) {
     guard policy.deniesAny(of: configuredGrants) else { return }
     throw ExchangeError(
       S3Error(
         .notImplemented, "a Deny cannot close what Anonymous= or a cluster without access keys opens; nothing was set"))
   }
 
-  var openness: S3Openness { S3Openness(of: rules, cluster.settings, configured: configuredGrants) }
+  var openness: S3PublicAccessMechanisms { S3PublicAccessMechanisms(of: rules, cluster.settings, configured: configuredGrants) }
 
   /// Returns whether the bucket has `acl`. `public-read` also counts if the configuration lets all clients list the
   /// bucket, which is what that ACL grants in S3.
@@ -174,6 +174,6 @@ extension S3Exchange {
     let present = rules.acl(in: cluster.settings)
     return acl == present
       || acl == .publicRead && present == .private
-        && configuredGrants.permit(RequiredPermission(.list, keys: rules.prefix))
+        && configuredGrants.permit(RequiredPermission(.list, keyOrPrefix: rules.prefix))
   }
 }

@@ -40,7 +40,7 @@ extension S3Buckets {
     case .versioning, .objectLock: try await changeVersioning(setting, exchange, document, at: client)
     case .publicAccessBlock: try await blockPublicAccess(exchange, document, bucket, at: client)
     default:
-      guard let wanted = try? XMLDocument.s3(document), setting.isInForce(wanted) else {
+      guard let wanted = try? XMLDocument.s3(document), setting.matchesFixedConfiguration(wanted) else {
         throw .notImplemented("changing ?\(setting.rawValue) of a bucket")
       }
     }
@@ -72,11 +72,11 @@ extension S3Buckets {
     async throws(ExchangeError)
   {
     let (mayLift, wanted) = (mayManage(exchange, at: client), block?.blocked ?? [])
-    let text = { (ways: S3Openness) in
-      let names = [(S3Openness.byACL, "ACLs"), (.byPolicy, "policies")].filter { ways.contains($0.0) }.map(\.1)
+    let text = { (ways: S3PublicAccessMechanisms) in
+      let names = [(S3PublicAccessMechanisms.byACL, "ACLs"), (.byPolicy, "policies")].filter { ways.contains($0.0) }.map(\.1)
       return names.isEmpty ? AdministrativeChange.absent : "blocks \(names.listed)"
     }
-    try await recording(
+    try await withChangeLogged(
       "public access block of", from: text(present.publicAccessBlock?.blocked ?? []), to: text(wanted), exchange
     ) {
       () async throws(ExchangeError) in
@@ -146,7 +146,7 @@ extension S3Buckets {
     }
     guard exchange.request.key != nil, acl != .private else { return acl }
     let anonymous = exchange.cluster.access.anonymousGrants(isOwnHost: false)
-    guard acl == .publicRead, anonymous.permit(RequiredPermission(.read, keys: exchange.key.bytes)) else {
+    guard acl == .publicRead, anonymous.permit(RequiredPermission(.read, keyOrPrefix: exchange.key.bytes)) else {
       throw ExchangeError(
         S3Error(
           .notImplemented,

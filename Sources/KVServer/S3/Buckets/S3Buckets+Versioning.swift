@@ -33,7 +33,7 @@ extension S3Buckets {
 
   /// Throws if a new bucket could not get Object Lock. Other dialects need no bucket, so the prefix may already be in
   /// use. Locks would permanently affect those values, so that case requires `manage`.
-  func checkMayGetLocks(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
+  func checkMayEnableObjectLock(_ exchange: S3Exchange, at client: borrowing Client) async throws(ExchangeError) {
     let absent = await settings(exchange).exchange.absentHosts(for: .versions)
     guard absent.isEmpty else {
       let reason =
@@ -48,21 +48,21 @@ extension S3Buckets {
 
   /// Enables Object Lock for a bucket that was created with it, and returns once all hosts know. Until then the
   /// bucket's record has `pendingLocks`, which lets a repeated CreateBucket finish the work without `manage`.
-  func finishLocks(_ exchange: S3Exchange) async throws(ExchangeError) {
+  func finishEnablingObjectLock(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let record = try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority)
     else {
       throw ExchangeError(S3Error(.operationAborted, "the bucket was deleted meanwhile; try again"))
     }
-    guard let name = S3Properties(record.fields).pendingLocks else {
+    guard let name = S3Properties(record.fields).pendingLockRuleName else {
       if values.current.value.settings.versioning(ofBucket: exchange.bucket)?.hasLocks == true { return }
       throw ExchangeError(
         S3Error(.invalidBucketState, "the bucket exists without Object Lock; enable it with PutObjectLockConfiguration")
       )
     }
     try await settings(exchange).changeWriteRules(of: exchange.rules.prefix, exchange.subject) {
-      exchange.rules.beginLocks(name: name, in: &$0)
+      exchange.rules.enableObjectLock(name: name, in: &$0)
     }
-    try await changeBucket(exchange) { if $0.pendingLocks == name { $0.pendingLocks = nil } }
+    try await changeBucket(exchange) { if $0.pendingLockRuleName == name { $0.pendingLockRuleName = nil } }
   }
 
   /// Returns whether the bucket has no object, version or delete marker that is visible through S3.
@@ -72,7 +72,7 @@ extension S3Buckets {
       request.limit = 1
       return try await catalog.page(request, exchange.cluster).entries.isEmpty
     }
-    return try await !catalog.versions.showsAnyToS3(below: exchange.rules.prefix)
+    return try await !catalog.versions.hasVersionsVisibleToS3(below: exchange.rules.prefix)
   }
 
   /// Removes a deleted bucket's versioning rule, as of the request's snapshot. If a write overlapped the deletion, the

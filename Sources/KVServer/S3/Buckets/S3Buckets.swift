@@ -22,7 +22,7 @@ struct S3Buckets: Sendable {
 
   /// Runs `change`, which returns whether it changed the bucket, and logs it as an administrative change.
   @discardableResult
-  func recording(
+  func withChangeLogged(
     _ what: String, from before: String, to after: String, _ exchange: S3Exchange,
     _ change: () async throws(ExchangeError) -> Bool
   ) async throws(ExchangeError) -> Bool {
@@ -38,7 +38,7 @@ struct S3Buckets: Sendable {
   ) async throws(ExchangeError) -> Response {
     // Public rules are ignored here: they do not make a bucket appear in the list.
     let access = exchange.cluster.configuration.access
-    guard !access.checksPermissions || access.commonGrants != Grants.none || exchange.caller.name != nil else {
+    guard !access.checksPermissions || access.grantsForEveryClient != Grants.none || exchange.caller.name != nil else {
       throw ExchangeError(S3Error(.accessDenied))
     }
     var buckets: [(name: String, created: HTTPDate)] = []
@@ -51,7 +51,7 @@ struct S3Buckets: Sendable {
       let page = try await catalog.page(request, exchange.cluster)
       for case .value(let value) in page.entries {
         let name = String(decoding: value.key.dropFirst(S3Name.buckets.count), as: UTF8.self)
-        let need = RequiredPermission(.list, keys: Array("\(name)/".utf8))
+        let need = RequiredPermission(.list, keyOrPrefix: Array("\(name)/".utf8))
         if self.access.permits(need, to: exchange.caller, at: client, access) {
           buckets.append((name, value.modifiedAt))
         }
@@ -89,7 +89,7 @@ struct S3Buckets: Sendable {
     let hasLocks = try mappingFailures { () throws(S3Error) in try exchange.head.asksForLocks }
     // Create the bucket before setting its ACL: if the node is killed in between, nothing is public.
     let isNew = try await createIfAbsent(exchange, hasLocks: hasLocks, at: client)
-    if hasLocks { try await finishLocks(exchange) }
+    if hasLocks { try await finishEnablingObjectLock(exchange) }
     if isNew {
       if acl != .private { try await setACL(acl, exchange, S3Properties(), at: client) }
     } else if !isSo {
@@ -105,15 +105,15 @@ struct S3Buckets: Sendable {
   {
     let name = S3Name.bucket(exchange.bucket)
     guard try await values.head(try Key(s3: name), consistency: .majority) == nil else { return false }
-    let need = RequiredPermission(.create, keys: exchange.rules.prefix)
+    let need = RequiredPermission(.create, keyOrPrefix: exchange.rules.prefix)
     try await access.check([need], exchange.subject, from: exchange.caller, at: client, exchange.cluster)
     try access.checkWithoutRules([need], exchange, at: client)
-    if hasLocks { try await checkMayGetLocks(exchange, at: client) }
+    if hasLocks { try await checkMayEnableObjectLock(exchange, at: client) }
     // The deletion of an earlier bucket may have been interrupted.
     try await removeVersioning(exchange)
     var properties = S3Properties()
-    (properties.owner, properties.pendingLocks) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
-    return try await recording("bucket", from: AdministrativeChange.absent, to: "exists", exchange) {
+    (properties.owner, properties.pendingLockRuleName) = (exchange.owner.id, hasLocks ? Self.newRuleName() : nil)
+    return try await withChangeLogged("bucket", from: AdministrativeChange.absent, to: "exists", exchange) {
       () async throws(ExchangeError) in
       try await catalog.put(name, properties, if: ["If-None-Match": "*"])
     }
@@ -157,7 +157,7 @@ struct S3Buckets: Sendable {
       try await removeRules(exchange)
     }
     try await DeletedBuckets(values: values.singleFiles).keep(bucket, of: Array(exchange.bucket.utf8))
-    let isDeleted = try await recording("bucket", from: "exists", to: AdministrativeChange.absent, exchange) {
+    let isDeleted = try await withChangeLogged("bucket", from: "exists", to: AdministrativeChange.absent, exchange) {
       () async throws(ExchangeError) in
       try await values.delete(try Key(s3: S3Name.bucket(exchange.bucket)))
     }

@@ -12,12 +12,12 @@ final class BucketLeases: Sendable {
   static let deletionDelay = duration * 1.1
   private static let countMax = 1024
 
-  private let ends = Mutex<[String: Instant]>([:])
+  private let expiryTimes = Mutex<[String: Instant]>([:])
 
-  func covers(_ bucket: String, at now: Instant) -> Bool { ends.withLock { $0[bucket].map { now < $0 } ?? false } }
+  func covers(_ bucket: String, at now: Instant) -> Bool { expiryTimes.withLock { $0[bucket].map { now < $0 } ?? false } }
 
   func grant(_ bucket: String, askedAt start: Instant) {
-    ends.withLock { ends in
+    expiryTimes.withLock { ends in
       if ends.count >= Self.countMax { ends = [:] }
       ends[bucket] = start.advanced(by: Self.duration)
     }

@@ -11,7 +11,7 @@ extension S3Catalog {
     let page = try await request.page { request throws(ExchangeError) in
       try await values.list(request, cluster)
     }
-    guard page.missing.isEmpty else { throw .refused(.unlisted(by: page.missing)) }
+    guard page.missingNodes.isEmpty else { throw .refused(.incompleteListing(by: page.missingNodes)) }
     return page
   }
 
@@ -19,7 +19,7 @@ extension S3Catalog {
     // A deleted bucket must not appear empty. One check for each pass of a follower is enough.
     if asked.group == nil { _ = try await bucket(exchange) }
     let prefix = Array((exchange.rules.prefix + asked.prefix).prefix(Key.bytesMax))
-    let request = SlotsRequest(prefix: prefix, group: asked.group, places: asked.places)
+    let request = SlotsRequest(prefix: prefix, group: asked.group, slotIndices: asked.slotIndices)
     guard let answer = try await values.singleFiles.slots(request) else {
       throw .notImplemented("?\(SlotsRequest.parameter) before all hosts have this release and a layout")
     }

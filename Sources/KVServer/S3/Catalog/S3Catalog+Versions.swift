@@ -10,10 +10,10 @@ struct S3Version {
   /// The version's head, which has a version record if and only if the bucket has versioning.
   let head: ValueHead
   /// Whether the store has a version record, even if it is hidden from S3.
-  let isRecorded: Bool
+  let hasVersionRecord: Bool
 
   init(_ head: ValueHead, at storedKey: Key, hasVersioning: Bool) {
-    (self.storedKey, isRecorded) = (storedKey, head.versionRecord != nil)
+    (self.storedKey, hasVersionRecord) = (storedKey, head.versionRecord != nil)
     self.head = head.shownToS3(hasVersioning: hasVersioning)
   }
 
@@ -27,7 +27,7 @@ struct S3Version {
 
 /// The versioning and lock parameters of a write of an object.
 struct S3WriteTerms {
-  var terms = VersionTerms()
+  var terms = VersioningOptions()
   var keepsVersions = false
   /// Whether the request or its bucket has a lock for the new version.
   var isLocked = false
@@ -44,7 +44,7 @@ extension S3Exchange {
   var version: VersionName? { request.version.flatMap { versioning == nil ? nil : $0 } }
 
   /// Whether the request may access versions other than the current one.
-  var reachesOldVersions: Bool {
+  var mayAccessOldVersions: Bool {
     let operands = request.action.operands
     if let copy = operands.source, copy.version != nil, cluster.settings.versioning(ofBucket: copy.bucket) != nil {
       return true
@@ -140,7 +140,7 @@ extension S3Catalog {
     var request = VersionListRequest(prefix: exchange.rules.prefix + listing.prefix)
     (request.delimiter, request.limit) = (listing.delimiter ?? [], listing.max)
     request.from = try await start(of: listing, exchange)
-    let page = listing.max == 0 ? VersionPage() : try await versions.shownToS3(request)
+    let page = listing.max == 0 ? VersionPage() : try await versions.pageVisibleToS3(request)
     return .xml(listing.document(bucket: exchange.bucket, page, owner: owner))
   }
 

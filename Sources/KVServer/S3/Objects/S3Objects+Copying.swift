@@ -33,14 +33,14 @@ extension S3Objects {
       let known = S3Object(source)
       let tags = copy.replacesTags ? stated : known.properties.tags
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
-        var change = S3FieldsChange(kept: kept, properties: known.properties, conditions: conditions, write: write)
+        var change = S3FieldsChange(storedFields: kept, properties: known.properties, conditions: conditions, write: write)
         change.properties.tags = tags
         // The upload created the earlier version, not this one.
         if exchange.versioning != nil { change.properties.uploadID = nil }
         return try await rewrite(version, change, exchange)
       }
       var new = S3Transfer(to: exchange.key, write)
-      (new.kept, new.properties.tags, new.conditions) = (kept, tags, conditions)
+      (new.storedFields, new.properties.tags, new.conditions) = (kept, tags, conditions)
       if isOntoItself { new.conditions.requireUnchanged(source) }
       (new.checksum, new.digests) = (wanted ?? known.checksum?.algorithm, digests)
       return try await transfer(version.storedKey, source, new, exchange)
@@ -77,7 +77,7 @@ extension S3Objects {
   /// version `null` in a bucket without versioning.
   func resolvedSource(_ copy: S3Copy, _ exchange: S3Exchange) async throws(ExchangeError) -> S3Copy {
     var copy = copy
-    if let name = copy.version, !exchange.reachesOldVersions {
+    if let name = copy.version, !exchange.mayAccessOldVersions {
       guard name == .null else { throw ExchangeError(S3Error(.noSuchVersion, details: [.versionID: name.description])) }
       copy.version = nil
     }
@@ -132,16 +132,16 @@ extension S3Objects {
     var properties = new.properties
     properties.hasMD5Checksum = new.checksum == .md5
     var request = try ValueRequest(
-      storing: new.key, new.kept, properties, if: new.conditions,
+      storing: new.key, new.storedFields, properties, if: new.conditions,
       wanted: exchange.digestsToStore(new.checksum, hasMD5: source.fields.md5 != nil), new.write)
     (request.options.digests, request.options.storedAtNanoseconds) = (new.digests, new.storedAtNanoseconds)
     request.options.idempotencyKey = S3Condition(exchange.head).idempotencyKey
     let offsets = new.range.map { Range($0) } ?? 0..<source.byteCount
     do throws(ExchangeError) {
       let files = try await values.sources(offsets, of: key, source.checksum, for: request)
-      return try await stored(by: request, try await values.copy(files, as: request))
+      return try await storedHead(by: request, try await values.copy(files, as: request))
     } catch {
-      guard error.kind == .conflict else { throw S3StatedBody.explained(error, of: request, .unsigned) }
+      guard error.kind == .conflict else { throw S3StatedBody.translatedError(error, of: request, .unsigned) }
       throw ExchangeError(
         S3Error(
           .preconditionFailed, "the source was replaced meanwhile", details: [.condition: Self.sourceCondition])
@@ -150,13 +150,13 @@ extension S3Objects {
   }
 
   /// Returns the head of the value that `request` stored, even if another client has replaced or deleted it since.
-  func stored(by request: ValueRequest, _ response: Response) async throws(ExchangeError) -> ValueHead {
+  func storedHead(by request: ValueRequest, _ response: Response) async throws(ExchangeError) -> ValueHead {
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")
     }
     try request.checkLock(of: response)
     let present = try? await values.head(request.key)
-    let fields = request.options.fields.with(StatedDigest.kept(in: digests))
+    let fields = request.options.fields.with(StatedDigest.storedDigests(in: digests))
     let storedAt = present.flatMap { $0.checksum == checksum ? $0.modifiedAt : nil } ?? .now
     var head = ValueHead(byteCount: request.valueBytes ?? 0, checksum: checksum, modifiedAt: storedAt, fields: fields)
     head.versionRecord = response.writtenVersion
@@ -169,7 +169,7 @@ struct S3Transfer {
   let key: Key
   let write: S3WriteTerms
   var range: ClosedRange<Int>?
-  var kept: HTTPFields = [:]
+  var storedFields: HTTPFields = [:]
   var properties = S3Properties()
   var conditions: HTTPFields = [:]
   var checksum: S3Checksum.Algorithm?

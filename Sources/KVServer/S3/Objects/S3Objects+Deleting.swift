@@ -89,7 +89,7 @@ extension S3Objects {
     var request = ValueRequest(.delete, key)
     request.preconditions = fence
     request.options.versionTerms.writer = exchange.cluster.writer(exchange.caller.name)
-    request.options.versionTerms.marksAbsent = exchange.versioning != nil
+    request.options.versionTerms.addsMarkerIfAbsent = exchange.versioning != nil
     let marker = try await values.answerIfPresent(request)?.response.writtenVersion
     // A delete marker that only a keep rule caused is hidden from S3.
     return marker.flatMap { $0.isShownToS3(current: $0) ? $0.s3Name : nil }
@@ -108,7 +108,7 @@ extension S3Objects {
       if object.hasEmptyVersion, hasVersioning { return object.failing(Self.emptyVersion) }
       if case .number? = object.versionName, !hasVersioning { return object.failing(S3Error(.noSuchVersion)) }
       let permission: Permission = hasVersioning && object.version != nil ? .purge : .delete
-      let need = RequiredPermission(permission, keys: S3Name.object(object.key, in: exchange.bucket).bytes)
+      let need = RequiredPermission(permission, keyOrPrefix: S3Name.object(object.key, in: exchange.bucket).bytes)
       let mayDelete = access.permits(need, to: exchange.caller, at: client, exchange.cluster.access)
       let holder = exchange.caller.name.map { "the access key \($0)" } ?? "a client without an access key"
       return mayDelete ? object : object.failing(S3Error(.accessDenied, "\(holder) lacks \(permission) permission"))

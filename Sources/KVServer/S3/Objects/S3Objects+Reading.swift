@@ -15,12 +15,12 @@ extension S3Objects {
       if let part = reading.part {
         request.options.range = try await range(ofPart: part, exchange, request.options.range)
       }
-      guard let name = exchange.version else { return try await values.answer(request).shownToS3(exchange) }
+      guard let name = exchange.version else { return try await values.answer(request).adjustedForVersioning(exchange) }
       let found = try await versions.read(request, name)
       guard let answer = found?.answer else { throw await catalog.notFoundError(found?.version.record, exchange) }
-      return answer.shownToS3(exchange)
+      return answer.adjustedForVersioning(exchange)
     } catch {
-      throw await explained(error, exchange)
+      throw await refinedError(error, exchange)
     }
   }
 
@@ -46,7 +46,7 @@ extension S3Objects {
   }
 
   /// Refines the store's "not found" into S3's more specific errors, such as NoSuchBucket.
-  private func explained(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
+  private func refinedError(_ error: ExchangeError, _ exchange: S3Exchange) async -> ExchangeError {
     guard case .refused(let failure) = error, failure.kind == .notFound, failure.s3Code == nil else { return error }
     return await catalog.notFoundErrorForCurrent(exchange)
   }
@@ -75,7 +75,7 @@ extension S3Objects {
 
 extension Answer {
   /// Returns the answer with a version record if and only if the bucket has versioning.
-  fileprivate func shownToS3(_ exchange: S3Exchange) -> Answer {
+  fileprivate func adjustedForVersioning(_ exchange: S3Exchange) -> Answer {
     let hasVersioning = exchange.versioning != nil
     return switch response {
     case .value(let head) where hasVersioning != (head.versionRecord != nil):

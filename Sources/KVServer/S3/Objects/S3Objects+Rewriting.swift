@@ -7,7 +7,7 @@ import KVS3
 
 /// New metadata for an object whose bytes do not change.
 struct S3FieldsChange {
-  var kept: HTTPFields
+  var storedFields: HTTPFields
   var properties: S3Properties
   /// Conditions on the change, in addition to the object being unchanged.
   var conditions: HTTPFields = [:]
@@ -45,12 +45,12 @@ extension S3Objects {
       attempt += 1
       do throws(ExchangeError) {
         let present = try await catalog.object(exchange)
-        var change = S3FieldsChange(kept: [:], properties: S3Properties(present.head.fields), keepsTime: true)
-        present.head.fields.append(to: &change.kept)
+        var change = S3FieldsChange(storedFields: [:], properties: S3Properties(present.head.fields), keepsTime: true)
+        present.head.fields.append(to: &change.storedFields)
         change.properties.tags = tags
         change.write = exchange.writeTerms
-        if present.isRecorded { change.write.keepsVersions = true }
-        change.write.terms.amends = change.write.keepsVersions
+        if present.hasVersionRecord { change.write.keepsVersions = true }
+        change.write.terms.updatesMetadataOnly = change.write.keepsVersions
         _ = try await rewrite(present, change, exchange)
         return present
       } catch {
@@ -75,21 +75,21 @@ extension S3Objects {
     guard let checksum = object.checksum, object.byteCount > 0 else {
       // Composition needs bytes and a checksum that identifies them, so fall back to a copy.
       var new = S3Transfer(to: key, change.write)
-      (new.kept, new.properties, new.conditions) = (change.kept, change.properties, conditions)
+      (new.storedFields, new.properties, new.conditions) = (change.storedFields, change.properties, conditions)
       new.checksum = change.properties.checksum == nil ? S3Object(object).checksum?.algorithm : nil
       new.storedAtNanoseconds = storedAt
       return try await transfer(key, object, new, exchange)
     }
-    let digests = StatedDigest.kept(in: object.fields.digests)
+    let digests = StatedDigest.storedDigests(in: object.fields.digests)
     var request = try ValueRequest(
-      storing: key, change.kept, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
+      storing: key, change.storedFields, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
     (request.options.peerOperation, request.options.storedAtNanoseconds) = (.compose, storedAt)
     // With versioning, a copy onto itself keeps the object twice, so it counts against the quota.
     let claim = values.claim(for: request)
     defer { claim?.end() }
     try await claim?.grow(to: max(object.byteCount, Charge.bytesMin))
     let whole = Composition([Composition.Part(of: key, checksum, 0..<object.byteCount)])
-    return try await stored(by: request, try await values.answer(request, bytes: whole.written).response)
+    return try await storedHead(by: request, try await values.answer(request, bytes: whole.encoded).response)
   }
 }
 

@@ -29,8 +29,8 @@ struct MultipartKind: UploadKind {
     var request = request
     (request.preconditions, request.options.idempotencyKey) = (conditions, key)
     let response: Response
-    do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.written).response } catch {
-      throw S3StatedBody.explained(error, of: request, .unsigned)
+    do throws(ExchangeError) { response = try await values.answer(request, bytes: sources.encoded).response } catch {
+      throw S3StatedBody.translatedError(error, of: request, .unsigned)
     }
     guard case .stored(_, let checksum, _, let digests, _) = response else {
       throw .broken(reason: "nothing was stored")

@@ -42,20 +42,20 @@ extension S3Uploads {
       throw await noSuchUpload(exchange)
     }
     let present = try await allParts(of: name, exchange.cluster)
-    let parts = try mappingFailures { () throws(S3Error) in try Self.chosen(wanted, of: present, exchange.head) }
+    let parts = try mappingFailures { () throws(S3Error) in try Self.selectedParts(wanted, of: present, exchange.head) }
     var kind = try await kind(of: upload, id, parts, wanted, exchange)
     let wasBegunEarlier = upload.record.attempts.isEmpty && present.first?.number == 0
     do throws(ExchangeError) {
       try await upload.complete(&kind, after: wasBegunEarlier ? try await earlierAttempt(name) : nil)
     } catch {
-      guard case .refused(upload.overtaken) = error else { throw error }
-      throw await overtaken(id, exchange)
+      guard case .refused(upload.conflictFailure) = error else { throw error }
+      throw await conflictError(id, exchange)
     }
     guard let object = kind.object else { throw await noSuchUpload(exchange) }
     return object
   }
 
-  private func overtaken(_ id: String, _ exchange: S3Exchange) async -> ExchangeError {
+  private func conflictError(_ id: String, _ exchange: S3Exchange) async -> ExchangeError {
     do throws(ExchangeError) { _ = try await upload(id, exchange) } catch { return error }
     return ExchangeError(S3Error(.slowDown, "other requests are completing the upload"))
   }
@@ -66,8 +66,8 @@ extension S3Uploads {
     guard let record = try await values.head(try Key(s3: name.part(0)), consistency: .majority) else { return nil }
     let present = try await values.singleFiles.state(of: name.object)
     let text = present.value.map { "\($0.checksum?.entityTag ?? ""),\($0.modifiedAt.secondsSince1970)" } ?? "nothing"
-    let fence = S3Properties(record.fields).replaced == text ? present.fence : nil
-    return CompletionAttempts(unknownUnder: fence ?? .never)
+    let fence = S3Properties(record.fields).replacedValueID == text ? present.fence : nil
+    return CompletionAttempts(unknownUnder: fence ?? .alwaysFailing)
   }
 
   private func allParts(
@@ -82,7 +82,7 @@ extension S3Uploads {
   }
 
   /// Returns the uploaded parts that the client lists, after checking their ETags and sizes.
-  private static func chosen(
+  private static func selectedParts(
     _ wanted: S3Completion, of present: [(number: Int, value: ListedValue)], _ head: HTTPRequestHead
   ) throws(S3Error) -> [ListedValue] {
     let found = Dictionary(present) { first, _ in first }
@@ -122,7 +122,7 @@ extension S3Uploads {
     (properties.uploadID, properties.lock) = (id, VersionLock())
     properties.tag = Self.tag(of: parts)
     (properties.partCount, properties.partSizes) = (parts.count, parts.map(\.byteCount))
-    let (wantedDigests, statedDigests) = try await settleChecksums(&properties, of: parts, wanted, exchange)
+    let (wantedDigests, statedDigests) = try await resolveChecksums(&properties, of: parts, wanted, exchange)
     var kept: HTTPFields = [:]
     upload.fields.append(to: &kept)
     var request = try ValueRequest(storing: exchange.key, kept, properties, wanted: wantedDigests, write)

@@ -9,13 +9,13 @@ import KVS3
 extension S3Uploads {
   /// Replaces the upload's checksum in `properties` with that of the object. Returns the digests that the owners must
   /// store, and those that they must verify while reading the parts.
-  func settleChecksums(
+  func resolveChecksums(
     _ properties: inout S3Properties, of parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> (kept: [StatedDigest.Algorithm], stated: [StatedDigest]) {
     let begun = properties.checksum
-    let (stated, kind) = try mappingFailures { () throws(S3Error) in try Self.statement(exchange.head, about: begun) }
+    let (stated, kind) = try mappingFailures { () throws(S3Error) in try Self.statedChecksum(exchange.head, about: begun) }
     try await checkParts(parts, wanted, begun?.algorithm, exchange)
-    var required = StatedDigest.kept(in: properties.statedDigests)
+    var required = StatedDigest.storedDigests(in: properties.statedDigests)
     var kept: [StatedDigest.Algorithm] = []
     (properties.checksum, properties.statedDigests) = (nil, nil)
     if let algorithm = begun?.algorithm ?? stated?.algorithm {
@@ -41,7 +41,7 @@ extension S3Uploads {
   }
 
   /// Returns the checksum that the head states for the object, and the checksum type if it is certain.
-  private static func statement(
+  private static func statedChecksum(
     _ head: HTTPRequestHead, about begun: S3Checksum?
   ) throws(S3Error) -> (S3ChecksumRequest?, S3Checksum.Kind?) {
     let stated = try S3ChecksumRequest(head).flatMap { $0.text == nil ? nil : $0 }

@@ -39,7 +39,7 @@ struct S3Uploads: Sendable {
       fields.append("x-amz-checksum-algorithm", checksum.algorithm.rawValue)
       fields.append(S3Checksum.kindField, checksum.kind.rawValue)
     }
-    let upload = S3Upload(key: exchange.objectKey, id: id, begun: .now, owner: exchange.owner)
+    let upload = S3Upload(key: exchange.objectKey, id: id, initiatedAt: .now, owner: exchange.owner)
     return .written(HTTPResponseHead(status: 200, fields: fields), upload.document(bucket: exchange.bucket))
   }
 
@@ -75,7 +75,7 @@ struct S3Uploads: Sendable {
             details: [.actualObjectSize: "\(source.byteCount)"]))
       }
       var new = S3Transfer(to: try Key(s3: exchange.upload(upload).part(number)), S3WriteTerms())
-      (new.range, new.kept) = (copy.range, HTTPFields(ofPartOf: exchange.key))
+      (new.range, new.storedFields) = (copy.range, HTTPFields(ofPartOf: exchange.key))
       new.checksum = S3Properties(begun.fields).checksum?.algorithm
       new.digests = try mappingFailures { () throws(S3Error) in try S3StatedBody(exchange).objectDigests }
       return try await objects.transfer(version.storedKey, source, new, exchange)
@@ -100,7 +100,7 @@ struct S3Uploads: Sendable {
 
   /// Throws if another access key started the upload. Called for create-only keys, which must not change or end such an
   /// upload.
-  func checkUploadIsOwn(_ exchange: S3Exchange) async throws(ExchangeError) {
+  func checkCallerOwnsUpload(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let id = exchange.request.action.operands.changedUploadID else { return }
     let name = exchange.upload(id)
     guard name.isWellFormed, let upload = try await catalog.head(name.name) else { return }
@@ -110,7 +110,7 @@ struct S3Uploads: Sendable {
 
   func listUploads(_ listing: S3UploadListing, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
     let owner = exchange.owner(try await catalog.bucket(exchange))
-    let all = S3UploadName.all(in: exchange.bucket)
+    let all = S3UploadName.recordsPrefix(in: exchange.bucket)
     var request = ListRequest(prefix: all + listing.prefix)
     request.delimiter = listing.delimiter ?? []
     request.limit = max(listing.max, 1)
@@ -124,7 +124,7 @@ struct S3Uploads: Sendable {
     let entries = page.entries.prefix(listing.max)
     let uploads = entries.compactMap { entry -> S3Upload? in
       guard case .value(let value) = entry, let name = S3UploadName(parsing: value.key) else { return nil }
-      return S3Upload(key: name.objectKey, id: name.id, begun: name.begunAt ?? value.modifiedAt, owner: owner)
+      return S3Upload(key: name.objectKey, id: name.id, initiatedAt: name.begunAt ?? value.modifiedAt, owner: owner)
     }
     let prefixes = entries.compactMap { entry -> [UInt8]? in
       if case .group(let name) = entry { Array(name.dropFirst(all.count)) } else { nil }
@@ -148,7 +148,7 @@ struct S3Uploads: Sendable {
     let properties = S3Properties(begun.fields)
     let details = S3Upload(
       key: exchange.objectKey, id: listing.uploadID,
-      begun: exchange.upload(listing.uploadID).begunAt ?? begun.modifiedAt, owner: exchange.owner(properties),
+      initiatedAt: exchange.upload(listing.uploadID).begunAt ?? begun.modifiedAt, owner: exchange.owner(properties),
       checksum: properties.checksum.map { ($0.algorithm, $0.kind) })
     var known = [S3Checksum?](repeating: nil, count: page.parts.count)
     if let algorithm = properties.checksum?.algorithm {
@@ -166,7 +166,7 @@ struct S3Uploads: Sendable {
   func parts(
     of upload: S3UploadName, after number: Int = 0, max: Int, _ cluster: Cluster
   ) async throws(ExchangeError) -> (parts: [(number: Int, value: ListedValue)], isTruncated: Bool) {
-    var request = ListRequest(prefix: upload.parts)
+    var request = ListRequest(prefix: upload.partsPrefix)
     request.from = upload.part(min(number, S3Completion.partsMax) + 1)
     request.limit = Swift.max(max, 1)
     let page = try await catalog.page(request, cluster)
@@ -188,6 +188,6 @@ struct S3Uploads: Sendable {
 
   /// Removes the parts of an upload that has ended. What cannot be removed now is left to `UploadCollector`.
   func removeParts(of upload: S3UploadName) async {
-    if upload.isWellFormed { try? await values.deleteMultipartParts(below: upload.parts) }
+    if upload.isWellFormed { try? await values.deleteMultipartParts(below: upload.partsPrefix) }
   }
 }

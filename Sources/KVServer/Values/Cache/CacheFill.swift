@@ -11,7 +11,7 @@ import Logging
 struct CacheFill: Sendable {
   /// The additional time that a source may stall for each cache upstream of it. As a result, only the host next to a
   /// fault fails over to an owner, and the hosts downstream stay in their chain.
-  private static let patiencePerHop = Duration.seconds(1)
+  private static let stallAllowancePerHop = Duration.seconds(1)
   /// The maximum number of sources to try when caches turn out not to have the value any more.
   private static let sourcesMax = 4
 
@@ -48,7 +48,7 @@ struct CacheFill: Sendable {
       let report = TransferReport(fill: self, host: owner)
       switch await report.ask(.wanted) {
       case .source(let source)?:
-        start { await store.receiving(from: .cluster) { await fetch(from: source, report) } }
+        start { await store.runIncomingTransfer(from: .cluster) { await fetch(from: source, report) } }
         return .begun
       case .acknowledged?:
         store.cache.finish(value, as: .abandoned)
@@ -92,7 +92,7 @@ struct CacheFill: Sendable {
     var rest = 0..<value.registerValue.valueBytes
     for attempt in 1...Self.sourcesMax {
       guard let peer = cluster.topology.peer(named: source.host) else { break }
-      let patience = cluster.limits.connectTimeout + Self.patiencePerHop * Int(source.depth)
+      let patience = cluster.limits.connectTimeout + Self.stallAllowancePerHop * Int(source.depth)
       try await receive(&rest, from: peer, within: patience, checksum)
       guard rest.lowerBound == 0, attempt < Self.sourcesMax, !owners.contains(peer),
         await report.ask(.sourceFailed) != nil,
@@ -127,7 +127,7 @@ struct CacheFill: Sendable {
     while !rest.isEmpty {
       var failure: SystemError?
       let offset = rest.lowerBound
-      let result = try? connection.stream.pass(bytesMax: rest.count, at: offset) { bytes in
+      let result = try? connection.stream.consumeAvailable(bytesMax: rest.count, at: offset) { bytes in
         checksum.update(bytes)
         do throws(SystemError) { try value.write(bytes, at: offset) } catch { failure = error }
       }

@@ -11,29 +11,29 @@ final class CacheReading: Sendable {
   let offsets: Range<Int>
   private let value: CachedValue
   private let file: Handoff<File>
-  private let rest: Failover
+  private let failover: Failover
   /// Whether this read saves a transfer to this host.
   private let isHit: Bool
 
   init(_ value: CachedValue, _ file: Handoff<File>, _ offsets: Range<Int>, _ rest: Failover, isHit: Bool) {
-    (self.value, self.file, self.offsets, self.rest, self.isHit) = (value, file, offsets, rest, isHit)
+    (self.value, self.file, self.offsets, self.failover, self.isHit) = (value, file, offsets, rest, isHit)
   }
 
   func send(to stream: borrowing Stream, _ own: LocalValues, _ relay: Relay) async throws(ExchangeError) {
-    let end = try await own.store.using(file) { file async throws(ExchangeError) in
-      try await follow(file, to: stream, own)
+    let end = try await own.store.runOutgoingTransfer(file) { file async throws(ExchangeError) in
+      try await sendAvailableBytes(file, to: stream, own)
     }
     if isHit { own.store.cache.countHit(savedBytes: end - offsets.lowerBound) }
     if end == offsets.upperBound { return }
-    own.store.cache.distrust(value.key)
-    guard let relayed = await rest.relayed(end..<offsets.upperBound) else {
+    own.store.cache.requireVerification(value.key)
+    guard let relayed = await failover.relayed(end..<offsets.upperBound) else {
       throw .broken(reason: "the cache has \(end) of \(offsets.upperBound) bytes, and no owner sends the rest")
     }
-    try await relay.pass(relayed, to: stream)
+    try await relay.relayBody(relayed, to: stream)
   }
 
   /// Sends bytes from the cache file as they become available, and returns the offset reached.
-  private func follow(
+  private func sendAvailableBytes(
     _ file: borrowing File, to stream: borrowing Stream, _ own: LocalValues
   ) async throws(ExchangeError) -> Int {
     var offset = offsets.lowerBound

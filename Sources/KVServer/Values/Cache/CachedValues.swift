@@ -67,7 +67,7 @@ final class CachedValues: Sendable {
       let (value, duty) = store.cache.claim(registerValue, of: request.key, mayFetch: false)
     else { return nil }
     if duty == .verify { fill(value, [], cluster).startVerifying() }
-    return try await answer(request, from: value, consistency, isHit: request.relayed == nil, [], cluster)
+    return try await answer(request, from: value, consistency, isHit: request.relayMark == nil, [], cluster)
   }
 
   private func lookUp(_ request: ValueRequest, _ owners: [Peer], _ cluster: Cluster) async throws(ExchangeError)
@@ -127,7 +127,7 @@ final class CachedValues: Sendable {
     guard let offsets else { return Answer(response) }
     guard offsets.lowerBound - progress.readableBytes <= Self.aheadBytesMax else { return nil }
     guard let opened = await store.cacheFiles.openFile(of: value) else {
-      store.cache.distrust(request.key)
+      store.cache.requireVerification(request.key)
       return nil
     }
     var rest = Failover(relay.peers, cluster, request.key, owners)

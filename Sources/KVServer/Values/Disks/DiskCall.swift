@@ -29,31 +29,31 @@ final class DiskCall: Sendable {
   private static let pieceBytes = (min: 16 << 10, max: 256 << 10, ofAllCalls: 2 << 20)
 
   private let link: PeerLink
-  private let visit: DiskVisit
+  private let visit: DiskRequestGuard
   private let meter: WaitMeter?
   private let events = Mailbox<Event>()
   private let pieces = Mailbox<Piece>()
   /// Interrupts the caller's wait for the client if the disk fails in the middle of the body.
-  private let ending = Interrupter()
+  private let bodyInterrupter = Interrupter()
   private let hasEnded = Atomic(false)
 
   /// Starts the call. `rest` holds the other owners, for failover.
   init(
-    _ request: ValueRequest, _ visit: DiskVisit, _ link: PeerLink, _ meter: WaitMeter?, or rest: Failover,
+    _ request: ValueRequest, _ visit: DiskRequestGuard, _ link: PeerLink, _ meter: WaitMeter?, or rest: Failover,
     _ cluster: Cluster
   ) throws(ExchangeError) {
     (self.link, self.visit, self.meter) = (link, visit, meter)
     var request = request
-    request.relayed = cluster.topology.relayMark
+    request.relayMark = cluster.topology.relayMark
     if request.operation == .put { request.body = PeerProtocol.bodyFraming(request) }
     try link.startCall { [request, self] in
       let outcome: Result<Answer, ExchangeError>
-      do throws(ExchangeError) { outcome = .success(forCaller(try await answer(request), request, rest)) } catch {
-        outcome = .failure(visit.naming(error))
+      do throws(ExchangeError) { outcome = .success(nonblockingAnswer(try await answer(request), request, rest)) } catch {
+        outcome = .failure(visit.addingDiskName(error))
       }
       hasEnded.store(true, ordering: .releasing)
       events.put(.ended(outcome))
-      ending.interrupt()
+      bodyInterrupter.interrupt()
     }
   }
 
@@ -62,7 +62,7 @@ final class DiskCall: Sendable {
   /// Waits for the disk's next event, by default for at most `IdleTimeout=`.
   nonisolated(nonsending) func next(within timeout: Duration? = nil) async throws(ExchangeError) -> Event {
     let began = Instant.now
-    defer { meter?.waited(since: began) }
+    defer { meter?.recordWait(since: began) }
     return try await link.next(of: events, within: timeout)
   }
 
@@ -86,7 +86,7 @@ final class DiskCall: Sendable {
       }
       let piece: [UInt8]
       do throws(ExchangeError) {
-        piece = try await body.receivePiece(about: request, bytesMax: bytesMax, by: ending)
+        piece = try await body.receivePiece(about: request, bytesMax: bytesMax, by: bodyInterrupter)
       } catch {
         guard hasEnded.load(ordering: .acquiring) else { throw error }
         return nil
@@ -95,7 +95,7 @@ final class DiskCall: Sendable {
       (byteCount, unfinishedCount) = (byteCount + piece.count, unfinishedCount + 1)
       try mappingFailures { () throws(Failure) in try size.check(byteCount) }
       pieces.put(.bytes(piece))
-      meter?.moved(piece.count)
+      meter?.recordTransfer(piece.count)
       await turn.moved(piece.count)
     }
     try mappingFailures { () throws(Failure) in try size.checkComplete(byteCount) }
@@ -115,11 +115,11 @@ final class DiskCall: Sendable {
       body.reportProgress = { [events] in events.put(.progress) }
     }
     let cluster = visit.disk.files.current.value
-    let route = request.options.blob == nil ? cluster.route(request) : .own(.alone)
+    let route = request.options.blob == nil ? cluster.route(request) : .own(.standalone)
     return try await visit.disk.answer(.value(request), route, cluster, nil, &body)
   }
 
-  private func nextPiece() async -> BodyReader.Supply {
+  private func nextPiece() async -> BodyReader.SupplierEvent {
     events.put(.wantsBytes)
     // The timeout is doubled so that the caller times out an idle client first.
     switch await pieces.next(until: .after(link.limits.idleTimeout * 2)) {
@@ -130,7 +130,7 @@ final class DiskCall: Sendable {
   }
 
   /// Replaces the answer's file with a `DiskValue`, so that sending it cannot block the caller on this disk.
-  private func forCaller(_ answer: Answer, _ request: ValueRequest, _ rest: Failover) -> Answer {
+  private func nonblockingAnswer(_ answer: Answer, _ request: ValueRequest, _ rest: Failover) -> Answer {
     guard case .file(let file, let offsets) = answer.value, case .value(let head) = answer.response else {
       return answer
     }

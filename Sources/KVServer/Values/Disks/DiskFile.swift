@@ -10,16 +10,16 @@ import KVWire
 /// file again.
 final class DiskFile: @unchecked Sendable {
   private var value: StoredValue?
-  private let reader: PlainReader
+  private let reader: DecompressingReader
   private var readAhead = ReadAhead()
   /// Nil until the first read on the disk's threads.
-  private var readBehind: ReadBehind?
-  private let visit: DiskVisit
+  private var readBehind: PageCacheDropBehind?
+  private let visit: DiskRequestGuard
   private let backgroundTasks: BackgroundTasks
 
-  init(_ value: consuming StoredValue, _ visit: DiskVisit, _ backgroundTasks: BackgroundTasks) {
+  init(_ value: consuming StoredValue, _ visit: DiskRequestGuard, _ backgroundTasks: BackgroundTasks) {
     value.file.expectSequentialReading()
-    (reader, self.visit, self.backgroundTasks) = (PlainReader(value.label), visit, backgroundTasks)
+    (reader, self.visit, self.backgroundTasks) = (DecompressingReader(value.compressionLabel), visit, backgroundTasks)
     self.value = consume value
   }
 
@@ -41,7 +41,7 @@ final class DiskFile: @unchecked Sendable {
     var sending = ValueSending(offsets, cachedTo: value.file.isInMemory ? offsets.upperBound : offsets.lowerBound)
     var failure: ExchangeError?
     do throws(ExchangeError) {
-      while value.label == nil, sending.findsNextCached(in: value.file) {
+      while value.compressionLabel == nil, sending.checkNextIsCached(in: value.file) {
         try await sending.sendNext(of: value.file, to: stream)
       }
     } catch {
@@ -56,11 +56,11 @@ final class DiskFile: @unchecked Sendable {
 
   /// Reads the uncompressed bytes `offsets` on the disk's threads. `rest` is the whole range that remains to be read.
   func read(_ offsets: Range<Int>, of rest: Range<Int>) async -> Result<[UInt8], StoreError> {
-    readBehind = readBehind ?? ReadBehind(offsets: rest, memoryBytes: Process.memoryBytes)
-    return await store.using(Handoff(takeValue())) { value in
-      if value.label == nil {
+    readBehind = readBehind ?? PageCacheDropBehind(offsets: rest, memoryBytes: Process.memoryBytes)
+    return await store.runOutgoingTransfer(Handoff(takeValue())) { value in
+      if value.compressionLabel == nil {
         readAhead.advance(in: value.file, to: rest)
-        if let passed = readBehind?.advanced(to: rest.lowerBound) { value.file.dropCached(passed) }
+        if let passed = readBehind?.rangeToDropAfterAdvancing(to: rest.lowerBound) { value.file.dropCached(passed) }
       }
       let outcome: Result<[UInt8], StoreError>
       do throws(StoreError) { outcome = .success(try reader.bytes(value.file, offsets)) } catch {

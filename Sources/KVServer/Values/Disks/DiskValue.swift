@@ -18,12 +18,12 @@ final class DiskValue: Sendable {
 
   let offsets: Range<Int>
   private let file: DiskFile
-  private let others: Failover
+  private let failover: Failover
   private let link: PeerLink
   private let meter: WaitMeter?
 
   init(_ file: DiskFile, _ offsets: Range<Int>, _ others: Failover, _ link: PeerLink, _ meter: WaitMeter?) {
-    (self.file, self.offsets, self.others, self.link, self.meter) = (file, offsets, others, link, meter)
+    (self.file, self.offsets, self.failover, self.link, self.meter) = (file, offsets, others, link, meter)
   }
 
   /// Sends the range; may be called only once. Returns the remainder if it has to come from another owner.
@@ -34,7 +34,7 @@ final class DiskValue: Sendable {
       meter?.finish()
     }
     var rest = offsets.dropFirst(try await file.sendCached(offsets, to: stream))
-    meter?.moved(offsets.count - rest.count)
+    meter?.recordTransfer(offsets.count - rest.count)
     while !rest.isEmpty {
       switch try await piece(rest.prefix(Self.pieceBytesMax), of: rest) {
       case .failedOver(let relayed): return relayed
@@ -57,14 +57,14 @@ final class DiskValue: Sendable {
     }
     guard isStarted else { return .failedOver(try await relayed(rest, because: "too many requests wait for it")) }
     var news = await outcomes.next(until: began.advanced(by: RelayAttempts.stallMax))
-    let (isCrawling, hasStalled) = (isCrawling(since: began), news.isTimedOut)
-    if isCrawling || hasStalled, let relayed = await others.relayed(rest, crawler: link.peer) {
+    let (isCrawling, hasStalled) = (isTooSlow(since: began), news.isTimedOut)
+    if isCrawling || hasStalled, let relayed = await failover.relayed(rest, crawler: link.peer) {
       return .failedOver(relayed)
     }
     if hasStalled { news = await outcomes.next(until: began.advanced(by: link.limits.idleTimeout)) }
     switch news {
     case .message(.success(let piece)):
-      meter?.moved(piece.count)
+      meter?.recordTransfer(piece.count)
       return .done(piece)
     case .message(.failure(let error)): return .failedOver(try await relayed(rest, because: error.reason))
     case .timedOut: return .failedOver(try await relayed(rest, because: "timed out"))
@@ -72,14 +72,14 @@ final class DiskValue: Sendable {
     }
   }
 
-  private func isCrawling(since began: Instant) -> Bool {
-    guard let meter, let sample = meter.waited(since: began) else { return false }
-    return others.isCrawling(sample, meter, at: link.peer)
+  private func isTooSlow(since began: Instant) -> Bool {
+    guard let meter, let sample = meter.recordWait(since: began) else { return false }
+    return failover.isTooSlow(sample, meter, at: link.peer)
   }
 
   private func relayed(_ rest: Range<Int>, because reason: String) async throws(ExchangeError) -> RelayedValue {
     link.count(.broken)
-    if let relayed = await others.relayed(rest) { return relayed }
+    if let relayed = await failover.relayed(rest) { return relayed }
     throw .broken(reason: "\(link.peer) failed amid the value: \(reason)")
   }
 }

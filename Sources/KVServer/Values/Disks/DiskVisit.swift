@@ -15,7 +15,7 @@ protocol DiskService: AnyObject, Sendable {
 }
 
 /// Represents a request in flight at one of this host's disks. The disk is not released while a visit exists.
-final class DiskVisit: Sendable {
+final class DiskRequestGuard: Sendable {
   let disk: any DiskService
   /// The number of visits that the disk had when this visit began, including this one.
   let concurrentCount: Int
@@ -37,7 +37,7 @@ final class DiskVisit: Sendable {
   deinit { disk.files.visitCount.subtract(1, ordering: .relaxed) }
 
   /// Adds the disk's name to the error if the disk caused it.
-  func naming(_ error: ExchangeError) -> ExchangeError {
+  func addingDiskName(_ error: ExchangeError) -> ExchangeError {
     guard case .refused(var failure) = error, [.storeFailed, .diskFull].contains(failure.kind) else { return error }
     failure.message += " (at \(disk.files.current.value.configuration.nodeName))"
     return .refused(failure)

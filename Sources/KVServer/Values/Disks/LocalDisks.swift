@@ -14,14 +14,14 @@ final class LocalDisks: DiskListing {
     (self.disks, self.peers, self.logger) = (disks, peers, logger)
   }
 
-  func visit(_ link: PeerLink, _ cluster: Cluster) throws(ExchangeError) -> DiskVisit {
-    try DiskVisit(to: disks(link.peer.diskNumber), number: link.peer.diskNumber, cluster, about: link.subject)
+  func visit(_ link: PeerLink, _ cluster: Cluster) throws(ExchangeError) -> DiskRequestGuard {
+    try DiskRequestGuard(to: disks(link.peer.diskNumber), number: link.peer.diskNumber, cluster, about: link.subject)
   }
 
   /// Returns one disk's page of a listing.
   func page(_ request: ListRequest, of peer: Peer, _ cluster: Cluster) async throws(ExchangeError) -> ListPage {
     var request = request
-    (request.relayed, request.isPartial) = (cluster.topology.relayMark, false)
+    (request.relayMark, request.isPartial) = (cluster.topology.relayMark, false)
     return try await ask(peer, about: "LIST", cluster) { [request] disk throws(ExchangeError) in
       try await disk.list(request, disk.current.value)
     }
@@ -37,13 +37,13 @@ final class LocalDisks: DiskListing {
     let outcome = try await link.call {
       await Result(of: { () async throws(ExchangeError) in try await request(visit.disk.files) })
     }
-    return try outcome.mapError { failed(visit.naming($0), link) }.get()
+    return try outcome.mapError { recordFailure(visit.addingDiskName($0), link) }.get()
   }
 
   /// Counts and logs a disk's error. The client may never see the error, because another owner is tried next.
-  func failed(_ error: ExchangeError, _ link: PeerLink) -> ExchangeError {
+  func recordFailure(_ error: ExchangeError, _ link: PeerLink) -> ExchangeError {
     switch error {
-    case .broken: return link.failed(.closed)
+    case .broken: return link.recordFailure(.closed)
     case .refused(let failure), .staleLayout(let failure):
       if failure.isServerError { link.count(.refused) }
       // A new disk declines its predecessor's keys until it has been rebuilt, which is not worth a warning.

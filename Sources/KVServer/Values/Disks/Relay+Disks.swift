@@ -25,26 +25,26 @@ extension Relay {
       case .wantsBytes where progress < .bodyBegun:
         progress = .bodyBegun
         try await body.sendContinue()
-        let byteCount = try await lanes.move(request.valueBytes) { () async throws(ExchangeError) in
+        let byteCount = try await lanes.runTransfer(request.valueBytes) { () async throws(ExchangeError) in
           try await call.forward(&body, of: request, ValueSizeCheck(of: request, limits: cluster.limits))
         }
         if let byteCount { (progress, receivedBytes) = (.requestComplete, byteCount) }
       case .wantsBytes: break
       case .progress: if request.expectsProgress { try await body.sendProgressInExchange() }
-      case .ended(.failure(let error)): throw local.failed(error, link)
+      case .ended(.failure(let error)): throw local.recordFailure(error, link)
       case .ended(.success(let answer)):
         if case .disk = answer.value {} else { meter?.finish() }
-        return passedOn(answer, to: request, from: link.peer, receivedBytes: receivedBytes)
+        return forwardedAnswer(answer, to: request, from: link.peer, receivedBytes: receivedBytes)
       }
       event = try await call.next()
     }
   }
 
-  private func passedOn(_ answer: Answer, to request: ValueRequest, from disk: Peer, receivedBytes: Int) -> Answer {
+  private func forwardedAnswer(_ answer: Answer, to request: ValueRequest, from disk: Peer, receivedBytes: Int) -> Answer {
     var (response, traffic) = (answer.response, Traffic(receivedBytes: receivedBytes))
     if case .value(var head) = response {
       if request.operation == .get { traffic.sentBytes = head.offsets.count }
-      if !request.isOfNode { head.blob = nil }
+      if !request.isFromNode { head.blob = nil }
       response = .value(head)
     }
     peers.metrics.load.add(traffic, toDisk: disk.diskNumber)

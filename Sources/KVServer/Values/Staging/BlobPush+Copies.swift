@@ -30,13 +30,13 @@ extension BlobPush {
 
   /// Asks the owners to compose the value from their own files, so that its bytes do not cross the network.
   func compose(_ composition: Composition, _ request: ValueRequest) -> Copies {
-    let list = composition.written
+    let list = composition.encoded
     var asked = request
     (asked.body, asked.valueBytes) = (.length(list.count), list.count)
     return copy(request, to: owners, isEnough: { $0.count >= self.countMin }) { [self, asked] peer in
       await stage(asked, at: peer) { connection throws(ExchangeError) in
         do throws(StreamError) { try await connection.stream.send(list) } catch {
-          throw link(to: peer, request).failed(.stream(error))
+          throw link(to: peer, request).recordFailure(.stream(error))
         }
       }
     }
@@ -58,8 +58,8 @@ extension BlobPush {
     state.withLock { $0.offered += missing }
     return copy(request, to: missing, isEnough: isEnough) { [self] peer in
       guard let file = try? await local.store.blobs.openUpload(blob, of: request.key) else { return false }
-      return await local.store.using(file) { value in
-        await stage(request.streaming(byteCount), at: peer) { connection throws(ExchangeError) in
+      return await local.store.runOutgoingTransfer(file) { value in
+        await stage(request.withStreamedBody(byteCount), at: peer) { connection throws(ExchangeError) in
           try await local.send(value, 0..<byteCount, to: connection.stream)
         }
       }
@@ -73,7 +73,7 @@ extension BlobPush {
     var answers = OwnerResponses<Peer?>(peers.slow, backgroundTasks)
     for peer in owners {
       let others = owners.filter { $0 != peer && peers.health.state(of: $0) == .healthy }
-      guard let offer = peers.slow.offer(to: peer, isNeeded: !isEnough(others)) else { continue }
+      guard let offer = peers.slow.reserveUpload(to: peer, isNeeded: !isEnough(others)) else { continue }
       answers.ask(peer) { [self] in
         guard await make(peer) else {
           offer.noteLeftOut()

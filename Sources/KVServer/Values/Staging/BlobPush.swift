@@ -44,7 +44,7 @@ final class BlobPush: Sendable {
 
   /// Returns a meter for the coordinator's own copy, if it is stored on one of `Disks=`. No other host times that disk
   /// as long as clients use only this host.
-  func ownMeter() -> WaitMeter? {
+  func localDiskMeter() -> WaitMeter? {
     let topology = cluster.topology
     guard let disk = topology.peer(named: topology.nodeName), disk.diskNumber > 0 else { return nil }
     // If all owners are disks of this host, `Relay.call` times the whole write.
@@ -57,7 +57,7 @@ final class BlobPush: Sendable {
 
   /// An owner's response to the offer of a blob.
   private enum Readiness: Sendable {
-    case waiting(SlowPeers.Offer, Handoff<PeerConnection>)
+    case waiting(SlowPeers.UploadReservation, Handoff<PeerConnection>)
     case full
     case absent
 
@@ -69,7 +69,7 @@ final class BlobPush: Sendable {
   func begin(_ request: ValueRequest) async throws(ExchangeError) -> BlobTransfer? {
     let chained = chainedOwners(of: request)
     let waiting = try await waitingOwners(for: request, chained)
-    return waiting.isEmpty ? nil : await BlobTransfer(self, staged(request, isChained: false), to: waiting, chained)
+    return waiting.isEmpty ? nil : await BlobTransfer(self, stagingRequest(request, isChained: false), to: waiting, chained)
   }
 
   /// Checks the owners' free space like `begin`, without sending any bytes.
@@ -78,14 +78,14 @@ final class BlobPush: Sendable {
   }
 
   private func waitingOwners(for request: ValueRequest, _ chained: [Peer]) async throws(ExchangeError)
-    -> [(SlowPeers.Offer, Handoff<PeerConnection>)]
+    -> [(SlowPeers.UploadReservation, Handoff<PeerConnection>)]
   {
-    let offers = owners.compactMap { peers.slow.offer(to: $0) }
+    let offers = owners.compactMap { peers.slow.reserveUpload(to: $0) }
     var answers = await readiness(for: offers, request, chained, countMin: countMin)
     let lackingCount = countMin - answers.count(where: \.isWaiting)
     if lackingCount > 0 {
       let busy = owners.filter { owner in !offers.contains { $0.peer == owner } }
-      let needed = busy.compactMap { peers.slow.offer(to: $0, isNeeded: true) }
+      let needed = busy.compactMap { peers.slow.reserveUpload(to: $0, isNeeded: true) }
       answers += await readiness(for: needed, request, chained, countMin: lackingCount)
     }
     let fullCount = answers.count { if case .full = $0 { true } else { false } }
@@ -115,19 +115,19 @@ final class BlobPush: Sendable {
   }
 
   /// Returns the staging request for an owner that receives the bytes while they arrive here.
-  private func staged(_ request: ValueRequest, isChained: Bool) -> ValueRequest {
+  private func stagingRequest(_ request: ValueRequest, isChained: Bool) -> ValueRequest {
     var (request, staging) = (request, BlobRequest.Staging())
     (staging.hasDigestTrailer, staging.isChained) = (!request.options.wantedDigests.isEmpty, isChained)
     request.options.peerOperation = .blob(BlobRequest(.stage(staging), blob))
     return request
   }
 
-  private func readiness(for offers: [SlowPeers.Offer], _ request: ValueRequest, _ chained: [Peer], countMin: Int) async
+  private func readiness(for offers: [SlowPeers.UploadReservation], _ request: ValueRequest, _ chained: [Peer], countMin: Int) async
     -> [Readiness]
   {
     var answers = OwnerResponses<Readiness>(peers.slow, backgroundTasks)
     for offer in offers {
-      let request = staged(request, isChained: chained.contains(offer.peer))
+      let request = stagingRequest(request, isChained: chained.contains(offer.peer))
       answers.ask(offer.peer, extraPatience: offer.extraPatience) { [self] in
         let began = Instant.now
         defer {

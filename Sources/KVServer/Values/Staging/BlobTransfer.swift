@@ -9,13 +9,13 @@ import KVWire
 struct BlobTransfer {
   /// An owner that receives the bytes, with its stream and the meter that times it.
   struct Receiver {
-    let offer: SlowPeers.Offer
+    let offer: SlowPeers.UploadReservation
     let meter: WaitMeter
-    let sink: Fan.Sink
+    let sink: BodyBroadcaster.Sink
   }
 
   /// How long a stalled owner may delay the others.
-  private static let lagMax = SlowPeers.patienceMin
+  private static let lagMax = SlowPeers.stragglerWaitMin
 
   private let push: BlobPush
   private let request: ValueRequest
@@ -25,7 +25,7 @@ struct BlobTransfer {
 
   /// Prepares the transfer, and sends each `chained` owner its position in the chain.
   init(
-    _ push: BlobPush, _ request: ValueRequest, to owners: [(SlowPeers.Offer, Handoff<PeerConnection>)],
+    _ push: BlobPush, _ request: ValueRequest, to owners: [(SlowPeers.UploadReservation, Handoff<PeerConnection>)],
     _ chained: [Peer]
   ) async {
     let chained = chained.filter { peer in owners.contains { $0.0.peer == peer } }
@@ -41,7 +41,7 @@ struct BlobTransfer {
         try? await stream.send(ChainCommand.follow(sources).chunk)
       }
       let meter = push.peers.slow.meter(.upload, of: offer.peer)
-      let sink = Fan.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.holdMax)
+      let sink = BodyBroadcaster.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.toleratedDelay)
       // A slow owner is waited for last, so that it is charged only with the delay that it alone causes.
       let isHealthy = push.peers.health.state(of: offer.peer) == .healthy
       receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)
@@ -58,11 +58,11 @@ struct BlobTransfer {
     digests: (BodyReader) async -> String?
   ) async throws(ExchangeError) {
     var failure: Failure?
-    var fan = Fan(
+    var fan = BodyBroadcaster(
       to: receivers.map(\.sink), pipes: push.pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked,
-      countMin: min(push.countMin, receivers.count), lagMax: Self.lagMax)
+      sinkCountMin: min(push.countMin, receivers.count), lagMax: Self.lagMax)
     if case .length(let byteCount) = request.body { fan.bodyBytes = byteCount }
-    do throws(Fan.Failure) {
+    do throws(BodyBroadcaster.Failure) {
       let byteCount = try await fan.run(&body, from: &stream) { bytes in
         failure = store(bytes)
         return failure == nil
@@ -89,7 +89,7 @@ struct BlobTransfer {
 
   /// Waits until enough receivers confirm that they have staged all `byteCount` bytes, and records their speeds.
   func finish(byteCount: Int) async {
-    let ends = chain.links.first.map { ChainEnds(first: $0.meter) }
+    let ends = chain.links.first.map { ChainCompletionTimes(first: $0.meter) }
     var answers = OwnerResponses<Bool>(push.peers.slow, push.backgroundTasks, since: began)
     let longestWait = receivers.map(\.meter.total).max() ?? .zero
     // On a busy link, many bytes are still in socket buffers, and in a chain they must pass through several.
@@ -115,7 +115,7 @@ struct BlobTransfer {
           // A follower may only be waiting for its source.
           if !isFollower || error.kind != .silent { link.count(error.kind) }
         }
-        meter.waited(since: began)
+        meter.recordWait(since: began)
         if !isStored { offer.noteLeftOut() }
         if isStored || place == 0, !isHeldBack { meter.finish() }
         if let place, let lag = ends?.lag(at: place, isStored: isStored) {

@@ -11,12 +11,12 @@ import KVWire
 /// the blob is sent to every owner directly.
 struct Chain {
   /// The speed is evaluated each time the sender has waited this long for the first owner.
-  private static let judgedWait = Duration.seconds(1)
+  private static let speedCheckInterval = Duration.seconds(1)
 
   private let peers: PeerClient
   /// The owners in chain order. Empty once the chain is dissolved.
   private(set) var links: [BlobTransfer.Receiver]
-  private var judged = WaitMeter.Sample()
+  private var lastSpeedSample = WaitMeter.Sample()
 
   /// Starts the chain. Every owner but the first must already have been sent its sources.
   init(_ links: [BlobTransfer.Receiver], _ peers: PeerClient) {
@@ -28,10 +28,10 @@ struct Chain {
   /// Dissolves the chain if an owner has dropped out or the transfer is too slow. `byteCount` is the number of bytes
   /// sent so far.
   mutating func review(at byteCount: Int) {
-    guard !links.isEmpty, links.contains(where: hasDroppedOut) || isCrawling(at: byteCount) else { return }
+    guard !links.isEmpty, links.contains(where: hasDroppedOut) || isTooSlow(at: byteCount) else { return }
     for link in links.dropFirst() { link.sink.join(after: ChainCommand.receive(from: byteCount).chunk) }
     for link in links {
-      if link.sink.isDropped, link.meter.total >= Self.judgedWait { link.meter.finish() }
+      if link.sink.isDropped, link.meter.total >= Self.speedCheckInterval { link.meter.finish() }
       link.meter.holdReports(false)
     }
     links = []
@@ -48,11 +48,11 @@ struct Chain {
     link.sink.isDropped || peers.health.state(of: link.offer.peer) != .healthy
   }
 
-  private mutating func isCrawling(at byteCount: Int) -> Bool {
+  private mutating func isTooSlow(at byteCount: Int) -> Bool {
     let now = WaitMeter.Sample(waited: links[0].meter.total, byteCount: byteCount)
-    let span = WaitMeter.Sample(waited: now.waited - judged.waited, byteCount: byteCount - judged.byteCount)
-    guard span.waited >= Self.judgedWait else { return false }
-    judged = now
-    return peers.slow.isCrawling(.upload, span, beside: links.map(\.offer.peer))
+    let span = WaitMeter.Sample(waited: now.waited - lastSpeedSample.waited, byteCount: byteCount - lastSpeedSample.byteCount)
+    guard span.waited >= Self.speedCheckInterval else { return false }
+    lastSpeedSample = now
+    return peers.slow.isMuchSlower(.upload, span, beside: links.map(\.offer.peer))
   }
 }

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Records when each owner in a chain has stored a value. A follower runs at its source's pace, so its slowness shows
 /// only if it finishes much later than its source.
-final class ChainEnds: Sendable {
+final class ChainCompletionTimes: Sendable {
   private let first: WaitMeter
   /// The completion times, by position in the chain.
   private let storedAt = Mutex<[Int: Instant]>([:])

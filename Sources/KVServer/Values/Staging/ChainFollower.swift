@@ -32,7 +32,7 @@ struct ChainFollower {
     while try !readCommands(&body), sources.isEmpty { try await wait(for: &body) }
     var isWhole = false
     while !isWhole, value.byteCount < end ?? .max {
-      guard let name = sources.first else { throw lacking }
+      guard let name = sources.first else { throw noSourceError }
       isWhole = try await fetch(from: name, into: &value, &body)
       sources = sources.drop { $0 == name }
       try readCommands(&body)
@@ -43,10 +43,10 @@ struct ChainFollower {
     while excessBytes > 0, !body.reader.isComplete {
       excessBytes -= try await body.receivePiece(about: request, bytesMax: excessBytes).count
     }
-    guard excessBytes == 0 else { throw lacking }
+    guard excessBytes == 0 else { throw noSourceError }
   }
 
-  private var lacking: ExchangeError {
+  private var noSourceError: ExchangeError {
     .refused(Failure(.unavailable, "\(request.subject): no other owner sends its bytes", outcome: WriteOutcome.none))
   }
 
@@ -60,7 +60,7 @@ struct ChainFollower {
     while end == nil {
       let count: Int?
       do throws(BodyError) {
-        count = try body.reader.pass(from: &body.stream, bytesMax: 1) { line.append(copying: $0) }
+        count = try body.reader.consumeAvailable(from: &body.stream, bytesMax: 1) { line.append(copying: $0) }
       } catch {
         throw ExchangeError(error, receiving: request.subject)
       }

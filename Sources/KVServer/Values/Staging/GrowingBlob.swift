@@ -25,16 +25,16 @@ final class GrowingBlob: Sendable {
 
   private let shared: SharedFile
   private let state = Mutex(State())
-  private let growth = Event()
-  private let reading = Event()
+  private let growthEvent = Event()
+  private let readEvent = Event()
 
   fileprivate init(_ file: SharedFile) { shared = file }
 
   /// Publishes the file's current length, and waits briefly if the reader is far behind.
   nonisolated(nonsending) func grow(to byteCount: Int) async {
     state.withLock { $0.byteCount = byteCount }
-    growth.signal()
-    _ = await reading.wait(until: .after(Self.pieceWaitMax)) {
+    growthEvent.signal()
+    _ = await readEvent.wait(until: .after(Self.pieceWaitMax)) {
       guard let reader = state.withLock({ $0.reader }) else { return true }
       return byteCount - reader.offset <= Self.leadBytesMax || Instant.now.since(reader.movedAt) > Self.stallMax
     }
@@ -43,7 +43,7 @@ final class GrowingBlob: Sendable {
   /// Marks the blob as complete or abandoned. Only the first call has an effect.
   func end(isComplete: Bool) {
     state.withLock { if $0.phase == .growing { $0.phase = isComplete ? .complete : .abandoned } }
-    growth.signal()
+    growthEvent.signal()
   }
 
   /// Sends the bytes from `start` in chunked encoding as they arrive, and returns their count. Must run on the disk's
@@ -52,7 +52,7 @@ final class GrowingBlob: Sendable {
     var offset = start
     defer { state.withLock { $0.reader = nil } }
     while true {
-      let hasNews = await growth.wait(until: .after(stream.idleTimeout)) {
+      let hasNews = await growthEvent.wait(until: .after(stream.idleTimeout)) {
         state.withLock { $0.byteCount > offset || $0.phase != .growing }
       }
       let (end, phase) = state.withLock { ($0.byteCount, $0.phase) }
@@ -80,7 +80,7 @@ final class GrowingBlob: Sendable {
       case .wouldBlock: try await stream.wait(.writable, urgency: .bulk)
       case .moved(let count):
         state.withLock { [offset] in $0.reader = (offset, .now) }
-        reading.signal()
+        readEvent.signal()
         await turn.moved(count)
       }
     }

@@ -15,12 +15,12 @@ extension LocalValues {
     case .read, .verify: return try await answer(upload, request)
     case .follow(let offset): return try await answer(upload, request, from: offset)
     case .stage(let staging):
-      return try await staged(request) { () async throws(ExchangeError) in
+      return try await stageValue(request) { () async throws(ExchangeError) in
         if staging.isChained { return try await receiveInChain(request, as: upload, peers, cluster, &body) }
         return try await receiveToSeal(request, cluster.limits, as: upload, nil, &body)
       }
     case .compose:
-      let answer = try await staged(request) { () async throws(ExchangeError) in
+      let answer = try await stageValue(request) { () async throws(ExchangeError) in
         try await composeToSeal(request, cluster.limits, as: upload, nil, nil, &body)
       }
       // An owner that was slow to compose the value may meanwhile have been asked to accept it, and have fetched it.
@@ -34,10 +34,10 @@ extension LocalValues {
     }
   }
 
-  private func staged(_ request: ValueRequest, by receive: () async throws(ExchangeError) -> ReceivedValue)
+  private func stageValue(_ request: ValueRequest, by receive: () async throws(ExchangeError) -> ReceivedValue)
     async throws(ExchangeError) -> Answer
   {
-    let registerValue = try await store.receiving(from: request.origin, receive).registerValue
+    let registerValue = try await store.runIncomingTransfer(from: request.origin, receive).registerValue
     return Answer(
       .stored(request.key, checksum: registerValue.checksum, created: true), receivedBytes: registerValue.valueBytes)
   }
@@ -47,8 +47,8 @@ extension LocalValues {
   ) async throws(ExchangeError) -> ReceivedValue {
     let size = try checkHead(of: request, cluster.limits)
     var value = try await stage(request, 0)
-    let blob = growing.add(blobID, in: value.shared)
-    defer { growing.remove(blobID) }
+    let blob = growingBlobs.add(blobID, in: value.sharedFile)
+    defer { growingBlobs.remove(blobID) }
     try await body.sendContinue()
     var follower = ChainFollower(request, blobID, blob, peers, cluster)
     try await follower.run(into: &value, &body)
@@ -58,7 +58,7 @@ extension LocalValues {
   }
 
   private func answer(_ blob: BlobID, _ request: ValueRequest) async throws(ExchangeError) -> Answer {
-    try await store.using(try await open(blob, request)) { value throws(ExchangeError) in
+    try await store.runOutgoingTransfer(try await open(blob, request)) { value throws(ExchangeError) in
       try answer(value, to: request)
     }
   }
@@ -67,7 +67,7 @@ extension LocalValues {
   private func answer(_ blobID: BlobID, _ request: ValueRequest, from offset: Int) async throws(ExchangeError)
     -> Answer
   {
-    if let blob = growing[blobID] {
+    if let blob = growingBlobs[blobID] {
       let head = HTTPResponseHead(status: 200, fields: ["Transfer-Encoding": "chunked"])
       return Answer(.written(head, []), .growing(Handoff(blob), from: offset))
     }
