@@ -137,8 +137,9 @@ package enum HTTPDialect {
     }
   }
 
-  /// Checks the query of a request about a value. A GET ignores unknown parameters, since shared links have some for other
-  /// programs, such as `utm_source=`. A PUT or DELETE with any is refused: it may ask for something that kvnode does not do.
+  /// Checks the query of a request about a value. A GET ignores unknown parameters, since shared links have some for
+  /// other programs, such as `utm_source=`. A PUT or DELETE with any is refused: it may ask for something that kvnode
+  /// does not do.
   private static func check(_ query: HTTPQuery, _ request: ValueRequest) throws(Failure) {
     let isRead = request.operation.isRead
     let other = query.parameters.first {

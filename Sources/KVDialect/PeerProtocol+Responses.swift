@@ -88,7 +88,8 @@ extension PeerProtocol {
     let isRefused = [401, 403].contains(status)
     let kind = isRefused ? .unavailable : Failure.Kind(rawValue: status) ?? .unavailable
     var failure = Failure(kind, message, code: isRefused ? nil : response.code, telling: fields)
-    // These two mean that the settings of the nodes do not match. Other refusals are normal while a host is being added.
+    // These two mean that the settings of the nodes do not match. Other refusals are normal while a host is being
+    // added.
     if response.code == .peerDenied || response.code == .encryptionRequired { failure.peerCause = .accessDenied }
     return failure
   }

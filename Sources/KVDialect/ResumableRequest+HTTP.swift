@@ -146,7 +146,7 @@ extension ValueRequest {
     return fields.lines
   }
 
-  /// Creates a PUT without a body from the format of `terms`.
+  /// Creates a PUT without a body from the format of `creationHeaderLines`.
   package init(_ key: Key, creationHeaderLines: [UInt8], now: HTTPDate) throws(Failure) {
     self.init(.put, key)
     do throws(HTTPSyntaxError) {
@@ -159,8 +159,8 @@ extension ValueRequest {
   }
 }
 
-/// Records the access key that owns an upload. The name is an extra line in `terms`, which earlier releases keep and
-/// ignore.
+/// Records the access key that owns an upload. The name is an extra line in `creationHeaderLines`, which earlier
+/// releases keep and ignore.
 extension UploadRecord {
   private static let tokenField = "Kvnode-Token-Name"
 

@@ -9,7 +9,7 @@ package protocol SlotSites: Sites {
 }
 
 /// Finds and updates the keys of one group that differ between two clusters. Only the slots whose digests are not
-/// recorded in `SlotNotes` are listed.
+/// recorded in `SlotDigestCache` are listed.
 package struct GroupReconciliation<Stores: SlotSites> {
   /// Brings a key up to date, and returns whether that has succeeded. If the histories are nil, the function must list
   /// the key itself.

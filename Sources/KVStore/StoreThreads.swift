@@ -20,8 +20,8 @@ package struct StoreThreads: Sendable {
 /// themselves.
 ///
 /// A transfer alternates between a socket and a file, and would switch threads for each piece. It therefore runs
-/// entirely inside `receiving` or `using`, where it may open, stage and commit files. The store's periodic maintenance
-/// is started on `StoreThreads.disk`.
+/// entirely inside `runIncomingTransfer` or `runOutgoingTransfer`, where it may open, stage and commit files. The
+/// store's periodic maintenance is started on `StoreThreads.disk`.
 extension Store {
   /// Where the bytes of a file come from.
   package enum Origin: Sendable {

@@ -3,7 +3,7 @@ import KVHTTP
 import KVLinux
 
 extension BodyBroadcaster {
-  /// One destination of a `Fan`. It owns its stream until `release` is called.
+  /// One destination of a `BodyBroadcaster`. It owns its stream until `release` is called.
   package final class Sink {
     private var stream: Stream?
     private var outbox: Outbox
@@ -125,7 +125,7 @@ extension BodyBroadcaster {
 
   /// The inputs for deciding whether a slow sink has delayed the others for too long.
   struct StallLimit {
-    /// The limit on a single wait, and on the total delay that `Lag` tolerates.
+    /// The limit on a single wait, and on the total delay that `SinkLagTracker` tolerates.
     let lagMax: Duration
     /// Whether this is the only sink that the transfer is waiting for.
     let isAlone: Bool

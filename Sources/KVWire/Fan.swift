@@ -38,7 +38,7 @@ package struct BodyBroadcaster {
   private let lagMax: Duration?
   private let began = Instant.now
 
-  /// Creates a fan that fails if fewer than `countMin` sinks remain. Without `pipes`, all bytes are copied.
+  /// Creates a fan that fails if fewer than `sinkCountMin` sinks remain. Without `pipes`, all bytes are copied.
   package init(to sinks: [Sink], pipes: PipePool?, framesChunks: Bool, sinkCountMin: Int, lagMax: Duration? = nil) {
     self.sinks = sinks
     self.pipes = pipes

@@ -1,6 +1,6 @@
 import KVCore
 
-/// Tracks how long one sink of a `Fan` has delayed all the others, and decides whether to drop it.
+/// Tracks how long one sink of a `BodyBroadcaster` has delayed all the others, and decides whether to drop it.
 ///
 /// If several sinks lag at once, the network or the disks are slow for all of them, and the delay is not counted. A
 /// sink that is merely slower than the others is tolerated; only one that nearly stalls the transfer is dropped.

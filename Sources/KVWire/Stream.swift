@@ -214,8 +214,8 @@ import KVLinux
   /// Whether something can be read: bytes, the end of the stream or an error.
   package var hasPendingInput: Bool { (try? peek()) ?? true }
 
-  /// Like `hasArrived`, but throws the error of a plain connection. The kernel reports that error only once, and only
-  /// an end of stream afterwards.
+  /// Like `hasPendingInput`, but throws the error of a plain connection. The kernel reports that error only once, and
+  /// only an end of stream afterwards.
   package func peek() throws(StreamError) -> Bool {
     if !unread.isEmpty { return true }
     if let session { return session.hasPendingInput() }

@@ -123,8 +123,8 @@ package struct FanOut: Sendable {
     }
   }
 
-  /// Returns the least busy source. Caches are considered only once every owner serves `sendingMax` transfers, so that
-  /// chains form under load.
+  /// Returns the least busy source. Caches are considered only once every owner serves `transfersPerOwnerMax`
+  /// transfers, so that chains form under load.
   private func leastBusy(_ owners: [String], for host: String) -> TransferSource {
     let loads = Dictionary(transfers.map { ($0.source.host, 1) }, uniquingKeysWith: +)
     let rank = { (source: TransferSource) in (loads[source.host] ?? 0, source.depth) }

@@ -20,7 +20,7 @@ package struct DiskProgress: Hashable, Sendable {
   /// The counters of a disk that has never been used.
   package static let none = DiskProgress(bootCount: 0, ballotCounterAtStart: 0, highestUsedCounter: 0)
 
-  /// The counters of a disk that could not record its start. They fail `isPossible`, so other hosts neither remember
+  /// The counters of a disk that could not record its start. They fail `isPlausible`, so other hosts neither remember
   /// them nor mistake them for a restore.
   package static let unrecorded = DiskProgress(bootCount: 1 << 33, ballotCounterAtStart: 0, highestUsedCounter: 0)
 

@@ -68,9 +68,10 @@ package struct Hello: Hashable, Sendable {
   /// that are leaving.
   package var addresses: [HostAddress]
   /// The disk's size and usage; nil from a release without `Disks=`. Only a `HostHeartbeat` transmits this field,
-  /// `leaving` and `overdue`.
+  /// `leavingDiskNumbers` and `overdueDiskNumbers`.
   package var space: DiskSpace?
-  /// The numbers of the host's disks that are to store nothing. `overdue` has those that have failed for `DiskGrace=`.
+  /// The numbers of the host's disks that are to store nothing. `overdueDiskNumbers` has those that have failed for
+  /// `DiskGrace=`.
   package var leavingDiskNumbers: Set<Int> = []
   package var overdueDiskNumbers: Set<Int> = []
   /// Whether the disk's last write failed for a reason other than lack of space. Such a disk cannot propose a layout.
@@ -101,8 +102,8 @@ package struct Hello: Hashable, Sendable {
     return hello != last
   }
 
-  /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups. Earlier releases ignore such an
-  /// entry, since no group has that epoch.
+  /// Set in the epoch to encode a `groupsWithoutSpace` group in the list of synced groups. Earlier releases ignore such
+  /// an entry, since no group has that epoch.
   private static let noFreeSpaceBit: UInt64 = 1 << 63
   private static let unwritableFlag = "disk-unwritable"
 

@@ -194,7 +194,7 @@ extension Layout {
   /// The minimum jump in version when members are given up. It exceeds the number of versions that the overridden
   /// layouts can reach.
   package static let forcedVersionJumpMin: UInt64 = 1 << 20
-  /// The number of bits in the pseudorandom factor by which `forcedVersions` is multiplied.
+  /// The number of bits in the pseudorandom factor by which `forcedVersionJumpMin` is multiplied.
   private static let versionJumpFactorBits: UInt64 = 28
 
   /// Ends the change. Either all groups must have moved, or none.

@@ -26,7 +26,8 @@ package struct VoteRecoveryRound: Sendable {
   private var highestAccepted: (ballot: Ballot, layout: Layout)?
   private var isEnded = false
 
-  /// Creates the round. `ballot` must be above all that the disk may have promised. `heard` are the recent heartbeats.
+  /// Creates the round. `ballot` must be above all that the disk may have promised. `heartbeats` are the recent
+  /// heartbeats.
   ///
   /// `known` starts with the layout that the disk uses, followed by any that it has accepted. Accepted layouts count
   /// only if they are newer than the first: an older one can no longer be decided, and its members may be gone.

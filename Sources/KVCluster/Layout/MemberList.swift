@@ -10,7 +10,7 @@ package struct MemberList: Sendable {
   package private(set) var hasMajorityInOneFailureDomain = false
   private let placement: HostPlacement
   private let disks: DiskPlacement?
-  /// The owners of all slots, in the format of `RendezvousPlacement.table`; empty unless the list is `tabulated`.
+  /// The owners of all slots, in the format of `RendezvousPlacement.table`; empty unless the list is `withOwnerTable`.
   private var ownerTable: [UInt16] = []
 
   /// The placement rule, instantiated for this list's hosts.

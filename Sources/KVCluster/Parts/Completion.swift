@@ -92,8 +92,8 @@ package struct Completion: Sendable {
   private var wasRefused = false
   private var saveCount = 0
 
-  /// Starts an attempt. `name` must be unique and not 0. If `restates` is true, the request has conditions of its own,
-  /// which apply instead of an earlier attempt's fence.
+  /// Starts an attempt. `attemptID` must be unique and not 0. If `hasOwnConditions` is true, the request has conditions
+  /// of its own, which apply instead of an earlier attempt's fence.
   package init(attemptID: UInt64, after attempts: CompletionAttempts, hasOwnConditions: Bool, rules: CompletionRules = .all) {
     (self.attemptID, self.attempts, self.hasOwnConditions, self.rules) = (attemptID, attempts, hasOwnConditions, rules)
   }

@@ -11,7 +11,8 @@ package struct PartRules: OptionSet, Hashable, Sendable {
 
   /// The parts of an upload stay as long as its record says that it is unfinished.
   package static let keepsUnfinishedUploads = PartRules(rawValue: 1 << 0)
-  /// The record is read before the key: in the other order, an upload that ends between the two reads is found in neither.
+  /// The record is read before the key: in the other order, an upload that ends between the two reads is found in
+  /// neither.
   package static let readsRecordBeforeKey = PartRules(rawValue: 1 << 1)
   /// If a read gets no response, the parts stay.
   package static let keepsWhenUnsure = PartRules(rawValue: 1 << 2)
@@ -59,7 +60,8 @@ package struct PartInquiry: Sendable {
   /// immediately.
   package private(set) var mayHaveReaders: Bool
 
-  /// Starts an inquiry. Pass false as `mayBeListed` for S3 multipart uploads, whose parts no list ever names.
+  /// Starts an inquiry. Pass false as `mayHaveReferencedParts` for S3 multipart uploads, whose parts no list ever
+  /// names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
     pendingReads = !mayBeListed ? [.record] : rules.contains(.readsRecordBeforeKey) ? [.record, .key] : [.key, .record]

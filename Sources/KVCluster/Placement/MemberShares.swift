@@ -9,9 +9,9 @@ package struct MemberShares: Sendable {
   /// The share that stands for one copy of every slot.
   package static let fullShare: UInt64 = 1 << 32
 
-  /// Each member's share by its weight alone, in units of 2^−32 of `whole`.
+  /// Each member's share by its weight alone, in units of 2^−32 of `fullShare`.
   package let proportional: [UInt64]
-  /// Each member's share once the weights are fitted; never above `whole`.
+  /// Each member's share once the weights are fitted; never above `fullShare`.
   package let attainable: [UInt64]
 
   /// Computes the shares of `members` if each slot has `copies` copies.
@@ -61,7 +61,7 @@ extension MemberShares {
     var atLeast: UInt64 = 0
     var atMost: UInt64 = 0
 
-    /// Returns the sum of the members' shares at `rate`, each limited to `whole`.
+    /// Returns the sum of the members' shares at `rate`, each limited to `fullShare`.
     func sum(rate: UInt64) -> UInt64 { weights.reduce(0) { $0 + share($1, rate: rate) } }
 
     /// Returns the sum of the members' shares, clamped to the zone's bounds.
@@ -69,7 +69,7 @@ extension MemberShares {
   }
 
   /// Returns the lowest rate at which `sumAt` reaches `sum`. A rate is the share for a weight of 1, in units of 2^−48
-  /// of `whole`.
+  /// of `fullShare`.
   private static func rate(reaching sum: UInt64, by sumAt: (UInt64) -> UInt64) -> UInt64 {
     var (low, high): (UInt64, UInt64) = (0, 1 << 48)
     while low < high {
@@ -79,7 +79,7 @@ extension MemberShares {
     return low
   }
 
-  /// Returns the share of a member with `weight` at `rate`, limited to `whole`.
+  /// Returns the share of a member with `weight` at `rate`, limited to `fullShare`.
   private static func share(_ weight: UInt64, rate: UInt64) -> UInt64 {
     let product = weight.multipliedFullWidth(by: rate)
     return min(product.high << 48 | product.low >> 16, fullShare)

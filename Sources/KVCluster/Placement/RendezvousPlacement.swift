@@ -103,7 +103,7 @@ package struct RendezvousPlacement: Sendable {
 
   /// Scratch space for choosing a slot's owners, reused between slots to avoid allocations.
   private struct Choice {
-    /// The draw of each candidate; `taken` once the candidate has been chosen.
+    /// The draw of each candidate; `chosenMarker` once the candidate has been chosen.
     var draws: [UInt64]
     /// The number of owners chosen so far from each zone.
     var zoneUses: [Int]

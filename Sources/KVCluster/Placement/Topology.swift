@@ -38,7 +38,7 @@ package final class Topology: Sendable {
   private let placement: Placement
   /// The listed nodes that store values, in order.
   private let storingPeers: [Peer]
-  /// This node's index in `storing`; nil if it is not listed there.
+  /// This node's index in `storingPeers`; nil if it is not listed there.
   private let ownIndex: Int?
   /// Every node whose address is known, by name.
   private let addresses: [String: Peer]

@@ -10,8 +10,8 @@ package struct StallDetector: Sendable {
 
   package var isPending: Bool { last != nil }
 
-  /// Records the state of the work, and returns true if it has not changed for `threshold`. `progress` are counters that
-  /// change while the work advances; pass nil if no work is pending.
+  /// Records the state of the work, and returns true if it has not changed for `threshold`. `progress` are counters
+  /// that change while the work advances; pass nil if no work is pending.
   package mutating func observe(_ progress: [Int]?, at now: Instant) -> Bool {
     if progress != last?.progress { last = progress.map { ($0, now) } }
     return last.map { now.since($0.since) >= Self.threshold } ?? false

@@ -11,8 +11,8 @@ package struct QuotaAccount: Sendable {
     fileprivate var time = Instant(nanoseconds: 0)
   }
 
-  /// The time for which small writes may rely on the last count. Together they may take one `trustedShare`th of the
-  /// remaining quota.
+  /// The time for which small writes may rely on the last count. Together they may take one `countReuseDivisor`th of
+  /// the remaining quota.
   package static let countReuseAgeMax = Duration.seconds(2)
   package static let countReuseDivisor = 100
   /// The time for which an incomplete count is repeated before it is used. Disks need a moment to adopt a new rule or

@@ -34,7 +34,7 @@ extension Layout {
     Set(lists.flatMap { $0.members.filter(\.storesValues).map(\.member) }).subtracting(lost)
   }
 
-  /// Returns the first owners of the slots whose `counters` are all `absent`.
+  /// Returns the first owners of the slots whose `countingMembers` are all `absent`.
   package func uncountedOwners(without absent: Set<Member>) -> Set<Member> {
     guard !absent.isEmpty else { return [] }
     let all = groups.indices.lazy.flatMap(exampleSlots).map(countingMembers)

@@ -9,7 +9,7 @@ import KVCore
 package struct Acceptor: Hashable, Sendable {
   /// An action for the driver. Effects must be performed in order, and each must be durable before the next begins.
   package enum Effect: Hashable, Sendable {
-    /// Write the new horizon to disk, and then call `raised(to:)`.
+    /// Write the new horizon to disk, and then call `recordHorizonRaised(to:)`.
     case raiseHorizon(UInt64)
     /// Replace the key's file, or only its attribute if the bytes are already in place.
     case store(AcceptedValue, from: Source)

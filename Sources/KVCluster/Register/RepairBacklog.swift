@@ -124,8 +124,8 @@ package struct RepairBacklog: Sendable {
     }
   }
 
-  /// Records the outcome of an attempt on a key that `claimDueKey` returned. Returns the reason for a failure if it should be
-  /// logged, which happens once per key and not for its first failed attempt.
+  /// Records the outcome of an attempt on a key that `claimDueKey` returned. Returns the reason for a failure if it
+  /// should be logged, which happens once per key and not for its first failed attempt.
   package mutating func finish(_ key: Key, _ outcome: Outcome, at now: Instant) -> String? {
     guard var entry = entries[key] else { return nil }
     let renewedDue = entry.renewedDue

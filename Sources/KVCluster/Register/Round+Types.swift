@@ -40,7 +40,7 @@ extension Round {
     }
 
     /// Makes all owners accept the current value at a new ballot. This repairs an owner that cannot learn the value
-    /// because its floor is above the value's ballot. `certainty` is not enough: it sends no ACCEPT if a quorum without
+    /// because its floor is above the value's ballot. `settling` is not enough: it sends no ACCEPT if a quorum without
     /// that owner, which may be slow, holds the value.
     package static func reaccepting(ofAtLeast ballot: Ballot = .none) -> Purpose {
       var purpose = settling(ofAtLeast: ballot)

@@ -1,7 +1,7 @@
 import KVCore
 
 /// The offset between this host's wall clock and its monotonic clock. It changes if the clock is set or the machine is
-/// suspended, which `holds` detects.
+/// suspended, which `isUnchanged` detects.
 package struct WallClockOffset: Sendable {
   private let offsetNanoseconds: Int64
 

@@ -5,7 +5,7 @@ import KVCore
 /// Peers are only compared with each other. If all of them are slow, or this host's own link is, none is marked as
 /// slow.
 package struct PeerSpeeds: Sendable {
-  /// The interval at which `judge` must be called.
+  /// The interval at which `evaluate` must be called.
   package static let period = Duration.seconds(1)
   /// A period is bad if a peer's cost exceeds the usual cost by this factor.
   private static let slowFactor = 4.0

@@ -64,8 +64,9 @@ struct SpeedSeries: Sendable {
 
   var isPersistentlySlow: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.persistentDurationMin } == true }
 
-  /// The response time (per MiB for large values) with which other hosts are compared. It is the greater of the average and the last period's, because if this host's own link becomes
-  /// slow, the averages of all hosts are too low for a while.
+  /// The response time (per MiB for large values) with which other hosts are compared. It is the greater of the average
+  /// and the last period's, because if this host's own link becomes slow, the averages of all hosts are too low for a
+  /// while.
   var baseline: Double? { usualCost.map { max($0, lastCost ?? 0) } }
 
   func isFresh(at now: Instant) -> Bool { lastSampleAt.map { now.since($0) < Self.freshSpan } ?? false }

@@ -19,7 +19,7 @@ package struct ReadPass: Equatable, Sendable {
   package let until: HTTPDate
   private let authenticationCode: [UInt8]
 
-  /// Creates and signs a pass. `code` must return the HMAC-SHA-256 of its argument.
+  /// Creates and signs a pass. `authenticationCode` must return the HMAC-SHA-256 of its argument.
   package init(
     to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, authenticationCode: ([UInt8]) -> [UInt8]
   ) {
@@ -50,8 +50,8 @@ package struct ReadPass: Equatable, Sendable {
   package static let invalidSignatureMessage =
     "the pass is for another key, or its access key is revoked or not known here"
 
-  /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether `code` is the
-  /// signature of `text` for the pass's holder.
+  /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether
+  /// `authenticationCode` is the signature of `text` for the pass's holder.
   package func rejectionReason(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(authenticationCode, Self.textToSign(key, accessKeyName, until)) else {
       return Self.invalidSignatureMessage

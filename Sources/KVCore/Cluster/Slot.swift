@@ -15,7 +15,7 @@ package struct Slot: Hashable, Comparable, Sendable {
     self.init(group: Int(digestByte0) & (Self.groupCount - 1), indexInGroup: Int(digestByte1) & (Self.countPerGroup - 1))
   }
 
-  /// Creates the slot at position `place` within a group.
+  /// Creates the slot at position `indexInGroup` within a group.
   package init(group: Int, indexInGroup: Int) { self.init(number: group << Self.bits | indexInGroup) }
 
   /// Traps unless `number` is in `0..<count`.

@@ -99,7 +99,7 @@ package struct Configuration: Sendable, Equatable {
   ///     - files: Names (for messages) and contents. The main file comes first, then the drop-ins sorted by name.
   ///     - hostName: The node's name if the files set none.
   ///     - isNode: False if the caller is not a node of the cluster, so that its name need not be among the peers.
-  ///     - caseSensitive: The sections in which names must have their documented case, as in earlier releases.
+  ///     - caseSensitiveSections: The sections in which names must have their documented case, as in earlier releases.
   ///     - isMember: Returns whether the node with that data directory already uses a layout agreed with other
   ///       hosts. Such a node may be missing from `[Peers]`, because it may be in the process of being removed.
   /// - Returns: The configuration, and a warning for each line that is ignored or suspect.

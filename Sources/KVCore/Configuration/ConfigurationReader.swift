@@ -10,7 +10,7 @@ struct ConfigurationReader {
   let isNode: Bool
   let defaults: Configuration
   var configuration: Configuration
-  /// The sections in which lines were ignored because of `caseSensitive`.
+  /// The sections in which lines were ignored because of `caseSensitiveSections`.
   private(set) var sectionsInOtherCase: Set<String> = []
   var peerList = PeerListReader()
   /// The value of `Listen=`; `nil` while it has its default.

@@ -1,8 +1,9 @@
 /// One file in the syntax of systemd.syntax(7), read into section headers and assignments.
 ///
-/// `TextFile` says what a line is. Lines whose first character is `#` or `;` are comments, also between continued lines. A
-/// line that ends in a backslash goes on in the next one, and the backslash becomes a space. Control characters are refused,
-/// and outside of comments so is text that is not UTF-8. systemd skips a line that it does not understand; here it is an error.
+/// `TextFile` says what a line is. Lines whose first character is `#` or `;` are comments, also between continued
+/// lines. A line that ends in a backslash goes on in the next one, and the backslash becomes a space. Control
+/// characters are refused, and outside of comments so is text that is not UTF-8. systemd skips a line that it does not
+/// understand; here it is an error.
 struct SettingsFile {
   /// `Key=value` with the white space around both removed.
   struct Assignment: Sendable, Equatable {

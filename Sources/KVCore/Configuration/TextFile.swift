@@ -3,8 +3,8 @@ package enum TextFile {
   private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
   private static let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
 
-  /// The lines, without a byte order mark and without their LF or CR LF. A single CR ends a line only in a file that has no LF:
-  /// otherwise it could turn the rest of a comment into a line.
+  /// The lines, without a byte order mark and without their LF or CR LF. A single CR ends a line only in a file that
+  /// has no LF: otherwise it could turn the rest of a comment into a line.
   package static func lines(of contents: [UInt8]) -> [ArraySlice<UInt8>] {
     let text = contents.dropFirst(contents.starts(with: byteOrderMark) ? byteOrderMark.count : 0)
     return text.split(separator: text.contains(lineFeed) ? lineFeed : carriageReturn, omittingEmptySubsequences: false)

@@ -1,6 +1,6 @@
 extension Failure {
-  /// Identifies a failure that a program handles differently from others with the same status, so that no program has to
-  /// read the message. The raw value is sent in the `Kvnode-Error` header, and must not change between releases.
+  /// Identifies a failure that a program handles differently from others with the same status, so that no program has
+  /// to read the message. The raw value is sent in the `Kvnode-Error` header, and must not change between releases.
   package enum Code: String, CaseIterable, Sendable {
     /// The request has no access key, and needs one.
     case accessKeyRequired = "access-key-required"
@@ -21,7 +21,8 @@ extension Failure {
     package static let unspecified = "other"
   }
 
-  /// How to send an access key, as appended to the message of `accessKeyRequired`. kvctl replaces it with its own options.
+  /// How to send an access key, as appended to the message of `accessKeyRequired`. kvctl replaces it with its own
+  /// options.
   package static let accessKeyHint = " (Authorization: Bearer, or a line AUTH and the token before the request)"
 
   /// Whether an owner of an earlier release refused a digest by XXHASH.

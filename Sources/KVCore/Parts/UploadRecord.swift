@@ -127,7 +127,7 @@ package struct UploadRecord: Equatable, Sendable {
     return writer.bytes
   }
 
-  /// Decodes the format of `written`.
+  /// Decodes the format of `encoded`.
   package init(parsing bytes: [UInt8]) throws(ByteReader.Malformed) {
     typealias Malformed = ByteReader.Malformed
     var reader = ByteReader(bytes)

@@ -1,6 +1,7 @@
 /// Chooses a problem's remedy from its code, its figures and its target. The reason is never interpreted.
 extension Problem {
-  /// `isManaged` is true in a cluster that `kvctl init` has made. Only such a cluster has `kvctl host` and `kvctl cert renew`.
+  /// `isManaged` is true in a cluster that `kvctl init` has made. Only such a cluster has `kvctl host` and
+  /// `kvctl cert renew`.
   package func remedy(isManaged: Bool) -> Remedy {
     switch code {
     case .diskDown, .diskGivenUp, .diskUnused: remedyForDisk

@@ -2,7 +2,8 @@ import KVHTTP
 
 /// The conditions under which a request is carried out (RFC 9110 section 13), as stated in its header fields.
 package struct Preconditions: Equatable, Sendable {
-  /// The field by which a node narrows If-Match to one version. Earlier releases ignore it, and compare the checksum alone.
+  /// The field by which a node narrows If-Match to one version. Earlier releases ignore it, and compare the checksum
+  /// alone.
   package static let versionField = "Kvnode-If-Version"
 
   /// The result of evaluating the conditions.
@@ -59,8 +60,8 @@ package struct Preconditions: Equatable, Sendable {
   /// Creates an empty set of conditions.
   package init() {}
 
-  /// The conditions in a request's fields. A malformed one is ignored if `ignoresUnreadable` (RFC 9110 section 13.1). Otherwise it
-  /// is an error, since a write must not ignore the condition that was to prevent it.
+  /// The conditions in a request's fields. A malformed one is ignored if `ignoresUnreadable` (RFC 9110 section 13.1).
+  /// Otherwise it is an error, since a write must not ignore the condition that was to prevent it.
   package init(_ fields: HTTPFields, now: HTTPDate, ignoresUnreadable: Bool = false) throws(HTTPSyntaxError) {
     var read = Conditions()
     read.ignoresUnreadable = ignoresUnreadable

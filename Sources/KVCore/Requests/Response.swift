@@ -60,7 +60,7 @@ package struct ValueHead: Equatable, Sendable {
   private var boxedRecord: Boxed<VersionRecord>?
   /// The consistency of the read: `any` if too few owners could be asked whether the value is still current.
   package var consistency = ReadConsistency.majority
-  /// The header fields common to all responses for this value, if `prepare` has cached them.
+  /// The header fields common to all responses for this value, if `cacheHeaderFields` has cached them.
   private(set) var prepared: HTTPFields?
 
   package init(byteCount: Int, checksum: ValueChecksum?, modifiedAt: HTTPDate, fields: ValueFields = ValueFields()) {

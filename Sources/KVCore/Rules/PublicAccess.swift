@@ -5,7 +5,7 @@ package struct PublicAccess: Equatable, Sendable {
   /// The permissions that can be granted to every client.
   package static let grantablePermissions: Set<Permission> = [.read, .create, .write, .delete, .list]
 
-  /// A non-empty subset of `possible`.
+  /// A non-empty subset of `grantablePermissions`.
   package var permissions: Set<Permission>
   /// Whether the rule comes from a bucket's canned ACL, which S3 sets and resets independently of the bucket's policy.
   package var isFromCannedACL: Bool

@@ -45,7 +45,8 @@ extension Key {
   /// Returns whether all keys with this prefix are reserved.
   package static func isReserved(_ prefix: [UInt8]) -> Bool { prefix.first == 0 && prefix.starts(with: reservedPrefix) }
 
-  /// The slot that a key with `placedPrefix` names in order to be stored beside another key; nil for all other keys.
+  /// The slot that a key with `explicitSlotPrefix` names in order to be stored beside another key; nil for all other
+  /// keys.
   package var explicitSlot: Slot? {
     guard isReserved, bytes.starts(with: Self.explicitSlotPrefix) else { return nil }
     let rest = bytes.dropFirst(Self.explicitSlotPrefix.count)

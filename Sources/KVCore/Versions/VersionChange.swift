@@ -2,8 +2,8 @@ import KVHTTP
 
 /// The versioning options and conditions of a PUT or DELETE.
 package struct VersioningOptions: Hashable, Sendable {
-  /// The header field for `expected`, which any client may send, and the field for all terms, which only nodes may
-  /// send.
+  /// The header field for `expectedVersion`, which any client may send, and the field for all terms, which only nodes
+  /// may send.
   package static let expectedField = "Kvnode-If-Current"
   package static let nodesField = "Kvnode-Version-Terms"
 

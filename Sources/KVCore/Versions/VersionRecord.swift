@@ -63,8 +63,8 @@ package struct VersionWriter: Hashable, Sendable, CustomStringConvertible {
 
   package init(tokenName: String) { hash = FNV1a.hash(tokenName.utf8) }
 
-  /// The writers of a second site's versions; no access key can have these names. `followerOfMisdated` marks a version
-  /// whose time is not when it became current, for example after a restore of the first site.
+  /// The writers of a second site's versions; no access key can have these names. `followerWithUnreliableTime` marks a
+  /// version whose time is not when it became current, for example after a restore of the first site.
   package static let follower = VersionWriter(tokenName: "kvctl follow")
   package static let followerWithUnreliableTime = VersionWriter(tokenName: "kvctl follow, misdated")
 

@@ -79,7 +79,7 @@ final class DigestQueue: Sendable {
   }
 
   /// Waits until a complete file is fully hashed, or until the lead of an incomplete file's writer is at most half of
-  /// `leadBytesMax`.
+  /// `unhashedBytesMax`.
   nonisolated(nonsending) func wait(for job: Job) async {
     await withCheckedContinuation { writer in
       let isHeld = state.withLock { _ in

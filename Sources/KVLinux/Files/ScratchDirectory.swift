@@ -1,13 +1,13 @@
 import Glibc
 
-/// A temporary directory that only this user can enter. It is removed when this value is destroyed, and also if the process is
-/// interrupted or killed, because it may hold private keys or gigabytes of values.
+/// A temporary directory that only this user can enter. It is removed when this value is destroyed, and also if the
+/// process is interrupted or killed, because it may hold private keys or gigabytes of values.
 ///
-/// A signal handler could not cover SIGKILL, so a child process does the removal. The child waits until its socket to this
-/// process is closed, which the kernel does however this process ends.
+/// A signal handler could not cover SIGKILL, so a child process does the removal. The child waits until its socket to
+/// this process is closed, which the kernel does however this process ends.
 package struct ScratchDirectory: ~Copyable {
-  /// The child ignores the signals that a terminal or systemd sends to all of a command's processes, and then reports that it is
-  /// ready. It retries once, because another child of a killed process may still have been creating files.
+  /// The child ignores the signals that a terminal or systemd sends to all of a command's processes, and then reports
+  /// that it is ready. It retries once, because another child of a killed process may still have been creating files.
   private static let removerScript = """
     trap '' HUP INT PIPE QUIT TERM
     echo

@@ -19,7 +19,7 @@ package struct Pipe: ~Copyable, Sendable {
   private let readEnd: FileDescriptor
   private let writeEnd: FileDescriptor
 
-  /// Creates a pipe with a capacity of at least `usefulBytes`. Returns nil if the user's limit on pipe memory is
+  /// Creates a pipe with a capacity of at least `capacityBytesMin`. Returns nil if the user's limit on pipe memory is
   /// reached (/proc/sys/fs/pipe-user-pages-soft).
   package static func make() throws(SystemError) -> Pipe? {
     var ends: (CInt, CInt) = (-1, -1)

@@ -243,7 +243,7 @@ package final class TLSSession: @unchecked Sendable {
     return result >= 0 || SSL_get_error(session, result) != SSL_ERROR_WANT_WRITE
   }
 
-  /// Prepares a read or write, either of which may read up to `arrivedBytesMax` bytes from the socket.
+  /// Prepares a read or write, either of which may read up to `socketReadBytesMax` bytes from the socket.
   private func prepareForIO() {
     needsOppositeDirection = false
     ccrypto_allow_reading(session, Self.socketReadBytesMax)

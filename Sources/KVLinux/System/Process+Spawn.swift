@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 
 extension Process {
-  /// Starts the program that the first argument names, with the three descriptors as its standard streams (posix_spawnp(3)).
-  /// Returns the id of the child process, which the caller must wait for.
+  /// Starts the program that the first argument names, with the three descriptors as its standard streams
+  /// (posix_spawnp(3)). Returns the id of the child process, which the caller must wait for.
   static func spawn(
     _ arguments: [String], input: borrowing FileDescriptor, output: borrowing FileDescriptor,
     errors: borrowing FileDescriptor
@@ -16,8 +16,8 @@ extension Process {
   }
 }
 
-/// Two connected sockets for communicating with a child process. Unlike a `Socket` they block, as programs expect of their
-/// standard streams.
+/// Two connected sockets for communicating with a child process. Unlike a `Socket` they block, as programs expect of
+/// their standard streams.
 struct ChildChannel: ~Copyable {
   let parentEnd: FileDescriptor
   let childEnd: FileDescriptor

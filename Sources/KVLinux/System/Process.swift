@@ -67,8 +67,8 @@ package enum Process {
 
   /// Ends the process at once with a status of sysexits.h, without running exit handlers.
   ///
-  /// A program that has started threads must end this way instead of returning from `main`. Its threads are never joined, and
-  /// OpenSSL's exit handler would free state that they still use.
+  /// A program that has started threads must end this way instead of returning from `main`. Its threads are never
+  /// joined, and OpenSSL's exit handler would free state that they still use.
   package static func exit(_ status: Int32) -> Never { clinux_exit(status) }
 
   /// Blocks the calling thread. A task waits through its executor instead.

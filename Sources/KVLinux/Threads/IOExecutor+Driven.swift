@@ -32,7 +32,7 @@ extension IOExecutor {
     ThreadLocals.withContext(context) { job.runSynchronously(on: asUnownedTaskExecutor()) }
   }
 
-  /// The earliest time at which `gather` will queue a task without a descriptor becoming ready.
+  /// The earliest time at which `enqueueReadyTasks` will queue a task without a descriptor becoming ready.
   package var nextDeadline: Instant? {
     state.withLock { state in
       guard state.yielding.isEmpty, state.bulk.isEmpty else { return Instant(nanoseconds: 0) }

@@ -29,7 +29,8 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   private let state = Mutex(State())
   private let entryQueuedSignal = Semaphore()
 
-  /// Starts the thread, which passes each entry to `write`. `makeDropReport` creates the entry that reports dropped entries.
+  /// Starts the thread, which passes each entry to `write`. `makeDropReport` creates the entry that reports dropped
+  /// entries.
   package init(
     write: @escaping @Sendable (Entry) -> Void, makeDropReport: @escaping @Sendable (_ droppedCount: Int) -> Entry
   ) throws(SystemError) {
@@ -41,8 +42,8 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   /// The total number of dropped entries.
   package var droppedCount: Int { state.withLock { $0.droppedCount } }
 
-  /// Queues an entry without blocking. An entry with `isKept` has a higher queue limit, so that a flood of ordinary
-  /// entries does not cause it to be dropped.
+  /// Queues an entry without blocking. An entry with `isStoredField` has a higher queue limit, so that a flood of
+  /// ordinary entries does not cause it to be dropped.
   package func push(_ entry: Entry, isKept: Bool = false) {
     let wakesThread = state.withLock { state in
       guard state.entries.count < (isKept ? Self.priorityEntriesMax : Self.entriesMax) else {

@@ -11,7 +11,7 @@ import KVStore
 /// - `connections`: fstat(2) and preadv2(2) of a small value that is kept open. Its inode is in memory, and its bytes
 ///   are read only if the page cache has all of them (cachestat(2), `RWF_NOWAIT`).
 /// - `connections` and `network`, for values and votes: openat2(2) and fstat(2). The kernel must have the whole path
-///   cached (`RESOLVE_CACHED`), and this process must have read the file's attributes before (`KnownValues`), because
+///   cached (`RESOLVE_CACHED`), and this process must have read the file's attributes before (`ValueFileCache`), because
 ///   fgetxattr(2) may read a block. The absence of a name is known without the disk only if the kernel has looked it up
 ///   before.
 /// - `connections` and `network`: fstatvfs(2). File systems count their free space in memory.

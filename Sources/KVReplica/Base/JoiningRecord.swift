@@ -45,7 +45,7 @@ package final class PendingImports: Sendable {
     set { state.withLock { $0.trouble = newValue } }
   }
 
-  /// The number of times that values have been moved to `joining/`, that is, of calls to `begin`.
+  /// The number of times that values have been moved to `joining/`, that is, of calls to `recordAddedValues`.
   package var additionCount: Int { state.withLock { $0.beginCount } }
 
   private func change(_ change: (inout State) -> Void) {
@@ -63,14 +63,14 @@ package final class PendingImports: Sendable {
     }
   }
 
-  /// Updates the number of waiting values after they have been counted. The number stays at least 1 until `end` is
-  /// called.
+  /// Updates the number of waiting values after they have been counted. The number stays at least 1 until
+  /// `markAllImported` is called.
   package func updateWaitingCount(_ count: Int) { change { $0.waitingCount = max(count, 1) } }
 
-  /// Records that one value is no longer waiting. The number stays at least 1 until `end` is called.
+  /// Records that one value is no longer waiting. The number stays at least 1 until `markAllImported` is called.
   package func decrementWaitingCount() { change { $0.waitingCount = max($0.waitingCount - 1, 1) } }
 
-  /// Records that no value is waiting, unless more were added after the caller read `beginCount`.
+  /// Records that no value is waiting, unless more were added after the caller read `additionCount`.
   package func markAllImported(since beginnings: Int) {
     change { state in
       if state.beginCount == beginnings { (state.waitingCount, state.trouble) = (0, nil) }

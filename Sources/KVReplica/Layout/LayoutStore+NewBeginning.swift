@@ -6,8 +6,8 @@ import Logging
 
 /// Rejoining with a disk that was restored from a backup, if the other owners of its keys are a quorum (`LostVotes`).
 ///
-/// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins as a
-/// new, empty disk, and gets the current values from them.
+/// The disk may hold values that were deleted since, and the other owners forget deletions after a while. So it rejoins
+/// as a new, empty disk, and gets the current values from them.
 extension LayoutStore {
   /// Moves all values to `aside/` and gives the disk a new id. If the operation fails midway or the process ends, it is
   /// repeated, and the disk has no vote until then.

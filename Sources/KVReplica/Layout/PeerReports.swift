@@ -114,12 +114,12 @@ package final class PeerReports: Sendable {
     }
   }
 
-  /// Whether another host has ever reached this process, as detected by `isFound`. This is an atomic because every vote
-  /// reads it.
+  /// Whether another host has ever reached this process, as detected by `isReachableByPeers`. This is an atomic because
+  /// every vote reads it.
   var hasBeenReachedByPeer: Bool { reachedByPeerFlag.load(ordering: .relaxed) }
 
-  /// Whether the other hosts reach this process at its host's address: one of them has sent it a message, or none has ever
-  /// answered. A copy of the data directory that runs elsewhere gets no messages.
+  /// Whether the other hosts reach this process at its host's address: one of them has sent it a message, or none has
+  /// ever answered. A copy of the data directory that runs elsewhere gets no messages.
   func isReachableByPeers(in layout: Layout) -> Bool {
     let own = ownDisk.withLock { $0 }
     // A disk that has left the layout is not expected to be contacted.

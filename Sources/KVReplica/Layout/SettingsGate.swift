@@ -2,8 +2,8 @@ import KVCluster
 import KVCore
 import KVLinux
 
-/// Holds requests back while the host does not know the cluster's access keys and rules. Such a host must not change any
-/// value, because the change could destroy data that the rules retain or lock.
+/// Holds requests back while the host does not know the cluster's access keys and rules. Such a host must not change
+/// any value, because the change could destroy data that the rules retain or lock.
 package struct SettingsGate: Sendable {
   private static let settingsTimeout = Duration.seconds(3)
 

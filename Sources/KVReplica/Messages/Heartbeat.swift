@@ -5,8 +5,8 @@ import KVLinux
 /// The worker that periodically exchanges heartbeats with the other hosts. Heartbeats carry a decided layout to every
 /// host, and each host's desired members to every host that must agree to them.
 struct Heartbeat: Worker {
-  /// The interval between rounds. `quickPace` applies before the first layout, and between checks for news while values
-  /// move.
+  /// The interval between rounds. `fastInterval` applies before the first layout, and between checks for news while
+  /// values move.
   private static let normalInterval = Duration.seconds(1)
   private static let fastInterval = Duration.milliseconds(100)
   /// The interval at which the progress of other disks is saved. A power failure loses what was learned since the last

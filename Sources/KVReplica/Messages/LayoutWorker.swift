@@ -9,7 +9,8 @@ import KVStore
 /// The worker therefore polls often while a change is pending, and slowly otherwise.
 struct LayoutWorker: Worker {
   private static let pendingPace = Duration.milliseconds(200)
-  /// If the proposer fails before a change has begun, the next host takes over this long after its last report has expired.
+  /// If the proposer fails before a change has begun, the next host takes over this long after its last report has
+  /// expired.
   private static let settledPace = Duration.seconds(2)
 
   private let proposer: LayoutProposer

@@ -7,8 +7,8 @@ import Synchronization
 /// The worker that copies the groups that move to this disk from their present owners, key by key.
 struct GroupMover: Worker {
   /// The number of groups that move concurrently, so that one is listed while the values of another are transferred.
-  /// `width` is the number of concurrent values in each group: small values mostly wait for the disk, which can sync
-  /// several at once.
+  /// `concurrentValuesMax` is the number of concurrent values in each group: small values mostly wait for the disk,
+  /// which can sync several at once.
   static let concurrentGroupsMax = 2
   private static let concurrentValuesMax = 4
   /// The interval at which a full disk's free space is checked.
@@ -21,7 +21,7 @@ struct GroupMover: Worker {
   package let keys: KeySync
   package let peerRequests: PeerRequestHandler
   package let network: IOExecutor
-  /// Shared by the copies of this worker, of which there are `groupWidth`.
+  /// Shared by the copies of this worker, of which there are `concurrentGroupsMax`.
   private let claims = GroupClaims()
   private(set) var pace = Self.idlePace
 

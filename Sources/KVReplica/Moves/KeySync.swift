@@ -13,8 +13,9 @@ enum MoveObstacle: Error {
   case noSpace(String)
 }
 
-/// The steps that bring this disk up to the chosen version of a key, for moves and for repair: `stageBytes` stages the bytes, then `learn`
-/// has the disk accept them. In this order, a client that writes the key meanwhile does not wait for the bytes.
+/// The steps that bring this disk up to the chosen version of a key, for moves and for repair: `stageBytes` stages the
+/// bytes, then `learn` has the disk accept them. In this order, a client that writes the key meanwhile does not wait
+/// for the bytes.
 struct KeySync: Sendable {
   /// The result of `stageBytes`.
   enum StagingResult {
@@ -56,8 +57,9 @@ struct KeySync: Sendable {
     return .missing
   }
 
-  /// Makes this disk accept a chosen version, under the layout in which the owners were asked (`fencesRepairs`). Returns
-  /// nil if the disk has no vote in that layout. If the staged bytes are gone, they are fetched again from `source`.
+  /// Makes this disk accept a chosen version, under the layout in which the owners were asked (`fencesRepairs`).
+  /// Returns nil if the disk has no vote in that layout. If the staged bytes are gone, they are fetched again from
+  /// `source`.
   func learn(_ held: HeldKey, _ layout: Layout, source: Member? = nil, mayLackBytes: Bool = false) async
     -> RegisterResponse?
   {

@@ -5,7 +5,8 @@ import KVHTTP
 import KVLinux
 import KVWire
 
-/// The client for all requests to other nodes: it pools connections, resolves names, batches reads, and knows which peers fail.
+/// The client for all requests to other nodes: it pools connections, resolves names, batches reads, and knows which
+/// peers fail.
 package final class PeerClient: Sendable {
   package let pool: PeerPool
   package let local: LocalPort

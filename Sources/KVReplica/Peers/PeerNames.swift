@@ -30,7 +30,7 @@ package final class PeerAddressResolver: Sendable {
   private let lookUp: LookUp
   private let entries = Mutex<[PeerAddress: Entry]>([:])
 
-  /// Creates a resolver that runs lookups on `threads`, and repeats them once a result is older than `freshness`.
+  /// Creates a resolver that runs lookups on `threads`, and repeats them once a result is older than `cacheLifetime`.
   package init(
     threads: IOExecutor, cacheLifetime: Duration = .seconds(10), lookUp: @escaping LookUp = SocketAddress.resolve
   ) {

@@ -10,12 +10,12 @@ package final class SlowPeers: Sendable {
   package static let stragglerWaitMin = Duration.seconds(2)
   /// The minimum time to wait for a slow host once a majority has finished.
   private static let slowHostWaitMin = Duration.milliseconds(2)
-  /// The wait for the remaining owners, as a multiple of the time that the majority took. `awaitedShare` applies to a
-  /// slow host whose backlog keeps growing.
+  /// The wait for the remaining owners, as a multiple of the time that the majority took. `backpressureWaitFactor`
+  /// applies to a slow host whose backlog keeps growing.
   private static let stragglerWaitFactor = 0.25
   private static let backpressureWaitFactor = 9.0
   /// The maximum number of concurrent uploads to a slow host; more would only queue. After it was left out of an
-  /// upload, it gets none for `offerPause`.
+  /// upload, it gets none for `uploadBackoff`.
   private static let concurrentUploadsMax = 2
   private static let uploadBackoff = Duration.seconds(1)
   /// The maximum number of bytes of small values that may be in flight to one disk of a slow host.

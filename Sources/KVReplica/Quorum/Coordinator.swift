@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import KVStore
 
-/// The coordinator of quorum reads and rounds of votes: it asks the owners of a key, and feeds their answers to the state machine.
+/// The coordinator of quorum reads and rounds of votes: it asks the owners of a key, and feeds their answers to the
+/// state machine.
 ///
 /// A class, so that it is not copied into the frames of each request.
 package final class Coordinator: Sendable {

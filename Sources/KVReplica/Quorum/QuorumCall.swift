@@ -27,7 +27,8 @@ struct QuorumCall<Answer: Sendable> {
   /// The owners that have not been asked yet.
   private var others: (members: [Member], timeout: Duration, question: Sender)?
 
-  /// Sends the request to `members` now, and to `others` after `stragglerTimeout` or when `askOthers` is called.
+  /// Sends the request to `members` now, and to `others` after `stragglerTimeout` or when `askRemainingOwners` is
+  /// called.
   mutating func ask(
     _ members: [Member], then others: [Member] = [], after patience: Duration = stragglerTimeout,
     within timeout: Duration,

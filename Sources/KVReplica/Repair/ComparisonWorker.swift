@@ -3,7 +3,8 @@ import KVCore
 import KVLinux
 import Logging
 
-/// The worker that starts a `GroupComparison`: after a change of the layout or a restore, when an owner is back, and every ten minutes.
+/// The worker that starts a `GroupComparison`: after a change of the layout or a restore, when an owner is back, and
+/// every ten minutes.
 struct ComparisonWorker: Worker {
   /// The interval between comparisons. `retryPause` applies after an incomplete one.
   private static let comparisonPause = Geometry.period(seconds: 600)

@@ -8,8 +8,8 @@ import KVStore
 struct GroupComparison: Sendable {
   /// How many keys are repaired at a time.
   private static let concurrentRepairsMax = 4
-  /// The minimum pause after a group. While the node serves clients, the pause is `servingPart` times as long as the
-  /// group's comparison took.
+  /// The minimum pause after a group. While the node serves clients, the pause is `pauseFactorWhileServing` times as
+  /// long as the group's comparison took.
   private static let pause = Duration.milliseconds(2)
   private static let pauseFactorWhileServing = 3
   /// The maximum number of times that a group's tombstones are listed, if one listing does not hold them all.

@@ -13,7 +13,8 @@ package struct S3ActionProfile: Equatable, Sendable {
     case listAndStatus
     /// `list` on the bucket, unless a public rule opens some of its keys.
     case listUnlessPublic
-    /// The permission on at least one key of the bucket. The handler checks the rest once it has the request's document.
+    /// The permission on at least one key of the bucket. The handler checks the rest once it has the request's
+    /// document.
     case anyKey(Permission)
     /// No permission is checked in advance: the handler must check everything that it reveals or changes.
     case checkedByHandler
@@ -45,11 +46,13 @@ package struct S3ActionProfile: Equatable, Sendable {
     package static let usedByFollower = Traits(rawValue: 1 << 2)
     /// Any client may use the action on an object that follows another store, although its method is not a read.
     package static let allowedWhileFollowing = Traits(rawValue: 1 << 3)
-    /// The headers that set a lock are accepted. Some libraries repeat those of an upload with its parts and completion.
+    /// The headers that set a lock are accepted. Some libraries repeat those of an upload with its parts and
+    /// completion.
     package static let acceptsLock = Traits(rawValue: 1 << 4)
     /// The action creates an object, so an access list in its headers must be checked.
     package static let createsObject = Traits(rawValue: 1 << 5)
-    /// The action processes all bytes of an object. Its response is a document, which may begin before the work is done.
+    /// The action processes all bytes of an object. Its response is a document, which may begin before the work is
+    /// done.
     package static let mayTakeLong = Traits(rawValue: 1 << 6)
     /// The bytes of the object or part do not come from the request's body.
     package static let storesOtherBytes = Traits(rawValue: 1 << 7)

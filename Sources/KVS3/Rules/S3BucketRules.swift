@@ -28,7 +28,8 @@ package struct S3BucketRules: Sendable {
     settings.replaceRules(where: isRemovedWithBucket, by: [])
   }
 
-  /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the bucket's.
+  /// The rules that open keys of the bucket to all clients. That includes rules whose prefix is shorter than the
+  /// bucket's.
   package func publicAccessRules(in settings: SharedSettings) -> [PublicAccess] {
     settings.rules.filter { $0.overlaps(prefix) }.compactMap(\.publicAccess)
   }

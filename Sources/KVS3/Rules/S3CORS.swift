@@ -64,8 +64,8 @@ package struct S3CORS: Equatable, Sendable {
   }
 }
 
-/// S3's rules have no prefix. A rule of kvctl for a part of the bucket is shown with its prefix in its ID, and keeps that prefix if
-/// it comes back with that ID.
+/// S3's rules have no prefix. A rule of kvctl for a part of the bucket is shown with its prefix in its ID, and keeps
+/// that prefix if it comes back with that ID.
 extension S3BucketRules {
   /// Replaces the bucket's origin rules; nil removes them.
   package func setCORS(_ cors: S3CORS?, in settings: inout SharedSettings) throws(S3Error) {

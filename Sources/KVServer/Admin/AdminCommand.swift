@@ -13,7 +13,7 @@ package enum AdminCommand: Equatable, Sendable {
     "/disk/replace": ["disk", "path"],
   ]
 
-  /// Parses a command. `path` must be one of the keys of `forms`.
+  /// Parses a command. `path` must be one of the keys of `syntaxes`.
   init(_ path: String, _ query: HTTPQuery) throws(Failure) {
     if let odd = query.parameters.first(where: { Self.syntaxes[path]?.contains($0.name) != true }) {
       throw Failure(.badRequest, "the query \(odd.name) has no meaning here")

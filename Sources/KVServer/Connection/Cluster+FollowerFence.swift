@@ -1,7 +1,8 @@
 import KVCore
 import KVReplica
 
-/// Keeps other clients from writing below a prefix that follows another store, and a follower from writing anywhere else.
+/// Keeps other clients from writing below a prefix that follows another store, and a follower from writing anywhere
+/// else.
 extension Cluster {
   func checkFollowing(_ request: Request, from caller: Caller) throws(ExchangeError) {
     let terms = if case .value(let request) = request { request.options.versionTerms } else { VersioningOptions() }

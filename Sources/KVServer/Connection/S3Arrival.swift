@@ -70,7 +70,7 @@ final class S3Arrival: Sendable {
     return .written(HTTPResponseHead(status: 200, fields: fields), Self.chunk(XMLWriter.declaration))
   }
 
-  /// The whitespace chunk that keeps the client waiting after `beginning`.
+  /// The whitespace chunk that keeps the client waiting after `earlyResponse`.
   static let keepAliveChunk = chunk([HTTPByte.lineFeed])
 
   /// Returns the remainder of a response whose beginning has been sent.

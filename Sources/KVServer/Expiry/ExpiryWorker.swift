@@ -8,7 +8,7 @@ import Logging
 
 /// A worker that deletes this host's expired values and old versions.
 ///
-/// Each rule has an `ExpiryAgenda`, which is kept up to date from the stores' change feeds. The rules are served
+/// Each rule has an `ExpiryScanSchedule`, which is kept up to date from the stores' change feeds. The rules are served
 /// round-robin, one page of the index at a time, so that a large prefix does not delay the others.
 struct ExpiryWorker: Worker {
   private static let pageValuesMax = 1000

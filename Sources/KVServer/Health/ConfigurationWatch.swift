@@ -4,10 +4,11 @@ import KVReplica
 import KVStore
 import Logging
 
-/// A worker that compares the configuration's files with the configuration in force, and reports a difference in the status.
+/// A worker that compares the configuration's files with the configuration in force, and reports a difference in the
+/// status.
 ///
-/// The package starts the node before its administrator has listed the hosts, so `systemctl start` then has no effect. A node that
-/// has never had peers therefore reloads by itself once its files are valid and list other hosts.
+/// The package starts the node before its administrator has listed the hosts, so `systemctl start` then has no effect.
+/// A node that has never had peers therefore reloads by itself once its files are valid and list other hosts.
 struct ConfigurationWatch: Worker {
   /// The state of the files, and how many reloads preceded it.
   private struct Observation: Equatable {

@@ -14,7 +14,8 @@ private struct ResumableKind: UploadKind {
   let restatesConditions = false
 
   func finding(_ present: CurrentValue) -> Completion.Finding {
-    // The fence takes the place of the client's conditions. If they fail, the owners may still recognise its idempotency key.
+    // The fence takes the place of the client's conditions. If they fail, the owners may still recognise its
+    // idempotency key.
     let holds = put.preconditions.evaluate(present.value?.state, for: .put) == .proceed
     return .other(fence: holds ? present.fence : nil, conditions: put.preconditions)
   }

@@ -95,7 +95,8 @@ extension ResumableUploads {
     guard request.isLast || request.usesEarlyDraft, end == record.byteCount, offset < end || record.phase == .complete,
       offset <= end, request.contentBytes ?? end - offset == end - offset
     else { return false }
-    // Bytes from the middle of a part cannot be compared, and must not have a value stored that the client did not send.
+    // Bytes from the middle of a part cannot be compared, and must not have a value stored that the client did not
+    // send.
     guard record.phase == .complete || record.parts.contains(where: { $0.offsets.lowerBound == offset }) else {
       return false
     }

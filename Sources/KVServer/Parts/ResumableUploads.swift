@@ -5,7 +5,8 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// Serves resumable uploads. All their state is in the cluster, as a record and parts, so any node can take any request.
+/// Serves resumable uploads. All their state is in the cluster, as a record and parts, so any node can take any
+/// request.
 final class ResumableUploads: Sendable {
   typealias Field = ResumableRequest.Field
 

@@ -132,7 +132,8 @@ final class S3Gateway: Sendable {
       .purge, below: exchange.rules.prefix)
   }
 
-  /// Fails unless the request's snapshot has the cluster's rules. A host that was still joining when the request arrived had none.
+  /// Fails unless the request's snapshot has the cluster's rules. A host that was still joining when the request
+  /// arrived had none.
   nonisolated(nonsending) private func checkKnowsRules(_ exchange: S3Exchange) async throws(ExchangeError) {
     var isKnown = !settingsGate.lacksSettings
     if exchange.cluster.topology.layout == nil {

@@ -10,7 +10,7 @@ struct SettingsRecord: Sendable {
   /// The stamp of the record as it was read, and the condition that it has not changed since.
   private typealias Stored = (stamp: SettingsStamp, condition: Preconditions)
 
-  /// Whether a change outranks all that a restore may have abandoned (`SettingsStamp.era`).
+  /// Whether a change outranks all that a restore may have abandoned (`SettingsStamp.restoreCount`).
   private enum Era {
     case same, newIfRestored
     case new(above: SettingsStamp)

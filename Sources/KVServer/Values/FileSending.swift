@@ -5,7 +5,7 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Sends a range of a value's uncompressed bytes. Must be called inside `Store.using`.
+  /// Sends a range of a value's uncompressed bytes. Must be called inside `Store.runOutgoingTransfer`.
   func send(
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {

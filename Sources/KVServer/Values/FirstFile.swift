@@ -4,7 +4,8 @@ import KVLinux
 import KVReplica
 import KVStore
 
-/// The start of a value of unknown length that has outgrown one file. Nothing is stored yet, and the rest of the body is unread.
+/// The start of a value of unknown length that has outgrown one file. Nothing is stored yet, and the rest of the body
+/// is unread.
 struct FirstFile: Sendable {
   let file: Handoff<StoredValue>
   /// A multiple of `partBytes`.

@@ -13,7 +13,7 @@ extension LocalValues {
   typealias PartFinder = @Sendable (Composition.Part) async -> Handoff<StoredValue>?
 
   /// Composes a value from the sources listed in the request body, and seals it for the owners' vote. Must be called
-  /// inside `Store.receiving`.
+  /// inside `Store.runIncomingTransfer`.
   func composeToSeal(
     _ request: ValueRequest, _ limits: Limits, as blob: BlobID, _ push: BlobPush?, _ find: PartFinder?,
     _ body: inout RequestBody
@@ -58,7 +58,7 @@ extension LocalValues {
   }
 
   /// Composes a value from the sources listed in the request body, and commits it if this node decides alone. Must be
-  /// called inside `Store.receiving`.
+  /// called inside `Store.runIncomingTransfer`.
   func putComposed(
     _ request: ValueRequest, _ limits: Limits, _ condition: WriteCondition, _ epoch: UInt64,
     _ body: inout RequestBody

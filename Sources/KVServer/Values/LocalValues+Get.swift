@@ -104,7 +104,7 @@ extension LocalValues {
   }
 
   /// Returns the answer with the requested range of `value`. A small range is read at once, so the call must be inside
-  /// `Store.using` if the range may be small.
+  /// `Store.runOutgoingTransfer` if the range may be small.
   func answer(
     _ value: consuming StoredValue, to request: ValueRequest, _ claim: CopyRequirement = .own
   ) throws(ExchangeError) -> Answer {

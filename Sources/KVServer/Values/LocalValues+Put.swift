@@ -7,7 +7,7 @@ import KVStore
 import KVWire
 
 extension LocalValues {
-  /// Receives a value and commits it. Must be called inside `Store.receiving`.
+  /// Receives a value and commits it. Must be called inside `Store.runIncomingTransfer`.
   func put(
     _ request: ValueRequest, _ limits: Limits, _ epoch: UInt64, _ body: inout RequestBody
   ) async throws(ExchangeError) -> LocalOutcome {
@@ -73,7 +73,7 @@ extension LocalValues {
   }
 
   /// Receives a value that has other owners too, and seals it for their vote. `push` streams it to them meanwhile. Must
-  /// be called inside `Store.receiving`.
+  /// be called inside `Store.runIncomingTransfer`.
   func receiveToSeal(
     _ request: ValueRequest, _ limits: Limits, as blobID: BlobID, _ push: BlobPush?, _ body: inout RequestBody
   ) async throws(ExchangeError) -> ReceivedValue {
@@ -142,7 +142,8 @@ extension LocalValues {
     )
   }
 
-  /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its bytes.
+  /// Refuses a value before its first byte if its stated length or its fields are too large. Returns the check for its
+  /// bytes.
   func checkHead(of request: ValueRequest, _ limits: Limits) throws(ExchangeError) -> ValueSizeCheck {
     let size = ValueSizeCheck(of: request, limits: limits)
     try mappingFailures { () throws(Failure) in try size.checkDeclaredSize() }

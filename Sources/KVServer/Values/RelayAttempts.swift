@@ -29,7 +29,7 @@ struct RelayAttempts {
   /// The first owner that left a read unanswered within `stallMax`. It may only be slow.
   private var firstSilentOwner: Peer?
   private var isSecondChance = false
-  /// The last owner, if it was silent too. It gets the full timeout after `passedOver` has had its second chance.
+  /// The last owner, if it was silent too. It gets the full timeout after `firstSilentOwner` has had its second chance.
   private var lastSilentOwner: Peer?
   /// The owners that have not answered.
   private var silentOwners: Set<String> = []

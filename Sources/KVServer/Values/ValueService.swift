@@ -21,7 +21,7 @@ final class ValueService: Sendable {
   let slotFiles: SlotFiles
   let relayedReads = RelayedReads()
   let verifiedBlocks = VerifiedBlocks()
-  /// The number of active `DiskVisit`s.
+  /// The number of active `DiskRequestGuard`s.
   let visitCount = Atomic(0)
   private let suspects: SuspectVerifier
   private let layoutStatus: LayoutStatus
@@ -102,8 +102,8 @@ final class ValueService: Sendable {
     }
   }
 
-  /// Waits until a host that is joining a cluster has its layout and rules, and fails if the layout takes too long. Afterwards the
-  /// lack of a layout means that the cluster has none, and therefore no versions.
+  /// Waits until a host that is joining a cluster has its layout and rules, and fails if the layout takes too long.
+  /// Afterwards the lack of a layout means that the cluster has none, and therefore no versions.
   func awaitJoining(about subject: String) async throws(ExchangeError) {
     try await current.retryingIfStale(current.value) { cluster throws(ExchangeError) in
       _ = try checkKnowsOwners(cluster, about: subject)

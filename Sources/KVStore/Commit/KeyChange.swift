@@ -73,7 +73,7 @@ final class KeyChanges: Sendable {
   private var index: ValueIndex { indexer.index }
   private var usage: StoreUsage { indexer.usage }
 
-  /// Changes a key, and updates the index, the usage counts, `KnownValues` and `PendingSyncs` accordingly.
+  /// Changes a key, and updates the index, the usage counts, `ValueFileCache` and `PendingSyncs` accordingly.
   ///
   /// `decide` inspects the key and chooses the edit, and no other change of the key can intervene. Returns nil if
   /// `decide` returns nil, or if the file that the edit refers to is no longer the key's file. `ballot` is the ballot

@@ -69,7 +69,7 @@ package struct StagedValue: ~Copyable {
   }
 
   /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
-  /// `sharedTo` are only hashed, because `share` has already added their blocks.
+  /// `sharedBlocksEnd` are only hashed, because `appendSharedBlocks` has already added their blocks.
   package mutating func copyPiece(
     from file: borrowing File, by reader: DecompressingReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {

@@ -51,8 +51,8 @@ package struct HoldingDirectories: Sendable {
     _ key: Key, _ name: String, in place: Walk.Place, because reason: String
   ) throws(SystemError) {
     guard let file = try place.directory.openFile(name) else { return }
-    // Keep `replacedAttribute`: without it, a value that fails to move could bring back a deleted key. If the reason
-    // cannot be recorded, the value is moved anyway.
+    // Keep `replacedEntityTagAttribute`: without it, a value that fails to move could bring back a deleted key. If the
+    // reason cannot be recorded, the value is moved anyway.
     _ = try? file.setAttribute(StoreName.refusalAttribute, Array(reason.utf8.prefix(Self.refusalBytesMax)))
     try file.sync()
     let refused = try dataDirectory.root.makeDurably(StoreName.refused)

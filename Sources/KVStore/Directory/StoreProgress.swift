@@ -14,7 +14,7 @@ struct StoreProgress: Equatable, Sendable {
   /// time. Unlike the device number, which is all that XFS reports as its file system id, this time stays the same
   /// across reboots.
   let createdAtNanoseconds: UInt64
-  /// Whether the node stopped cleanly, which lowers the horizon to `used`.
+  /// Whether the node stopped cleanly, which lowers the horizon to `highestBallotCounter`.
   let isClosed: Bool
 
   /// Returns whether a store with the given `node` file is older than this progress. A store without that file always

@@ -5,7 +5,7 @@ import Synchronization
 /// One comparison of a group's index entries with its files, in inode order. It corrects every difference, so it also
 /// fills an empty index. Values may change while it runs.
 struct IndexComparison {
-  /// The maximum number of files that are read while holding `ValueIndex.writing`, which blocks other index updates.
+  /// The maximum number of files that are read while holding `ValueIndex.writeLock`, which blocks other index updates.
   private static let batchFilesMax = 64
   private static let pauseMax = Duration.seconds(10)
 

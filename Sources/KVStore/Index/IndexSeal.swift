@@ -11,7 +11,7 @@ enum IndexEntryChecksum {
   /// Returns `bytes` followed by the checksum of the name and the bytes.
   static func appendingChecksum(_ bytes: [UInt8], name: [UInt8]) -> [UInt8] { bytes + checksum(name, bytes[...]) }
 
-  /// Verifies and removes the checksum that `sealed` has appended.
+  /// Verifies and removes the checksum that `appendingChecksum` has appended.
   static func verifiedContent(_ bytes: [UInt8], name: [UInt8]) throws(SystemError) -> [UInt8] {
     let content = bytes.dropLast(byteCount)
     guard Array(bytes.suffix(byteCount)) == checksum(name, content) else { throw mismatchError }

@@ -17,7 +17,7 @@ package struct UnreadableFiles: Equatable, Sendable {
 
   private static let reportedEntriesMax = 5
 
-  /// The first `namedMax` unreadable entries.
+  /// The first `reportedEntriesMax` unreadable entries.
   package private(set) var named: [Entry] = []
   package private(set) var count = 0
   /// Whether a directory is unreadable, so that the keys in it are unknown. The key of an unreadable file is still

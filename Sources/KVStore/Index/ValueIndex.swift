@@ -56,7 +56,7 @@ package final class ValueIndex: Sendable {
     var changes = IndexChanges()
     /// The file `index/changing`; nil if a start after a kill cannot reuse the index.
     var changing: ChangingKeys?
-    /// The time from which `changing` may certify the map; nil once it does.
+    /// The time from which `changingKeys` may certify the map; nil once it does.
     var probationEnd: Instant? = .now
     /// The number of changes at the last call of `Indexer.syncAtRest`.
     var restingChangeCount: Int?
@@ -151,7 +151,7 @@ package final class ValueIndex: Sendable {
     if !groups.isEmpty { writeLock.withLock { _ in markForComparisonLocked(groups) } }
   }
 
-  /// Does the work of `suspect` for a caller that already holds `writing`.
+  /// Does the work of `markForComparison` for a caller that already holds `writeLock`.
   func markForComparisonLocked(_ groups: [Int]) {
     invalidate(groups) { state in
       for group in groups {
@@ -173,7 +173,7 @@ package final class ValueIndex: Sendable {
     change { map throws(SystemError) in try map.set(nil, ofGroups: groups) }
   }
 
-  /// Runs a call that writes to the map. The caller must hold `writing`.
+  /// Runs a call that writes to the map. The caller must hold `writeLock`.
   func change(_ call: (IndexMap) throws(SystemError) -> Void) {
     _ = use { map throws(SystemError) in
       try cleanMark?.beginChange()

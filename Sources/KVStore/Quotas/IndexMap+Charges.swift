@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// Keeping the usage of prefixes with a quota consistent with the listing. Callers that make changes must hold
-/// `ValueIndex.writing`. If a transaction fails, the map is discarded together with its sums.
+/// `ValueIndex.writeLock`. If a transaction fails, the map is discarded together with its sums.
 extension IndexMap {
   var hasSums: Bool { sums.withLock { !$0.isEmpty } }
 

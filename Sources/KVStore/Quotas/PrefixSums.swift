@@ -5,7 +5,8 @@ import KVLinux
 /// One disk's usage of each prefix that has a quota. Each sum is computed once from the index, and is then updated with
 /// every change of the index.
 package struct PrefixSums: Sendable {
-  /// The maximum number of entries that are added while holding `ValueIndex.writing`, which blocks other index updates.
+  /// The maximum number of entries that are added while holding `ValueIndex.writeLock`, which blocks other index
+  /// updates.
   private static let batchEntriesMax = 64
 
   private let indexer: Indexer
@@ -14,7 +15,8 @@ package struct PrefixSums: Sendable {
 
   private var index: ValueIndex { indexer.index }
 
-  /// Maintains sums for exactly these prefixes from now on. The sum of a new prefix must be computed with `fill`.
+  /// Maintains sums for exactly these prefixes from now on. The sum of a new prefix must be computed with
+  /// `sumNextBatch`.
   package func setTrackedPrefixes(_ prefixes: [[UInt8]]) {
     guard index.use({ $0.sums.withLock { Set($0.keys) } != Set(prefixes) }) == true else { return }
     index.writeLock.withLock { _ in

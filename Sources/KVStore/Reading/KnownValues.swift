@@ -11,7 +11,8 @@ import Synchronization
 ///
 /// Both are valid as long as the file's status is unchanged, so a change by hand or by a check is noticed almost
 /// immediately. This node's own changes are also announced explicitly, because two changes may fall into one tick of
-/// the file system's clock: `changing` drops the key's entries, and nothing that was read before it returns is cached.
+/// the file system's clock: `withInvalidation` drops the key's entries, and nothing that was read before it returns is
+/// cached.
 final class ValueFileCache: Sendable {
   /// The cached metadata of one file, which is valid while the file has `status`.
   struct Record: Sendable {

@@ -5,7 +5,7 @@ import KVLinux
 
 /// A value that is open for reading. It stays readable and unchanged even if the key is overwritten or deleted.
 package struct StoredValue: ~Copyable, Sendable {
-  /// The file with the value's bytes, which may be compressed. `PlainReader` reads both kinds.
+  /// The file with the value's bytes, which may be compressed. `DecompressingReader` reads both kinds.
   package let file: File
   /// The key under which the value was opened, if it is known.
   package let key: Key?
@@ -21,7 +21,7 @@ package struct StoredValue: ~Copyable, Sendable {
   /// The file's status from before its metadata was read.
   let status: File.Status
 
-  /// The value's metadata, for caching in `KnownValues`.
+  /// The value's metadata, for caching in `ValueFileCache`.
   var record: ValueFileCache.Record {
     ValueFileCache.Record(status: status, attribute: attribute, head: head, label: compressionLabel)
   }

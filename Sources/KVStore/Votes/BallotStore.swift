@@ -20,7 +20,7 @@ package final class BallotStore: Sendable {
     var usedAtRaise: UInt64
     /// The disk takes no part in rounds whose counter is at or below this.
     var begunAbove: UInt64
-    /// Whether the disk has voted since the last call of `noteVotes`.
+    /// Whether the disk has voted since the last call of `advanceBootCountIfVoted`.
     var hasVoted = false
   }
 
@@ -139,7 +139,7 @@ package final class BallotStore: Sendable {
     }
   }
 
-  /// Returns a ballot like `stamp`, without disk I/O. Returns nil if the horizon must be raised first.
+  /// Returns a ballot like `nextSoleOwnerBallot`, without disk I/O. Returns nil if the horizon must be raised first.
   package func nextSoleOwnerBallotWithoutIO() -> Ballot? {
     let member = member.withLock { $0 }
     let wall = Instant.wallMicroseconds

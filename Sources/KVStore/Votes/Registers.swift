@@ -61,9 +61,11 @@ package final class Registers: Sendable {
     await keyLocks.withLock(of: key) { await self.vote(request, key, content, isCurrent, mayLackBytes) } ?? .unable
   }
 
-  /// Records the version that a `Salvage` has selected: with its staged bytes, or as a mark if they are lost. False if that fails.
+  /// Records the version that a `SalvagedVersion` has selected: with its staged bytes, or as a mark if they are lost.
+  /// False if that fails.
   ///
-  /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group moves.
+  /// Unlike LEARN it ignores the floor, which only a round could pass. No tombstone is purged while the key's group
+  /// moves.
   package func salvage(_ version: AcceptedValue, of key: Key, isCurrent: @escaping @Sendable () -> Bool) async -> Bool {
     await files.perform {
       await keyLocks.withLock(of: key) {
@@ -81,7 +83,7 @@ package final class Registers: Sendable {
     }
   }
 
-  /// Answers a read without disk I/O, as `answerAtOnce` does.
+  /// Answers a read without disk I/O, as `respondWithoutIO` does.
   package func readWithoutIO(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
     respondWithoutIO(.read, key, isCurrent: isCurrent)
   }
@@ -135,8 +137,8 @@ package final class Registers: Sendable {
     }
   }
 
-  /// Returns `held` unchanged, or throws after a failed sync, because files may then appear to be on the disk when they
-  /// are not.
+  /// Returns `acceptedValuesPage` unchanged, or throws after a failed sync, because files may then appear to be on the
+  /// disk when they are not.
   private func unlessSyncFailed<Held>(_ held: Held) throws(StoreError) -> Held {
     try files.syncs.checkWritable()
     return held

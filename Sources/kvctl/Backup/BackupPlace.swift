@@ -27,7 +27,8 @@ struct BackupPlace: Sendable, CustomStringConvertible {
   /// The directory's path, or nil if it is on another host.
   var localPath: String? { description.hasPrefix("/") ? description : nil }
 
-  /// The parts of `HOST:PATH`, for a directory that rsync reaches through ssh. Nil for a local one, and for `HOST::MODULE`.
+  /// The parts of `HOST:PATH`, for a directory that rsync reaches through ssh. Nil for a local one, and for
+  /// `HOST::MODULE`.
   var remote: (login: String, path: String)? {
     // An IPv6 address is enclosed in brackets.
     let host = description.prefix { $0 != "/" }

@@ -40,7 +40,8 @@ struct BackupStep: Sendable {
   var retention = Retention()
   /// Whether the run includes all hosts of the cluster.
   var hasAllHosts = true
-  /// `held` is the backup to hold, unless another is held already. `released` is the backup to stop holding.
+  /// `backupToHold` is the backup to hold, unless another is held already. `backupToRelease` is the backup to stop
+  /// holding.
   var backupToHold: BackupName?
   var backupToRelease: BackupName?
   /// The hosts that get new addresses in a restore.

@@ -60,8 +60,8 @@ enum Rsync {
     (target.localPath == nil ? "--remote-option=" : "") + "--modify-window=-1"
   }
 
-  /// Copies a store, and reports how many bytes are done. Returns the files whose bytes were taken from `--link-dest` although
-  /// their attributes differ.
+  /// Copies a store, and reports how many bytes are done. Returns the files whose bytes were taken from `--link-dest`
+  /// although their attributes differ.
   static func copyStore(_ arguments: [String], onProgress: (Int) -> Void) throws(CommandError) -> Set<String> {
     var (sentBytes, keptBytes, guessed) = (0, 0, Set<String>())
     let reports = ["--itemize-changes", "--itemize-changes", "--out-format=%i|%l|%n|%L", "--info=progress2"]

@@ -70,7 +70,8 @@ enum KeyCompletion {
   /// The most completions that are useful to show in a shell.
   static let keysMax = 500
   static let delimiter = UInt8(ascii: "/")
-  /// The environment variable in which `CompletionScript`'s functions pass the word, after a colon: the word may be empty.
+  /// The environment variable in which `CompletionScript`'s functions pass the word, after a colon: the word may be
+  /// empty.
   static let wordVariable = "KVCTL_COMPLETING"
 
   /// Returns the sorted completions. Keys that have a further slash after `word` are merged into their common prefix.

@@ -66,7 +66,7 @@ extension LeftoversRequest {
     return leftovers
   }
 
-  /// Sends the request like `answer`, but returns nil if the node's release does not support it.
+  /// Sends the request like `send`, but returns nil if the node's release does not support it.
   func sendIfSupported(_ nodes: Nodes) async throws(CommandError) -> Leftovers? {
     let connection = try await NodeConnection.open(nodes.candidates, nodes.configuration.limits, subject: "LEFTOVERS")
     let answer = try await connection.sendRequest(head)

@@ -49,7 +49,7 @@ struct ImportTally: Sendable {
   var changedKeyCount = 0
   /// The number of copied values whose bytes could not be verified by their ETag.
   var unverifiedCount = 0
-  /// The number of keys that differ because clients have written them here. `impossibleCount` counts the keys that
+  /// The number of keys that differ because clients have written them here. `unimportableKeyCount` counts the keys that
   /// differ for other permanent reasons.
   var locallyWrittenKeyCount = 0
   var unimportableKeyCount = 0

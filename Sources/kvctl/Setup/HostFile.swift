@@ -21,7 +21,7 @@ enum HostFile: String, CaseIterable, Sendable {
   case nameSettings = "names.conf"
   case accessSettings = "access.conf"
   case list = "cluster.conf"
-  /// Must match `ConfigurationFiles.offerName`.
+  /// Must match `ConfigurationFiles.sealedOfferFileName`.
   case offer = "offer.sealed"
 
   /// Who may read a file.

@@ -2,7 +2,8 @@ import KVCore
 import KVHTTP
 import KVLinux
 
-/// The steps of `kvctl cert renew`. Each is complete on all hosts before the next begins, so the hosts always accept each other.
+/// The steps of `kvctl cert renew`. Each is complete on all hosts before the next begins, so the hosts always accept
+/// each other.
 struct CertificateRenewal {
   let member: Membership
   /// The hosts that get a certificate, this one first.

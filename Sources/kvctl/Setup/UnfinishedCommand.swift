@@ -3,8 +3,8 @@ import KVHTTP
 import KVLinux
 import KVStore
 
-/// The record of a command that changes several hosts. The file exists from the command's first change to its last, so that
-/// `kvctl status` can name the command after Ctrl-C, a crash or an error.
+/// The record of a command that changes several hosts. The file exists from the command's first change to its last, so
+/// that `kvctl status` can name the command after Ctrl-C, a crash or an error.
 struct UnfinishedCommand: Equatable, Sendable {
   static let name = "unfinished"
   private static let bytesMax = 64 << 10

@@ -11,8 +11,8 @@ final class ConnectionCache {
     self.nodes = nodes
   }
 
-  /// Runs `ask` on a connection to the first reachable candidate. If a cached connection turns out to be closed, `ask`
-  /// runs once more on a new connection, so the request must be idempotent.
+  /// Runs `sendRequest` on a connection to the first reachable candidate. If a cached connection turns out to be
+  /// closed, `sendRequest` runs once more on a new connection, so the request must be idempotent.
   func withConnection<Result>(
     _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {
@@ -36,8 +36,8 @@ final class ConnectionCache {
     return result
   }
 
-  /// Sends a request like `with`, and returns the connection so that the caller can stream the response body. The
-  /// connection is reused only if the caller passes it to `giveBack` after reading the whole body.
+  /// Sends a request like `withConnection`, and returns the connection so that the caller can stream the response body.
+  /// The connection is reused only if the caller passes it to `returnForReuse` after reading the whole body.
   func sendRequest(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
     async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
   {

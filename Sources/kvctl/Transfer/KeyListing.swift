@@ -49,8 +49,8 @@ final class KeyListing {
   private var lastKey: [UInt8]?
   private var isFinished = false
 
-  /// Creates a listing that fails at the first incomplete page. If `allowsIncomplete` is true, incomplete pages are accepted,
-  /// and the caller must call `checkComplete` at the end.
+  /// Creates a listing that fails at the first incomplete page. If `allowsIncomplete` is true, incomplete pages are
+  /// accepted, and the caller must call `checkComplete` at the end.
   init(
     _ request: ListRequest, _ nodes: Nodes, retries: Retries = .none, valuesMax: Int = .max,
     allowsIncomplete: Bool = false

@@ -17,7 +17,7 @@ final class ParallelUpload<Part: Sendable>: Sendable {
   private let isEligibleHost: @Sendable (Part, _ host: String) -> Bool
   private let work: Work
 
-  /// Creates a transfer. `fits` returns whether a part may be transferred to or from the named host.
+  /// Creates a transfer. `isEligibleHost` returns whether a part may be transferred to or from the named host.
   init(_ parts: [Part], isEligibleHost: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work) {
     (self.isEligibleHost, self.work) = (isEligibleHost, work)
     waiting = Mutex(parts)

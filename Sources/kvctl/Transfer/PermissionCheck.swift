@@ -16,7 +16,8 @@ final class PermissionCheck: Sendable {
 
   /// How long to wait for a host. A host that does not respond is not counted as refusing.
   private static let responseTimeout = Duration.seconds(3)
-  /// No value has this tag, so a request under this condition changes nothing. Hosts check permissions before conditions.
+  /// No value has this tag, so a request under this condition changes nothing. Hosts check permissions before
+  /// conditions.
   private static let unmatchableEntityTag = "\"xxh3-\(String(repeating: "0", count: 32))\""
 
   private let nodes: Nodes

@@ -23,7 +23,7 @@ final class ResumableUpload {
   /// The number of bytes that the cluster is known to have. `shownBytes` is the number that the progress bar shows.
   private var offset = 0
   private var shownBytes = 0
-  /// The checksum of the file's first `summedBytes` bytes.
+  /// The checksum of the file's first `checksummedBytes` bytes.
   private let checksum = Checksum()
   private var checksummedBytes = 0
   /// The checksum of the whole file, which is known in advance only if the parts were sent in parallel.

@@ -12,8 +12,8 @@ struct Moment: Comparable, Sendable, CustomStringConvertible {
   /// The current time by this machine's clock.
   static var now: Moment { Moment(milliseconds: Instant.wallMilliseconds) }
 
-  /// Reads `2026-01-31T12:00:00.123Z`. The fraction and the seconds may be left out, a blank may stand for the T, and an offset such as
-  /// `+02:00` for the Z. A time without a zone is refused, since a wrong guess would be off by hours.
+  /// Reads `2026-01-31T12:00:00.123Z`. The fraction and the seconds may be left out, a blank may stand for the T, and
+  /// an offset such as `+02:00` for the Z. A time without a zone is refused, since a wrong guess would be off by hours.
   init?(_ text: [UInt8]) {
     guard text.count > 16, "T ".utf8.contains(text[10]) else { return nil }
     var (whole, rest, fraction) = (Array(text[..<10] + "T".utf8 + text[11..<16]), text[16...], 0)

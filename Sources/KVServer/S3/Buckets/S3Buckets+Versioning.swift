@@ -47,7 +47,7 @@ extension S3Buckets {
   }
 
   /// Enables Object Lock for a bucket that was created with it, and returns once all hosts know. Until then the
-  /// bucket's record has `pendingLocks`, which lets a repeated CreateBucket finish the work without `manage`.
+  /// bucket's record has `pendingLockRuleName`, which lets a repeated CreateBucket finish the work without `manage`.
   func finishEnablingObjectLock(_ exchange: S3Exchange) async throws(ExchangeError) {
     guard let record = try await values.head(try Key(s3: S3Name.bucket(exchange.bucket)), consistency: .majority)
     else {

@@ -37,7 +37,7 @@ struct BlobTransfer {
       let place = chained.firstIndex(of: offer.peer)
       if let place, place > 0 {
         let sources = chained[..<place].reversed().map(\.name) + [push.cluster.topology.nodeName]
-        // If the connection has failed, the `Fan` detects it later.
+        // If the connection has failed, the `BodyBroadcaster` detects it later.
         try? await stream.send(ChainCommand.follow(sources).chunk)
       }
       let meter = push.peers.slow.meter(.upload, of: offer.peer)
@@ -51,8 +51,8 @@ struct BlobTransfer {
   }
 
   /// Copies the client's value to the receivers and, through `store`, to this node's disk. `pace` is called with the
-  /// byte count so far, as in `Fan`. `digests` is called after the last byte, and returns the digests that the
-  /// receivers are to store.
+  /// byte count so far, as in `BodyBroadcaster`. `digests` is called after the last byte, and returns the digests that
+  /// the receivers are to store.
   mutating func run(
     _ body: inout BodyReader, from stream: inout Stream, store: (RawSpan) -> Failure?, pace: (Int) async -> Void,
     digests: (BodyReader) async -> String?
