@@ -102,7 +102,9 @@ package enum HTTPDialect {
   static func readVersionTerms(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {
     let terms = try VersioningOptions(fields, isRelayed: request.relayMark != nil)
     if terms != VersioningOptions() { request.options.versionTerms = terms }
-    if let original = terms.sourceMetadata { request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000 }
+    if let original = terms.sourceMetadata {
+      request.options.storedAtNanoseconds = original.storedAtMilliseconds * 1_000_000
+    }
   }
 
   static func readStorageOptions(_ fields: HTTPFields, _ request: inout ValueRequest) throws(HTTPSyntaxError) {

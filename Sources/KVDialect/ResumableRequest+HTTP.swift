@@ -164,7 +164,9 @@ extension ValueRequest {
 extension UploadRecord {
   private static let tokenField = "Kvnode-Token-Name"
 
-  package mutating func bind(toToken name: String) { creationHeaderLines += ([Self.tokenField: name] as HTTPFields).lines }
+  package mutating func bind(toToken name: String) {
+    creationHeaderLines += ([Self.tokenField: name] as HTTPFields).lines
+  }
 
   /// Returns whether a client with the named access key may use the upload. Any client may use an upload that an
   /// anonymous client or an earlier release began.

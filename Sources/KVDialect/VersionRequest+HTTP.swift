@@ -76,7 +76,9 @@ extension VersionListRequest {
       case "versions": break
       case "list": listsExactKeyOnly = false
       case "start":
-        guard let place = VersionCursor(token: parameter.value) else { throw Self.badRequestFailure("start= is not a page's next") }
+        guard let place = VersionCursor(token: parameter.value) else {
+          throw Self.badRequestFailure("start= is not a page's next")
+        }
         from = place
       case "limit":
         guard let count = Int(decimalDigits: parameter.value), (1...Self.entriesMax).contains(count) else {
@@ -88,11 +90,17 @@ extension VersionListRequest {
           throw Self.badRequestFailure("delimiter= is not 1 to \(ListRequest.delimiterBytesMax) bytes")
         }
         delimiter = parameter.value
-      default: throw Self.badRequestFailure("the query \(HTTPSyntaxError.quote(Array(parameter.name.utf8).span)) has no meaning here")
+      default:
+        throw Self.badRequestFailure(
+          "the query \(HTTPSyntaxError.quote(Array(parameter.name.utf8).span)) has no meaning here")
       }
     }
-    guard prefix.count <= Key.bytesMax else { throw Self.badRequestFailure("no key is longer than \(Key.bytesMax) bytes") }
-    if listsExactKeyOnly, prefix.isEmpty { throw Self.badRequestFailure("name a key, or ask for all with ?list&versions") }
+    guard prefix.count <= Key.bytesMax else {
+      throw Self.badRequestFailure("no key is longer than \(Key.bytesMax) bytes")
+    }
+    if listsExactKeyOnly, prefix.isEmpty {
+      throw Self.badRequestFailure("name a key, or ask for all with ?list&versions")
+    }
   }
 
   private static func badRequestFailure(_ reason: String) -> Failure { Failure(.badRequest, "VERSIONS: \(reason)") }

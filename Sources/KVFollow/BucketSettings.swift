@@ -76,7 +76,10 @@ package struct BucketSettings: Sendable {
       if grantees.contains(where: { $0.hasSuffix("/AllUsers") }) {
         recordNotCopied("its public ACL (kvctl rule set PREFIX --public)")
       }
-    default: if root.name.hasSuffix("Configuration"), !root.children.isEmpty { recordNotCopied("its \(name): kvnode has none") }
+    default:
+      if root.name.hasSuffix("Configuration"), !root.children.isEmpty {
+        recordNotCopied("its \(name): kvnode has none")
+      }
     }
   }
 
@@ -99,7 +102,9 @@ package struct BucketSettings: Sendable {
   private mutating func addVersioning(_ root: XMLElement) throws(S3Error) {
     var plain = root
     plain.children = root.all("Status").filter { !$0.trimmedText.isEmpty }
-    if root["ExcludedPrefixes"] != nil { recordNotCopied("the prefixes that its versioning excludes: here they get versions too") }
+    if root["ExcludedPrefixes"] != nil {
+      recordNotCopied("the prefixes that its versioning excludes: here they get versions too")
+    }
     versioning = try S3VersioningChange(versioning: plain).applied(to: nil)
     guard let versioning else { return }
     set(.versioning, XMLWriter.document(plain), effects: [versioning.isEnabled ? "enabled" : "suspended"])

@@ -37,7 +37,8 @@ package struct GroupReconciliation<Stores: SlotSites> {
 
   package func run(_ work: Work) async throws(Stores.Failure) {
     let (target, source) = (try await sites.targetSlots(request([])), try await sites.sourceSlots(request([])))
-    var places = notes.slotPositionsToCompare(of: group, source: source, target: target, atMilliseconds: sites.nowMilliseconds)[...]
+    var places = notes.slotPositionsToCompare(
+      of: group, source: source, target: target, atMilliseconds: sites.nowMilliseconds)[...]
     while !places.isEmpty {
       try await visit(Array(places.prefix(SlotsRequest.slotIndicesMax)), work)
       places = places.dropFirst(SlotsRequest.slotIndicesMax)

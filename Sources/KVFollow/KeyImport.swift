@@ -65,7 +65,8 @@ extension Sites {
   {
     var terms = VersioningOptions()
     (terms.sourceMetadata, terms.lock) = (version.sourceMetadata, lock)
-    terms.writer = policy(for: version.key) == nil ? writer : version.isMisdated ? .followerWithUnreliableTime : .follower
+    terms.writer =
+      policy(for: version.key) == nil ? writer : version.isMisdated ? .followerWithUnreliableTime : .follower
     var fields: HTTPFields = [SourceMetadata.field: terms.originalText ?? ""]
     switch present {
     case .nothing: fields.append("If-None-Match", "*")

@@ -83,11 +83,15 @@ package final class SlotDigestCache: Sendable {
 
   /// Returns the places of the slots that need a visit, given both clusters' digests of the group's slots. If there are
   /// none, records the group's digests.
-  func slotPositionsToCompare(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64) -> [Int] {
+  func slotPositionsToCompare(of group: Int, source: SlotsResponse, target: SlotsResponse, atMilliseconds now: Int64)
+    -> [Int]
+  {
     state.withLock { state in
       var dueSeconds = UInt32.max
       let places = Slot.all(inGroup: group).filter { slot in
-        guard let pair = DigestPair(source: source.slotDigests[slot.indexInGroup], target: target.slotDigests[slot.indexInGroup])
+        guard
+          let pair = DigestPair(
+            source: source.slotDigests[slot.indexInGroup], target: target.slotDigests[slot.indexInGroup])
         else { return true }
         // The slot is empty in both clusters.
         if pair.source == 0, pair.target == 0 { return false }

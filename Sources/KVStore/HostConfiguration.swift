@@ -26,7 +26,8 @@ package struct HostConfiguration {
     _ files: ConfigurationFiles, isNode: Bool, check: (Configuration) throws(ConfigurationError) -> Void = { _ in }
   ) throws(ConfigurationError) {
     let earlier = Configuration.caseSensitiveReading(of: try files.read(), hostName: Process.hostName)
-    let recorded = earlier.sections.isEmpty ? [] : Self.allowedCaseSensitiveSections(among: earlier.sections, earlier.dataDirectory)
+    let recorded =
+      earlier.sections.isEmpty ? [] : Self.allowedCaseSensitiveSections(among: earlier.sections, earlier.dataDirectory)
     // A client's machine has no store, and nothing to protect.
     let ignorable = recorded ?? (isNode ? [] : earlier.sections)
     var cause: ConfigurationError?

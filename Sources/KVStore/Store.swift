@@ -64,7 +64,9 @@ package final class Store: Sendable {
   private let state = Mutex(State())
 
   package var audit: IndexAudit { IndexAudit(indexer: indexer) }
-  package var joining: Joining { Joining(holdingDirectories: holdingDirectories, indexer: indexer, keyLog: keyLogWriter.keyLog) }
+  package var joining: Joining {
+    Joining(holdingDirectories: holdingDirectories, indexer: indexer, keyLog: keyLogWriter.keyLog)
+  }
 
   /// Opens the data directory, creates whatever is missing in it, and empties `staging/`.
   ///
@@ -72,7 +74,8 @@ package final class Store: Sendable {
   /// file system is opened only if `readOnlyIndexPath` names a directory for its index.
   package init(
     path: String, durability: Durability, minimumFree: DiskAmount, stateDirectory: String? = nil,
-    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128, clock: TimestampClock = TimestampClock(),
+    threads: StoreThreads? = nil, closer: FileCloser? = nil, keptOpenMax: Int = 128,
+    clock: TimestampClock = TimestampClock(),
     readOnlyIndexPath: String? = nil
   ) throws(StoreOpenError) {
     (self.threads, self.clock) = (threads, clock)
@@ -81,7 +84,8 @@ package final class Store: Sendable {
     let isReadOnly = dataDirectory.isReadOnly
     fileSystemProblems = Self.problems(
       ofFileSystemAt: path, lacking: isReadOnly ? [] : try dataDirectory.probeFileSystem(path))
-    votes = try BallotStore(in: dataDirectory.root, path: path, hostRecord: dataDirectory.hostRecord, isReadOnly: isReadOnly)
+    votes = try BallotStore(
+      in: dataDirectory.root, path: path, hostRecord: dataDirectory.hostRecord, isReadOnly: isReadOnly)
     do throws(SystemError) { features = try StoreFeatures(dataDirectory) } catch { throw .unusable(path: path, error) }
     index = ValueIndex(in: dataDirectory.root, path: path, elsewhere: isReadOnly ? readOnlyIndexPath : nil)
     let isOrdered = dataDirectory.values.syncsInOrder
@@ -101,7 +105,8 @@ package final class Store: Sendable {
     keyLogWriter = KeyLogWriter(keyLog, records, features, index, reserve, vanishedValues)
     indexer = Indexer(index, records, features, usage, reserve, keyLogWriter, vanishedValues)
     let changes = KeyChanges(
-      indexer, votes, ownershipFence, freeSpace, holdingDirectories, keptOpenBytesMin: commitsAsynchronously ? 0 : 1 << 20)
+      indexer, votes, ownershipFence, freeSpace, holdingDirectories,
+      keptOpenBytesMin: commitsAsynchronously ? 0 : 1 << 20)
     writer = ValueWriter(changes, staging, freeSpace, votes, ownershipFence, clock)
     verifier = Verifier(changes, features)
     blobs = StagedBlobs(staging, records, verifier, freeSpace, clock)

@@ -129,7 +129,9 @@ import KVLinux
 
   /// Sends as many bytes as the socket accepts, without waiting. Set `more` if further bytes follow immediately.
   package func sendNow(_ bytes: ArraySlice<UInt8>, more: Bool = false) throws(StreamError) -> TransferResult {
-    if let userSpaceTLSSession { return try bytes.withBytes { bytes throws(StreamError) in try userSpaceTLSSession.sendNow(bytes) } }
+    if let userSpaceTLSSession {
+      return try bytes.withBytes { bytes throws(StreamError) in try userSpaceTLSSession.sendNow(bytes) }
+    }
     do throws(SystemError) {
       return try bytes.withBytes { bytes throws(SystemError) in try socket.send(bytes, more: more) }
     } catch {
@@ -187,7 +189,9 @@ import KVLinux
   package func isEncrypted(with context: TLSContext?) -> Bool { session?.context === context }
 
   /// Returns whether the other side presented a node certificate for one of `hosts`.
-  package func hasPeerCertificateFor(_ hosts: [PeerAddress.Host]) -> Bool { session?.hasPeerCertificateFor(hosts) ?? false }
+  package func hasPeerCertificateFor(_ hosts: [PeerAddress.Host]) -> Bool {
+    session?.hasPeerCertificateFor(hosts) ?? false
+  }
 
   /// The name in the other side's client certificate, if it presented one.
   package var clientName: String? { session?.clientName }

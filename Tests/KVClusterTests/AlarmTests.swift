@@ -65,7 +65,8 @@ import Testing
   }
 
   @Test func differentVersionsAreNamed() {
-    let alarms = Alarm.all(Problem.clusterWideProblems(of: [("one", status()), ("two", status(version: "2"))]), [], nil)
+    let alarms = Alarm.all(
+      Problem.clusterWideProblems(of: [("one", status()), ("two", status(version: "2"))]), [], nil)
     #expect(alarms.map(\.sentence) == ["The hosts run different versions."])
     #expect(alarms.map(\.details) == [["1 on one; 2 on two"]])
   }

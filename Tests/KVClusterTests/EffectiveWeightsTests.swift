@@ -11,7 +11,9 @@ struct EffectiveWeightsTests {
     let weights = weights ?? EffectiveWeights.fitted(to: members, copies: copies)
     let placed = PlacedSlots(zip(members, weights).map { $0.withWeight($1) }, copies: copies)
     let targets = MemberShares(members: members, copies: copies).attainable
-    return zip(placed.loads, targets).map { Double($0) / Double(Slot.count) * Double(MemberShares.fullShare) / Double($1) }
+    return zip(placed.loads, targets).map {
+      Double($0) / Double(Slot.count) * Double(MemberShares.fullShare) / Double($1)
+    }
   }
 
   @Test(arguments: [[1, 1, 1, 2], [1, 1, 1, 1, 4], [1, 1, 2, 2, 4, 4]])

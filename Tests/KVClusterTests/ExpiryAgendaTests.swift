@@ -30,7 +30,8 @@ private struct Model {
         let value = try #require(values[number])
         listedCount += 1
         visit.recordDueTimes([value.dueSeconds], after: now)
-        guard value.dueSeconds <= now, agenda.needsEvaluation(key.bytes, in: key.slot, [value.dueSeconds], at: now) else {
+        guard value.dueSeconds <= now, agenda.needsEvaluation(key.bytes, in: key.slot, [value.dueSeconds], at: now)
+        else {
           continue
         }
         judgedCount += 1
@@ -99,7 +100,9 @@ private struct Model {
     agenda.record(ExpiryScanSchedule.Visit(), from: [], before: nil, at: 0)
     let untouched = try Model.key(9999)
     #expect(!agenda.needsEvaluation(untouched.bytes, in: untouched.slot, [], at: 1))
-    for key in try (0..<2 * ExpiryScanSchedule.changedSlotsMax).map(Model.key) { agenda.noteChange(of: key.bytes, in: key.slot) }
+    for key in try (0..<2 * ExpiryScanSchedule.changedSlotsMax).map(Model.key) {
+      agenda.noteChange(of: key.bytes, in: key.slot)
+    }
     #expect(agenda.needsEvaluation(untouched.bytes, in: untouched.slot, [], at: 1))
   }
 }

@@ -158,7 +158,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var heard = [synced(hello("c", in: layout), layout, [0, 1])]
     if isThere { heard.append(synced(hello("b", disk: disk, in: layout), layout, [1])) }
     let following = LayoutPlan(
-      known: layout, ownHeartbeat: own, heartbeats: heard, longAbsentDisks: isGone ? [disk, Hosts.disk("b")] : [], digest: MD5.digest
+      known: layout, ownHeartbeat: own, heartbeats: heard, longAbsentDisks: isGone ? [disk, Hosts.disk("b")] : [],
+      digest: MD5.digest
     ).nextLayout(layout, ballot)
     #expect((following ?? layout).groups[0...1].map(\.phase) == phases)
   }
@@ -166,7 +167,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
   @Test func aNewDiskIsToldOf() throws {
     let (layout, disk) = try refilling()
     let heard = [hello("b", disk: disk, in: layout), hello("c", in: layout)]
-    let plan = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, longAbsentDisks: [], digest: MD5.digest)
+    let plan = LayoutPlan(
+      known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, longAbsentDisks: [], digest: MD5.digest)
     #expect(
       plan.progress
         == LayoutProgress(text: "b has a new disk: copies are being made, 0 of 256 groups"))
@@ -191,7 +193,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("abc").changing(
       to: MemberList(Hosts.list("abc").members, copies: 3), proposal: ballot)
     let plan = LayoutPlan(
-      known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: [hello("b", in: layout), hello("c", in: layout)],
+      known: layout, ownHeartbeat: hello("a", in: layout),
+      heartbeats: [hello("b", in: layout), hello("c", in: layout)],
       digest: MD5.digest)
     #expect(plan.progress?.text == "going from 1 copy of each value to 3: 0 of 256 groups")
   }
@@ -202,8 +205,10 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Layout(first: MemberList(members, copies: 3), of: Hosts.cluster, proposal: .none)
       .givingUp([Member(2)], proposal: ballot)
     let heard = [hello("b", disk: DiskID(high: 1, low: 1)), hello("c", in: layout)]
-    let following = LayoutPlan(known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest)
-      .nextLayout(layout, ballot)
+    let following = LayoutPlan(
+      known: layout, ownHeartbeat: hello("a", in: layout), heartbeats: heard, digest: MD5.digest
+    )
+    .nextLayout(layout, ballot)
     #expect(following?.current == layout.current)
     #expect(following?.next?.members.map(\.member.number) == [1, 4, 3])
   }
@@ -324,7 +329,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     let layout = Hosts.layout("ab")
     let stranger = Hello(name: "b", disk: Hosts.disk("z"), desired: DesiredMembers(names: ["a", "b"]))
     let plan = LayoutPlan(
-      known: layout, ownHeartbeat: Hosts.hello("a", wishes: "ab", in: layout), heartbeats: [stranger], digest: MD5.digest)
+      known: layout, ownHeartbeat: Hosts.hello("a", wishes: "ab", in: layout), heartbeats: [stranger],
+      digest: MD5.digest)
     #expect(plan.nextLayout(layout, ballot) == nil)
     #expect(plan.progress?.isWaiting == true)
     #expect(plan.progress?.text.contains("b has another disk than before") == true)
@@ -336,9 +342,11 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(plan(layout, ["b": "abc", "c": "abc"]).isProposer)
     let hellos = "abc".map { Hosts.hello($0, wishes: "abc", in: layout) }
     #expect(
-      !LayoutPlan(known: layout, ownHeartbeat: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest).isProposer)
+      !LayoutPlan(known: layout, ownHeartbeat: hellos[1], heartbeats: [hellos[0], hellos[2]], digest: MD5.digest)
+        .isProposer)
     #expect(
-      !LayoutPlan(known: layout, ownHeartbeat: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest).isProposer)
+      !LayoutPlan(known: layout, ownHeartbeat: Hosts.hello("x", wishes: "abc"), heartbeats: [], digest: MD5.digest)
+        .isProposer)
   }
 
   /// A whole change, step by step: never more groups move than may, none switches before its new owner has it, and at the
@@ -986,7 +994,9 @@ private let ballot = Ballot(counter: 9, member: Member(1))
 
   private static let answers: [PeerResponse] = [
     .hello(Hosts.hello("a", wishes: "ab"), nil, nil),
-    .hello(Hosts.hello("a", wishes: "ab"), changing, DiskProgress(bootCount: 1, ballotCounterAtStart: 2, highestUsedCounter: 1 << 62)),
+    .hello(
+      Hosts.hello("a", wishes: "ab"), changing,
+      DiskProgress(bootCount: 1, ballotCounterAtStart: 2, highestUsedCounter: 1 << 62)),
     .layout(.done, Hosts.disk("a")), .layout(.outbid(ballot), Hosts.disk("a")),
     .layout(.promised(accepted: ballot, changing), Hosts.disk("a")), .acknowledged, .otherLayout(5),
     .held([HeldKey(key: key, ballot: ballot, registerValue: descriptor)], isLast: true),

@@ -104,9 +104,14 @@ import Testing
 
   /// A copy of a running disk has a horizon ahead of what was accepted since.
   @Test func aDiskThatHasAcceptedLessHasGoneBack() {
-    let later = DiskProgress(bootCount: 2, ballotCounterAtStart: 900, highestUsedCounter: 900, acceptedLayoutCounter: 70)
-    #expect(!later.canBeSuccessorOf(DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 80)))
-    #expect(later.canBeSuccessorOf(DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 70)))
+    let later = DiskProgress(
+      bootCount: 2, ballotCounterAtStart: 900, highestUsedCounter: 900, acceptedLayoutCounter: 70)
+    #expect(
+      !later.canBeSuccessorOf(
+        DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 80)))
+    #expect(
+      later.canBeSuccessorOf(
+        DiskProgress(bootCount: 1, ballotCounterAtStart: 0, highestUsedCounter: 90, acceptedLayoutCounter: 70)))
   }
 
   /// A node must be able to count on from any number that it reads.
@@ -114,7 +119,8 @@ import Testing
     var numbers: [UInt64] = [1, 2, 3]
     numbers[place] = 1 << 62 + 1
     var writer = ByteWriter()
-    DiskProgress(bootCount: numbers[0], ballotCounterAtStart: numbers[1], highestUsedCounter: numbers[2]).write(to: &writer)
+    DiskProgress(bootCount: numbers[0], ballotCounterAtStart: numbers[1], highestUsedCounter: numbers[2]).write(
+      to: &writer)
     var reader = ByteReader(writer.bytes)
     #expect(throws: ByteReader.Malformed.self) { _ = try DiskProgress(reading: &reader) }
   }

@@ -43,7 +43,8 @@ import Testing
     var running = (mark: account.beginCount(at: now), seen: 0)
     func endCount() {
       now = now.advanced(by: .seconds(1))
-      account.record(QuotaCount([Member(1): Self.sums(running.seen)], uncountedOwners: []), begunAt: running.mark, at: now)
+      account.record(
+        QuotaCount([Member(1): Self.sums(running.seen)], uncountedOwners: []), begunAt: running.mark, at: now)
       running = (account.beginCount(at: now), stored)
     }
     for _ in 0..<300 {

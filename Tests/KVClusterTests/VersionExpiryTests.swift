@@ -39,7 +39,9 @@ import Testing
 
   @Test func aHiddenVersionStaysForTheLongestKeepRule() {
     #expect(age(record(isNull: true), .keep(seconds: 30), .keep(seconds: 70)) == 70)
-    #expect(age(record(isNull: true), .versioning(BucketVersioning(isEnabled: false))) == VersionExpiry.ruleRemovalGraceSeconds)
+    #expect(
+      age(record(isNull: true), .versioning(BucketVersioning(isEnabled: false)))
+        == VersionExpiry.ruleRemovalGraceSeconds)
   }
 
   @Test(arguments: [("b/", true), ("b", true), ("other/", false)])
@@ -93,7 +95,8 @@ import Testing
   @Test func aLoneMarkerOfS3GoesOnlyByARule() {
     let now = HTTPDate(secondsSince1970: 100)
     #expect(!expiry([Self.enabled]).removesLoneMarker(record(), at: now))
-    #expect(expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLoneMarker(record(), at: now))
+    #expect(
+      expiry([Self.enabled, Self.lifecycle { $0.removesLoneMarkers = true }]).removesLoneMarker(record(), at: now))
     #expect(!expiry([Self.enabled, .expiry(Expiry(.after(seconds: 100)))]).removesLoneMarker(record(), at: now))
     #expect(expiry([Self.enabled, .expiry(Expiry(.after(seconds: 99)))]).removesLoneMarker(record(), at: now))
   }

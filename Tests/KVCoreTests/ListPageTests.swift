@@ -51,7 +51,8 @@ import Testing
       String(decoding: lines, as: UTF8.self)
         == "value\ta\t5\t1970-01-01T00:00:00Z\t-\tapplication/octet-stream\t%22a%09-2\nend\n")
     #expect(try ListPage(parsing: lines) == page)
-    #expect(String(decoding: page.serialized(as: .json), as: UTF8.self).contains(",\"tag\":\"\\\"a\\u0009-2\",\"type\":"))
+    #expect(
+      String(decoding: page.serialized(as: .json), as: UTF8.self).contains(",\"tag\":\"\\\"a\\u0009-2\",\"type\":"))
   }
 
   @Test(arguments: [nil, "a-2"]) func whatIsUndecidedIsMarked(tag: String?) throws {

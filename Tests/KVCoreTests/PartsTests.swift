@@ -33,7 +33,9 @@ import Testing
     for _ in 0..<200 {
       var record = UploadRecord(.random(), of: try Key("key".utf8), partBytes: 1 << 30, byteCount: 7)
       record.parts = parts(of: record.handle, &generator)
-      (record.phase, record.checksum, record.digests, record.creationHeaderLines) = (.listing, checksum, "md5=::", [1, 2])
+      (record.phase, record.checksum, record.digests, record.creationHeaderLines) = (
+        .listing, checksum, "md5=::", [1, 2]
+      )
       let list = PartList(record.handle, record.parts)
       #expect(PartList(parsing: list.encoded) == list)
       #expect(try UploadRecord(parsing: record.encoded) == record)

@@ -198,7 +198,8 @@ extension SeededGenerator {
   }
 
   @Test func whatS3HasNamedIsKeptByAHostWithoutTheRule() throws {
-    #expect(policy().keepsWhenReplaced(try write(1, after: nil, policy(.versioning(BucketVersioning(isEnabled: true))))))
+    #expect(
+      policy().keepsWhenReplaced(try write(1, after: nil, policy(.versioning(BucketVersioning(isEnabled: true))))))
     #expect(!policy().keepsWhenReplaced(try write(1, after: nil, policy(.keep(seconds: 1)))))
   }
 

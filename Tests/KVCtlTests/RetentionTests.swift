@@ -27,14 +27,16 @@ import Testing
       lastCount: .random(in: 1...3, using: &random), dayCount: .random(in: 0...8, using: &random),
       weekCount: .random(in: 0...4, using: &random))
     let names = Set((0..<60).map { _ in name(day: 0, hour: .random(in: 0..<1500, using: &random)) }).sorted()
-    #expect(Set(names.reduce([]) { retention.backupsToKeep(of: $0 + [$1]).sorted() }) == retention.backupsToKeep(of: names))
+    #expect(
+      Set(names.reduce([]) { retention.backupsToKeep(of: $0 + [$1]).sorted() }) == retention.backupsToKeep(of: names))
   }
 
   @Test func aStepCarriesAllOfItsOptions() throws {
     let step = BackupStep(
       kind: .plan, host: "a", place: try BackupPlace(parsing: "b:/c"), name: name(day: 1),
       retention: Retention(lastCount: 3, dayCount: 7, weekCount: 4), hasAllHosts: false, backupToHold: name(day: 2),
-      backupToRelease: name(day: 3), addresses: try ["a=192.0.2.1", "d=[2001:db8::1]:7"].map(ClusterList.peer(parsing:)),
+      backupToRelease: name(day: 3),
+      addresses: try ["a=192.0.2.1", "d=[2001:db8::1]:7"].map(ClusterList.peer(parsing:)),
       acceptsLostAttributes: true,
       command: UnfinishedCommand(host: "a", workingDirectory: "/", arguments: ["restore", "x y"]))
     #expect("\(try BackupStep(parsing: step.bytes))" == "\(step)")

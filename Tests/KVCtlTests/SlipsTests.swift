@@ -42,7 +42,8 @@ import Testing
   ])
   func onlyARepeatThatIsDroppedGetsAWarning(line: String, warnings: [String]) {
     #expect(
-      ArgumentWarnings.repeatedOptionWarnings(in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription)
+      ArgumentWarnings.repeatedOptionWarnings(
+        in: line.split(separator: " ").map(String.init), meaning: Kvctl.parsedDescription)
         == warnings)
   }
 }

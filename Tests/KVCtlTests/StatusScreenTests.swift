@@ -155,7 +155,8 @@ import Testing
     var moving = try status("node1")
     moving.repair = "3 keys may have fewer copies than they should, for 7 s"
     #expect(try report([.down(reason: "gone")]).reasonNotSettled == "node1 is down")
-    #expect(try report([.up(moving)]).reasonNotSettled == "node1: 3 keys may have fewer copies than they should, for 7 s")
+    #expect(
+      try report([.up(moving)]).reasonNotSettled == "node1: 3 keys may have fewer copies than they should, for 7 s")
     #expect(try report([.up(try status("node1"))]).reasonNotSettled == nil)
     #expect(try report([.up(try status("node1")), .up(try status("node2"))]).reasonNotSettled == "no layout yet")
   }

@@ -45,7 +45,9 @@ import Testing
   /// The last version has come at second 33, with a time that the first site has made up.
   @Test(arguments: [1, 5000])
   func aSecondSiteGoesByTheArrivalOfAMisdatedVersion(statedSeconds: Int) throws {
-    let (follower, misdated) = (VersionWriter.follower.description, VersionWriter.followerWithUnreliableTime.description)
+    let (follower, misdated) = (
+      VersionWriter.follower.description, VersionWriter.followerWithUnreliableTime.description
+    )
     var history = try history((1, follower), (2, follower))
     history.write(nil, at: statedSeconds, by: misdated)
     (history.versions[0].replacedAt, history.versions[1].replacedAt) = (Self.at(22), Self.at(33))

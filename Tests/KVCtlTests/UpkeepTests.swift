@@ -11,7 +11,8 @@ import Testing
     (40, 9, nil), (40, 11, 60), (1, 0, 60), (60, 0, nil),
   ])
   func isDueAfterHalfOfItsTime(validDays: Int, day: Int, renewedDays: Int?) {
-    #expect(HostCertificate.validityDaysIfRenewalDue(validSeconds: (0, validDays * 86_400), now: day * 86_400) == renewedDays)
+    #expect(
+      HostCertificate.validityDaysIfRenewalDue(validSeconds: (0, validDays * 86_400), now: day * 86_400) == renewedDays)
   }
 }
 
@@ -62,7 +63,9 @@ import Testing
       #expect(names(in: before.merging(SiteCertificateList(hosts[host].bytes))).contains([name]) == isAdded)
       hosts[host] = hosts[host].merging(hosts[Int.random(in: 0..<3, using: &random)])
     }
-    #expect(hosts.reduce(SiteCertificateList(nil)) { $0.merging($1) } == hosts.reversed().reduce(SiteCertificateList(nil)) { $0.merging($1) })
+    #expect(
+      hosts.reduce(SiteCertificateList(nil)) { $0.merging($1) }
+        == hosts.reversed().reduce(SiteCertificateList(nil)) { $0.merging($1) })
   }
 
   @Test func aCertificateReplacesThoseWithoutOtherNames() throws {
@@ -91,7 +94,9 @@ import Testing
     #expect(names(in: sites) == [cluster.domainNames])
   }
 
-  @Test func theNodeServesTheFileThatKvctlWrites() { #expect(HostFile.offer.rawValue == ConfigurationFiles.sealedOfferFileName) }
+  @Test func theNodeServesTheFileThatKvctlWrites() {
+    #expect(HostFile.offer.rawValue == ConfigurationFiles.sealedOfferFileName)
+  }
 }
 
 @Suite struct HostReadinessTests {

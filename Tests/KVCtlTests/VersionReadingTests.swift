@@ -60,8 +60,11 @@ import Testing
   @Test func onlyPrefixesWithRulesAreListed() {
     let bytes = { (text: String) in Array(text.utf8) }
     let rules = PrefixRules(
-      keepSecondsByPrefix: [bytes("a/"): 5, bytes("a/b/"): 9], versioning: [bytes("c/"): true], now: Moment(milliseconds: 0))
-    let parts = ["", "a/b/c", "b"].map { rules.versionedSubrequests(of: VersionListRequest(prefix: bytes($0))).map(\.prefix) }
+      keepSecondsByPrefix: [bytes("a/"): 5, bytes("a/b/"): 9], versioning: [bytes("c/"): true],
+      now: Moment(milliseconds: 0))
+    let parts = ["", "a/b/c", "b"].map {
+      rules.versionedSubrequests(of: VersionListRequest(prefix: bytes($0))).map(\.prefix)
+    }
     #expect(parts == [[bytes("a/"), bytes("c/")], [bytes("a/b/c")], []])
     #expect(["a/x", "a/b/x", "c/x"].map { rules.knownRetentionSeconds(of: bytes($0)) } == [5, 9, nil])
   }

@@ -11,7 +11,8 @@ import TestSupport
 @Suite struct LayoutFollowersTests {
   private let start = Layout(first: list(1), proposal: .none)
   private var moving: Layout { start.changing(to: Self.list(2), proposal: .none).moving([3, 4], proposal: .none) }
-  private let moves = MoveTracker(progressChanged: Event(), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+  private let moves = MoveTracker(
+    progressChanged: Event(), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
   private let sweeps = SweepQueue(FormerMemberLists())
 
   private static func list(_ number: UInt16) -> MemberList {

@@ -30,7 +30,9 @@ private final class ScriptedResolver: Sendable {
   private static let unknown = ResolveError(host: "node2.example", reason: "unknown")
 
   /// Asks, on threads that can wait, and returns the addresses or the error in words.
-  private static func ask(_ names: PeerAddressResolver, on executor: IOExecutor, within timeout: Duration) async -> String {
+  private static func ask(_ names: PeerAddressResolver, on executor: IOExecutor, within timeout: Duration) async
+    -> String
+  {
     await withTaskExecutorPreference(executor) {
       do throws(ResolveError) {
         return "\(try await names.addresses(of: "node2.example", address, within: timeout))"

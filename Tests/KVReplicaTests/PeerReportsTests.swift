@@ -37,7 +37,9 @@ import Testing
     }
     var report = hello(process: 1, boots: 5)
     #expect(isNews(report))
-    (report.progress, report.valueCount) = (DiskProgress(bootCount: 5, ballotCounterAtStart: 0, highestUsedCounter: 9), 3)
+    (report.progress, report.valueCount) = (
+      DiskProgress(bootCount: 5, ballotCounterAtStart: 0, highestUsedCounter: 9), 3
+    )
     #expect(!isNews(report))
     report.synced = [SyncedGroup(group: 1, epoch: 2)]
     #expect(isNews(report))

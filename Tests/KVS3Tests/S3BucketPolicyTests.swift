@@ -59,7 +59,8 @@ struct S3BucketPolicyTests {
     ] as [(String, [String], [String])])
   func aResourceOpensTheKeysThatFitIt(resource: String, open: [String], closed: [String]) throws {
     let grants = try grants(policy(Self.allow("s3:GetObject", resource)))
-    #expect((open + closed).filter { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) } == open)
+    #expect(
+      (open + closed).filter { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) } == open)
   }
 
   @Test(arguments: ["s3:GetObject", "s3:Get*", "s3:*"])
@@ -68,9 +69,10 @@ struct S3BucketPolicyTests {
       Self.reading, Self.allow("s3:GetObjectVersion", "bbb/*"), Self.deny(action, "bbb/*/secret/*"))
     for grants in [try grants(policy), try grants(policy, ofVersions: true)] {
       #expect(
-        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) } == [
-          true, false,
-        ])
+        ["a/b", "a/secret/b"].map { grants.permit(RequiredPermission(.read, keyOrPrefix: Array("bbb/\($0)".utf8))) }
+          == [
+            true, false,
+          ])
     }
   }
 

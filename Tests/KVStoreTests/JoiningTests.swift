@@ -72,7 +72,8 @@ import TestSupport
     // One that comes later under the same key does not take its place.
     try await fixture.put(together[0], [1])
     _ = try fixture.store.joining.moveValuesToJoining { _ in false }
-    let (place, name) = try #require(try await fixture.store.holdingDirectories.place(of: together[0], in: StoreName.joining))
+    let (place, name) = try #require(
+      try await fixture.store.holdingDirectories.place(of: together[0], in: StoreName.joining))
     try fixture.store.holdingDirectories.refuse(together[0], name, in: place, because: "a reason")
     #expect(try fixture.store.holdingDirectories.refusalCountsByReason() == ["a reason": together.count])
     #expect(try fixture.directory.files(in: "data/aside").count == 1)

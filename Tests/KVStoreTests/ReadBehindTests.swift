@@ -16,6 +16,8 @@ import Testing
     #expect(readBehind.rangeToDropAfterAdvancing(to: first) == start..<start + PageCacheDropBehind.stepBytes)
     #expect(readBehind.rangeToDropAfterAdvancing(to: first + 1) == nil)
     let second = first + 2 * PageCacheDropBehind.stepBytes
-    #expect(readBehind.rangeToDropAfterAdvancing(to: second) == start + PageCacheDropBehind.stepBytes..<second - PageCacheDropBehind.lagBytes)
+    #expect(
+      readBehind.rangeToDropAfterAdvancing(to: second) == start + PageCacheDropBehind.stepBytes..<second
+        - PageCacheDropBehind.lagBytes)
   }
 }

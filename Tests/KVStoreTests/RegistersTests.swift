@@ -71,7 +71,8 @@ import Testing
     let mark = AcceptedValue(ballot: try ballot(), registerValue: descriptor, hasBytes: false)
     #expect(await registers.salvage(mark, of: key) { true })
     #expect(
-      try await store.records.acceptedValue(key) == AcceptedValue(ballot: mark.ballot, registerValue: descriptor, hasBytes: true)
+      try await store.records.acceptedValue(key)
+        == AcceptedValue(ballot: mark.ballot, registerValue: descriptor, hasBytes: true)
     )
   }
 
@@ -300,7 +301,8 @@ import Testing
     #expect(try fixture.get(key) == [1, 2, 3])
     #expect(try store.files.open(key)?.head.fields.contentType == "text/plain")
     #expect(
-      try await store.records.acceptedValue(key) == AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true))
+      try await store.records.acceptedValue(key)
+        == AcceptedValue(ballot: first, registerValue: descriptor, hasBytes: true))
     #expect(try fixture.stagedNames() == [])
     // It has them, whatever comes along.
     #expect(await ask(.accept(second, descriptor), SmallContent(bytes: [], fields: fields)) == .done)

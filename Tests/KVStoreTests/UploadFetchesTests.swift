@@ -54,7 +54,8 @@ import Testing
     let answer = await ask(.accept(second, large)) { wanted in
       let held = AcceptedValue(ballot: first, registerValue: before, hasBytes: true)
       #expect(
-        registers.readIfUncontended(key) { true } == .holds(AcceptorState(held: held, floor: store.votes.floor(of: 0x12))))
+        registers.readIfUncontended(key) { true }
+          == .holds(AcceptorState(held: held, floor: store.votes.floor(of: 0x12))))
       #expect(await ask(.accept(third, small)) == .done)
       return await bring(2, wanted)
     }

@@ -83,7 +83,9 @@ import TestSupport
       repeat {
         if reader.isPaused { reader.resume() }
         while !reader.isComplete {
-          if try reader.consumeAvailable(from: &far, to: { body.append(copying: $0) }) == nil { try await far.wait(.readable) }
+          if try reader.consumeAvailable(from: &far, to: { body.append(copying: $0) }) == nil {
+            try await far.wait(.readable)
+          }
         }
         ends.append(body.count)
       } while reader.isPaused

@@ -63,7 +63,8 @@ import TestSupport
     }
     var body = BodyReader(.untilEnd)
     var tapped: [UInt8] = []
-    let fan = BodyBroadcaster(to: sinks, pipes: pipes, framesChunks: framesChunks, sinkCountMin: countMin, lagMax: lagMax)
+    let fan = BodyBroadcaster(
+      to: sinks, pipes: pipes, framesChunks: framesChunks, sinkCountMin: countMin, lagMax: lagMax)
     do throws(BodyBroadcaster.Failure) {
       run.result = .success(
         try await fan.run(&body, from: &source.stream) {

@@ -58,7 +58,8 @@ struct PumpCase: CustomTestStringConvertible, Sendable {
     let following = test.shape == .untilEnd ? 0 : generator.size(through: 30_000)
     let rest = Payload(byteCount: following, &generator).bytes
     var run = PumpRun(
-      pump: Pump(pipes: pipes, framesChunks: test.framesChunks, watchesSinkResponse: generator.once(in: 2), sizeCheck: nil),
+      pump: Pump(
+        pipes: pipes, framesChunks: test.framesChunks, watchesSinkResponse: generator.once(in: 2), sizeCheck: nil),
       framing: test.shape.framing(payload.byteCount))
     // What is read along with a head never goes past the body here, or it would not be known for the next message's.
     if generator.once(in: 3) { run.readAheadBytes = min(generator.size(through: 16 << 10), body.count) }

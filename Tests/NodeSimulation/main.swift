@@ -50,7 +50,11 @@ func runSchedule(_ seed: UInt64, _ story: Story?, _ arguments: Arguments) -> Boo
   let driver = Driver(seed: seed, tellsStory: arguments.tellsStory)
   let setting = story.map(Setting.init) ?? driver.draw { arguments.setting(seed: seed, &$0) }
   if setting.isLikeReadme { driver.note("schedules with the README's set-up", "with the README's set-up") }
-  if setting.has(.fullSize) { driver.note("schedules at full size", "at full size") } else { Geometry.useSimulationSizes() }
+  if setting.has(.fullSize) {
+    driver.note("schedules at full size", "at full size")
+  } else {
+    Geometry.useSimulationSizes()
+  }
   driver.tell("\(setting)")
   var violations: [String] = []
   do { try NodeWorld(driver, setting).run() } catch { violations = ["seed \(seed): \(error) (\(setting))"] }

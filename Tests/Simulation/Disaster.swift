@@ -127,7 +127,9 @@ final class Disaster {
     let host = world.hosts.filter { $0.isUp }.max { $0.known?.version ?? 0 < $1.known?.version ?? 0 }
     if let host, let known = host.known?.layout, let hello = host.planning?.lastHello {
       let plan = LayoutPlan(known: known, ownHeartbeat: hello, heartbeats: [], digest: { $0 })
-      if plan.isChangeImpossible(known), let order = try? AdministratorCommand.cancellingChange(known) { carryOut(order, host) }
+      if plan.isChangeImpossible(known), let order = try? AdministratorCommand.cancellingChange(known) {
+        carryOut(order, host)
+      }
     }
     world.after(world.network.random.ticks(60...120)) { [self] in goBack() }
   }

@@ -38,7 +38,8 @@ struct RecoveringHost {
 
   var hello: Hello {
     let history = DiskProgress(
-      bootCount: disk.bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: disk.horizon, acceptedLayoutCounter: disk.record.accepted.counter)
+      bootCount: disk.bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: disk.horizon,
+      acceptedLayoutCounter: disk.record.accepted.counter)
     return Hello(
       name: name, disk: disk.id, process: process, progress: history, cluster: disk.record.known?.cluster,
       desired: DesiredMembers(hosts: [], copies: 3, rule: .ranges))

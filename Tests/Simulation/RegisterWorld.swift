@@ -287,7 +287,8 @@ final class RegisterWorld {
   /// Whether a layout is decided is for those who accepted it to say, not for the round.
   private func note(_ ballot: Ballot, _ layout: Layout, _ host: Int) {
     acceptances[ballot, default: Acceptance(layout: layout)].disks.insert(disks[host])
-    guard let acceptance = acceptances[ballot], layout.isQuorum(acceptance.disks), layout.isQuorumOfPreviousLayout(acceptance.disks)
+    guard let acceptance = acceptances[ballot], layout.isQuorum(acceptance.disks),
+      layout.isQuorumOfPreviousLayout(acceptance.disks)
     else { return }
     guard let other = decided[layout.version] else {
       counts[.layouts] += 1

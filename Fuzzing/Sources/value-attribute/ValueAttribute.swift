@@ -10,7 +10,9 @@ public func fuzz(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
   let bytes = input(start, count)
   if let attribute = try? ValueAttribute(decoding: bytes) { check(attribute, bytes) }
   check(ValueFields(decoding: bytes))
-  if let label = CompressedFileHeader(decoding: Array(bytes.prefix(CompressedFileHeader.byteCount))) { check(label, bytes) }
+  if let label = CompressedFileHeader(decoding: Array(bytes.prefix(CompressedFileHeader.byteCount))) {
+    check(label, bytes)
+  }
   return 0
 }
 
@@ -30,7 +32,9 @@ private func check(_ attribute: ValueAttribute, _ bytes: [UInt8]) {
     try ValueAttribute(decoding: attribute.encoded)
   }
   require(again == attribute, "an attribute is read as it was written")
-  require(bytes.count == ValueAttribute.firstVersionByteCount || attribute.encoded == bytes, "an attribute is written as read")
+  require(
+    bytes.count == ValueAttribute.firstVersionByteCount || attribute.encoded == bytes, "an attribute is written as read"
+  )
   require(attribute.checksum.bytes == Array(bytes[18..<34]), "the checksum has its place")
   let modifiedAt = HTTPDate(secondsSince1970: Int(attribute.committedAtNanoseconds / 1_000_000_000))
   require(HTTPDate.parse(modifiedAt.formatted, now: modifiedAt) == modifiedAt, "a time of commit is read as written")

@@ -59,7 +59,8 @@ struct DiskChoice {
     let idle = staying.filter { readOnly.contains($0.member) || plan.hello($0.name) == nil }
     guard !names.isEmpty, !idle.areMinority(of: desired.copies, on: chosen) else { return }
     let remedy = Layout.adviceToRemove(disk: names[0])
-    throw .init(text: hindrance ?? "no change can end while \(LayoutPlan.abbreviatedList(names)) cannot write: \(remedy)")
+    throw .init(
+      text: hindrance ?? "no change can end while \(LayoutPlan.abbreviatedList(names)) cannot write: \(remedy)")
   }
 
   /// Throws if removing hosts or adding copies would overfill a disk. Other changes of the hosts add capacity, so they
@@ -109,12 +110,16 @@ struct DiskChoice {
   private mutating func dropLeaving(_ layout: Layout) {
     for member in layout.current.members where member.storesValues && !isReplaced(member) {
       let isLost = layout.lost.contains(member.member)
-      guard isLost && member.diskNumber > 0 || plan.hello(member.host)?.leavingDiskNumbers.contains(member.diskNumber) == true
+      guard
+        isLost && member.diskNumber > 0
+          || plan.hello(member.host)?.leavingDiskNumbers.contains(member.diskNumber) == true
       else { continue }
       let hasSources = isLost || plan.hello(member.name) != nil || keepsMajorities(without: member, layout)
       // Removing a lost disk needs no free space if it held the only copies.
       let (before, needsRoom) = (chosen, !isLost || layout.isReplicated)
-      guard let reason = hasSources ? drop(member) ?? (needsRoom ? spaceShortage(layout) : nil) : Self.tooFewCopiesReason else {
+      guard
+        let reason = hasSources ? drop(member) ?? (needsRoom ? spaceShortage(layout) : nil) : Self.tooFewCopiesReason
+      else {
         continue
       }
       (chosen, hindrance) = (before, "\(member.name) cannot leave: \(reason)")
@@ -131,7 +136,8 @@ struct DiskChoice {
       let before = chosen
       let isSafe = keepsMajorities(without: member, layout)
       let reason =
-        isSafe ? sharedFailureReason(of: member, layout) ?? drop(member) ?? spaceShortage(layout) : Self.tooFewCopiesReason
+        isSafe
+        ? sharedFailureReason(of: member, layout) ?? drop(member) ?? spaceShortage(layout) : Self.tooFewCopiesReason
       hindrance = reason.map { "\(member.name) has failed, and is not given up: \($0)" }
       if reason == nil { return }
       chosen = before
@@ -191,7 +197,9 @@ struct DiskChoice {
     // Exclude the other failed disks too, since their share will later move to the remaining ones.
     var rest = chosen
     for (index, name) in desired.names.enumerated() {
-      for number in plan.hello(name)?.overdueDiskNumbers ?? [] where rest[index].storingCount > 1 { rest[index].remove(number) }
+      for number in plan.hello(name)?.overdueDiskNumbers ?? [] where rest[index].storingCount > 1 {
+        rest[index].remove(number)
+      }
     }
     return loads(desired, rest).first {
       ($0.share - shares[$0.name, default: 0]) * allBytes > Double($0.space.freeBytes)

@@ -123,7 +123,9 @@ extension DiskPlacement {
     guard indices.contains(where: { abs(held[$0] - shares[$0] * scale) > max(held[$0] * Self.tolerance, 1) }) else {
       return false
     }
-    setWeights(hosts) { Double($0.weight) * min(max(shares[Int($0.index)] * scale / max(held[Int($0.index)], 0.5), 0.5), 2) }
+    setWeights(hosts) {
+      Double($0.weight) * min(max(shares[Int($0.index)] * scale / max(held[Int($0.index)], 0.5), 0.5), 2)
+    }
     return true
   }
 

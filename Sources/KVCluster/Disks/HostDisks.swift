@@ -20,7 +20,9 @@ package struct HostDisks: Hashable, Sendable {
   /// The disks, sorted by number.
   package var disks: [Disk]
 
-  package init(dataDirectoryMebibytes: Int, disks: [Disk] = []) { (self.dataDirectoryMebibytes, self.disks) = (dataDirectoryMebibytes, disks) }
+  package init(dataDirectoryMebibytes: Int, disks: [Disk] = []) {
+    (self.dataDirectoryMebibytes, self.disks) = (dataDirectoryMebibytes, disks)
+  }
 
   /// The sizes in MiB of the data directory and then of each disk.
   var sizes: [Int] { [dataDirectoryMebibytes] + disks.map(\.mebibytes) }

@@ -37,7 +37,9 @@ package struct HostHeartbeat: Hashable, Sendable {
 
   func write(to writer: inout ByteWriter) {
     Self.write(host, to: &writer, words: ["\(Self.protocolLevelPrefix)\(level.number)"])
-    for numbers in [host.leavingDiskNumbers, host.overdueDiskNumbers] { writer.write(numbers.sorted()) { $0.write(UInt8($1)) } }
+    for numbers in [host.leavingDiskNumbers, host.overdueDiskNumbers] {
+      writer.write(numbers.sorted()) { $0.write(UInt8($1)) }
+    }
     writer.write(disks) { writer, disk in
       // Omit the fields that the host's own entry already carries for all disks.
       var disk = disk
@@ -51,8 +53,12 @@ package struct HostHeartbeat: Hashable, Sendable {
     var words: [String] = []
     var host = try Hello(reading: &reader, words: &words)
     host.space = try Self.space(reading: &reader)
-    let number = words.first { $0.hasPrefix(Self.protocolLevelPrefix) }.flatMap { Int($0.dropFirst(Self.protocolLevelPrefix.count)) }
-    (host.leavingDiskNumbers, host.overdueDiskNumbers) = (try Self.numbers(reading: &reader), try Self.numbers(reading: &reader))
+    let number = words.first { $0.hasPrefix(Self.protocolLevelPrefix) }.flatMap {
+      Int($0.dropFirst(Self.protocolLevelPrefix.count))
+    }
+    (host.leavingDiskNumbers, host.overdueDiskNumbers) = (
+      try Self.numbers(reading: &reader), try Self.numbers(reading: &reader)
+    )
     let disks = try reader.list(max: MemberName.diskNumbers.count) { reader throws(ByteReader.Malformed) in
       var disk = try Hello(reading: &reader)
       (disk.space, disk.desired) = (try Self.space(reading: &reader), host.desired)

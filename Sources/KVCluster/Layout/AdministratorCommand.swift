@@ -82,7 +82,9 @@ package enum AdministratorCommand: Hashable, Sendable {
     }
   }
 
-  private func layoutGivingUp(_ members: Set<Member>, _ layout: Layout, _ ballot: Ballot, _ rules: LayoutRules) -> Layout? {
+  private func layoutGivingUp(_ members: Set<Member>, _ layout: Layout, _ ballot: Ballot, _ rules: LayoutRules)
+    -> Layout?
+  {
     members.isEmpty ? nil : layout.givingUp(members, proposal: ballot, rules: rules)
   }
 

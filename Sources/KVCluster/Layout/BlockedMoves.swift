@@ -27,7 +27,9 @@ struct BlockedMoves {
   var isEmpty: Bool { blockedGroupsByMember.isEmpty }
 
   /// The blocked groups that have not been set back yet.
-  var blockedMovingGroups: [Int] { Set(blockedGroupsByMember.values.joined()).filter { layout.groups[$0].phase == .moving }.sorted() }
+  var blockedMovingGroups: [Int] {
+    Set(blockedGroupsByMember.values.joined()).filter { layout.groups[$0].phase == .moving }.sorted()
+  }
 
   var groupsToRollBack: [Int] { blockedMovingGroups.filter(layout.canRollBack) }
 
@@ -48,7 +50,9 @@ struct BlockedMoves {
     var (freeing, others): ([Int], [Int]) = ([], [])
     for group in old where freeing.count < countMax {
       let change = GroupChange(of: group, layout)
-      guard change.isMove, !change.assignsSlots(to: blockedGroupsByMember.keys), !change.involves(membersLackingSpaceForOwnSlots) else { continue }
+      guard change.isMove, !change.assignsSlots(to: blockedGroupsByMember.keys),
+        !change.involves(membersLackingSpaceForOwnSlots)
+      else { continue }
       if change.removesSlots(from: blockedGroupsByMember.keys) { freeing.append(group) } else { others.append(group) }
     }
     return Array((freeing + others).prefix(countMax))

@@ -13,8 +13,12 @@ package struct DiskProgress: Hashable, Sendable {
   /// The counter of the ballot at which the disk last accepted a layout.
   package let acceptedLayoutCounter: UInt64
 
-  package init(bootCount: UInt64, ballotCounterAtStart: UInt64, highestUsedCounter: UInt64, acceptedLayoutCounter: UInt64 = 0) {
-    (self.bootCount, self.ballotCounterAtStart, self.highestUsedCounter, self.acceptedLayoutCounter) = (bootCount, ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter)
+  package init(
+    bootCount: UInt64, ballotCounterAtStart: UInt64, highestUsedCounter: UInt64, acceptedLayoutCounter: UInt64 = 0
+  ) {
+    (self.bootCount, self.ballotCounterAtStart, self.highestUsedCounter, self.acceptedLayoutCounter) = (
+      bootCount, ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter
+    )
   }
 
   /// The counters of a disk that has never been used.
@@ -26,17 +30,22 @@ package struct DiskProgress: Hashable, Sendable {
 
   /// Returns whether these counters can belong to a process that started after the one that reported `earlier`.
   package func canBeSuccessorOf(_ earlier: DiskProgress) -> Bool {
-    bootCount > earlier.bootCount && ballotCounterAtStart >= earlier.highestUsedCounter && acceptedLayoutCounter >= earlier.acceptedLayoutCounter
+    bootCount > earlier.bootCount && ballotCounterAtStart >= earlier.highestUsedCounter
+      && acceptedLayoutCounter >= earlier.acceptedLayoutCounter
   }
 
   /// Whether the counters are plausible. No real node reaches higher values, and counting on from them could overflow.
-  package var isPlausible: Bool { bootCount <= 1 << 32 && max(ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter) <= 1 << 61 }
+  package var isPlausible: Bool {
+    bootCount <= 1 << 32 && max(ballotCounterAtStart, highestUsedCounter, acceptedLayoutCounter) <= 1 << 61
+  }
 
   /// Returns the maximum of each counter.
   package func merged(with other: DiskProgress) -> DiskProgress {
     DiskProgress(
-      bootCount: max(bootCount, other.bootCount), ballotCounterAtStart: max(ballotCounterAtStart, other.ballotCounterAtStart),
-      highestUsedCounter: max(highestUsedCounter, other.highestUsedCounter), acceptedLayoutCounter: max(acceptedLayoutCounter, other.acceptedLayoutCounter))
+      bootCount: max(bootCount, other.bootCount),
+      ballotCounterAtStart: max(ballotCounterAtStart, other.ballotCounterAtStart),
+      highestUsedCounter: max(highestUsedCounter, other.highestUsedCounter),
+      acceptedLayoutCounter: max(acceptedLayoutCounter, other.acceptedLayoutCounter))
   }
 }
 
@@ -71,7 +80,9 @@ extension DiskProgress {
     let bootCount = try reader.count()
     let begunAbove = try reader.count()
     let used = try reader.count()
-    self.init(bootCount: bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: used, acceptedLayoutCounter: try reader.count())
+    self.init(
+      bootCount: bootCount, ballotCounterAtStart: begunAbove, highestUsedCounter: used,
+      acceptedLayoutCounter: try reader.count())
   }
 }
 

@@ -49,7 +49,9 @@ package struct FoundingRound: Sendable {
       guard isSufficientAgreement(promised) else { return [] }
       if !rules.contains(.completesAcceptedFirstLayout) { highestAccepted = nil }
       // A layout that names other disks must be decided by those disks.
-      if let highestAccepted, !Set(highestAccepted.layout.members.map(\.disk)).isSubset(of: disks) { return fail(above: ballot) }
+      if let highestAccepted, !Set(highestAccepted.layout.members.map(\.disk)).isSubset(of: disks) {
+        return fail(above: ballot)
+      }
       if highestAccepted == nil, rules.contains(.recountsValuesAfterPromises) {
         state = .counting
         return [.count]

@@ -33,7 +33,8 @@ package struct GroupChange: Sendable {
     layout.exampleSlots(of: group).allSatisfy { slot in
       let view = layout.view(of: slot)
       guard let next = view.nextOwners, requiresComparison(view.owners, next) else { return true }
-      return Self.areEnoughSynced(synced, of: next, layout) && next.allSatisfy { synced.contains($0) || absent.contains($0) }
+      return Self.areEnoughSynced(synced, of: next, layout)
+        && next.allSatisfy { synced.contains($0) || absent.contains($0) }
     }
   }
 

@@ -90,7 +90,9 @@ package struct Hello: Hashable, Sendable {
   ) {
     (self.name, self.disk, self.process, self.progress) = (name, disk, process, progress)
     (self.cluster, self.version) = (cluster, version)
-    (self.desired, self.valueCount, self.misplacedValueCount, self.synced) = (desired, valueCount, misplacedValueCount, synced)
+    (self.desired, self.valueCount, self.misplacedValueCount, self.synced) = (
+      desired, valueCount, misplacedValueCount, synced
+    )
     (self.hasCheckedLeftoverValues, self.addresses) = (hasCheckedLeftoverValues, addresses)
   }
 

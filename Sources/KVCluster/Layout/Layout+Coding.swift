@@ -119,7 +119,8 @@ extension MemberList {
       let disk = try reader.disk()
       let (weight, zone) = (try reader.weight(), try reader.zone())
       let draw = LayoutMember.RendezvousParameters(seed: try reader.integer64(), weight: Int(try reader.integer32()))
-      return LayoutMember(member: member, name: name, disk: disk, weight: weight, zone: zone, rendezvousParameters: draw)
+      return LayoutMember(
+        member: member, name: name, disk: disk, weight: weight, zone: zone, rendezvousParameters: draw)
     }
     if first & Self.disksBit != 0 { members = try Self.members(of: members, reading: &reader) }
     guard copies <= members.count(where: \.storesValues), Set(members.map(\.member)).count == members.count,
@@ -176,7 +177,9 @@ extension DesiredMembers {
       let weight = try reader.weight()
       return DesiredHost(name: name, weight: weight, zone: try reader.zone())
     }
-    guard RendezvousPlacement.validCopyCounts.contains(copies) else { throw ByteReader.Malformed("a wish for no copies") }
+    guard RendezvousPlacement.validCopyCounts.contains(copies) else {
+      throw ByteReader.Malformed("a wish for no copies")
+    }
     self.init(hosts: hosts, copies: copies, rule: rule)
   }
 }

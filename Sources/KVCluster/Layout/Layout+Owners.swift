@@ -119,7 +119,8 @@ extension Layout {
     guard !givenUp.isEmpty, !givenUp.contains(member) else { return [] }
     // Skip the groups that have switched, since their new owners have the values.
     let changed = groups.indices.filter {
-      groups[$0].epoch != earlier.groups[$0].epoch && groups[$0].completedMoveCount == earlier.groups[$0].completedMoveCount
+      groups[$0].epoch != earlier.groups[$0].epoch
+        && groups[$0].completedMoveCount == earlier.groups[$0].completedMoveCount
     }
     return Set(
       changed.flatMap(Slot.all(inGroup:)).filter { slot in

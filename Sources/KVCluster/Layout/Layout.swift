@@ -167,10 +167,12 @@ extension Layout {
     guard rules.contains(.skipsVersionsWhenForced) else { return following }
     // Each round derives the size of the jump from its own ballot, so that two layouts that are forced independently
     // have different versions and the higher one prevails.
-    let drawn = RendezvousDraw.mix(proposal.counter ^ UInt64(proposal.member.number) << 48) >> (64 - Self.versionJumpFactorBits)
+    let drawn =
+      RendezvousDraw.mix(proposal.counter ^ UInt64(proposal.member.number) << 48) >> (64 - Self.versionJumpFactorBits)
     following.version = version + Self.forcedVersionJumpMin * (1 + drawn)
     let isRenewed = isReplicated && rules.contains(.fencesLostMembers)
-    for group in groups.indices where isRenewed || groups[group].epoch > decided && rules.contains(.advancesEpochsWhenForced) {
+    for group in groups.indices
+    where isRenewed || groups[group].epoch > decided && rules.contains(.advancesEpochsWhenForced) {
       following.groups[group].epoch = following.version
     }
     return following

@@ -38,7 +38,8 @@ package struct LayoutMember: Hashable, Sendable {
   }
 
   package init(
-    member: Member, name: String, disk: DiskID, weight: Int = 1, zone: String? = nil, rendezvousParameters: RendezvousParameters = .none
+    member: Member, name: String, disk: DiskID, weight: Int = 1, zone: String? = nil,
+    rendezvousParameters: RendezvousParameters = .none
   ) {
     (self.member, self.name, self.disk) = (member, name, disk)
     (self.weight, self.zone, self.rendezvousParameters) = (weight, zone, rendezvousParameters)
@@ -58,7 +59,8 @@ package struct LayoutMember: Hashable, Sendable {
   /// Returns a member for another disk of the same host.
   func sibling(_ number: Int, member: Member, disk: DiskID, _ size: Size?) -> LayoutMember {
     var sibling = LayoutMember(
-      member: member, name: MemberName.of(host, disk: number), disk: disk, weight: weight, zone: zone, rendezvousParameters: rendezvousParameters)
+      member: member, name: MemberName.of(host, disk: number), disk: disk, weight: weight, zone: zone,
+      rendezvousParameters: rendezvousParameters)
     sibling.size = size
     return sibling
   }

@@ -10,8 +10,10 @@ extension LayoutPlan {
 
   /// The distinct member lists that the hosts' configurations ask for, the most common first.
   var desiredLists: [DesiredMembers] {
-    Dictionary(grouping: allHeartbeats.filter { $0.diskNumber == 0 }.map(\.desired)) { $0 }.values.sorted { $0.count > $1.count }
-      .compactMap(\.first)
+    Dictionary(grouping: allHeartbeats.filter { $0.diskNumber == 0 }.map(\.desired)) { $0 }.values.sorted {
+      $0.count > $1.count
+    }
+    .compactMap(\.first)
   }
 
   /// The hosts and disks of a prospective member list. A draft is much cheaper than the list itself, which needs fitted
@@ -51,7 +53,8 @@ extension LayoutPlan {
     }
     let draft = try checkedDraft(of: desired, layout)
     guard View.isMajority(wishing, of: try dataDirectoryIDs(of: desired, layout)) else {
-      throw Obstacle(text: "most of \(Self.abbreviatedList(desired.names)) must list the same hosts", cause: .waitingForLists)
+      throw Obstacle(
+        text: "most of \(Self.abbreviatedList(desired.names)) must list the same hosts", cause: .waitingForLists)
     }
     return draft
   }

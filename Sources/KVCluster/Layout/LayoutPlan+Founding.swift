@@ -5,7 +5,9 @@ extension LayoutPlan {
   /// Returns the first member list if this host is the one to propose it and there is no obstacle. Reuses `earlier` if
   /// that is still correct, because weighing a thousand disks takes longer than a round may last.
   package func foundingMemberList(reusing earlier: MemberList? = nil) -> MemberList? {
-    guard known == nil, ownHeartbeat.desired.names.first == ownHeartbeat.name, foundingObstacle == nil else { return nil }
+    guard known == nil, ownHeartbeat.desired.names.first == ownHeartbeat.name, foundingObstacle == nil else {
+      return nil
+    }
     let hellos = ownHeartbeat.desired.names.compactMap(hello)
     // If a single host has stored values that the list assigns to others, it founds the cluster alone, and the values
     // move from there.
@@ -38,13 +40,17 @@ extension LayoutPlan {
   /// The reason why the first layout cannot be decided yet, if any. All listed hosts must respond and have the same
   /// list, because a host that appears to be new may be the one that has the values.
   var foundingObstacle: Obstacle? {
-    guard ownHeartbeat.desired.names.contains(ownHeartbeat.name) else { return Obstacle(text: "\(ownHeartbeat.name) is not in its own list") }
+    guard ownHeartbeat.desired.names.contains(ownHeartbeat.name) else {
+      return Obstacle(text: "\(ownHeartbeat.name) is not in its own list")
+    }
     // An unlisted host may be the last member of a cluster whose listed hosts have all lost their disks.
     if let member = allHeartbeats.first(where: { $0.cluster != nil && !ownHeartbeat.desired.names.contains($0.host) }) {
       return Obstacle(text: "\(member.name), which is not listed, has hosts of this list in its cluster")
     }
     let missing = ownHeartbeat.desired.names.filter { hello($0) == nil }
-    if !missing.isEmpty { return Obstacle(text: "no answer from \(Self.abbreviatedList(missing))", cause: .waitingForHost) }
+    if !missing.isEmpty {
+      return Obstacle(text: "no answer from \(Self.abbreviatedList(missing))", cause: .waitingForHost)
+    }
     let hellos = ownHeartbeat.desired.names.compactMap(hello)
     if let member = foundingHosts.first(where: { $0.cluster != nil }) {
       return Obstacle(text: "\(member.name) belongs to a cluster already")
@@ -52,7 +58,8 @@ extension LayoutPlan {
     let others = hellos.filter { $0.desired != ownHeartbeat.desired }.map(\.name)
     if !others.isEmpty {
       return Obstacle(
-        text: "\(Self.abbreviatedList(others)) \(others.count == 1 ? "lists" : "list") other hosts", cause: .waitingForLists)
+        text: "\(Self.abbreviatedList(others)) \(others.count == 1 ? "lists" : "list") other hosts",
+        cause: .waitingForLists)
     }
     if let twin = duplicateDiskProblem(hellos) { return Obstacle(text: twin) }
     let counting = hellos.filter { $0.valueCount == nil }.map(\.name)

@@ -21,8 +21,9 @@ extension LayoutPlan {
     guard let next = layout.next else { return nil }
     let unwanted = Set(isChangeImpossible(layout) ? next.members.filter { isGivenUp($0, layout) }.map(\.disk) : [])
     let wanted = Set(
-      waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.blockingMemberNames.isEmpty }.map(
-        \.disk))
+      waitingDisks(outside: next, layout).filter { isReplacement($0, layout) || !blocked.blockingMemberNames.isEmpty }
+        .map(
+          \.disk))
     guard !wanted.isEmpty || !unwanted.isEmpty, case let outcome = layout.afterAllMoves,
       replacedDiskProblem(layout) ?? replacedDiskProblem(outcome) == nil,
       let draft = try? checkedDraft(of: next.desired, outcome),

@@ -102,7 +102,8 @@ package struct LayoutPlan: Sendable {
   /// Returns how many groups may move at a time. If there are last copies, all groups move at once: such copies occur
   /// in every group, and a next owner can fetch them only from a moving group.
   private func movingCountMax(_ layout: Layout) -> Int {
-    layout.mayHaveLostCopyMajority ? layout.groups.count : layout.isReplicated ? Self.replicatedMovingFactor * movingMax : movingMax
+    layout.mayHaveLostCopyMajority
+      ? layout.groups.count : layout.isReplicated ? Self.replicatedMovingFactor * movingMax : movingMax
   }
 
   /// Returns whether every member has checked its leftover values with their new owners, or some member is absent and

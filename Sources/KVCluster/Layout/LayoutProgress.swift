@@ -75,7 +75,8 @@ extension LayoutPlan {
     let awaited = Set(silent.filter { known.current.copies == 1 || !isGone($0, known) }.map(\.name))
     let left = Set(silent.map(\.name)).subtracting(awaited)
     let text =
-      changeDescription(from: known, to: next) + (awaited.isEmpty ? "" : ", waiting for \(Self.abbreviatedList(awaited.sorted()))")
+      changeDescription(from: known, to: next)
+      + (awaited.isEmpty ? "" : ", waiting for \(Self.abbreviatedList(awaited.sorted()))")
       + (left.isEmpty ? "" : ", without \(Self.abbreviatedList(left.sorted())) for now")
     let full = blocked.blockingMemberNames
     let answering = Set(allHeartbeats.map(\.name))
@@ -92,7 +93,9 @@ extension LayoutPlan {
   /// Returns advice for a move that lacks free space. Only remedies that would be accepted and would help are named.
   func freeSpaceAdvice(_ known: Layout) -> String {
     let always = "delete values, grow the file system"
-    if (try? AdministratorCommand.cancellingChange(known)) != nil { return "\(always), or go back (kvctl layout cancel)" }
+    if (try? AdministratorCommand.cancellingChange(known)) != nil {
+      return "\(always), or go back (kvctl layout cancel)"
+    }
     return known.current.hasDisks && known.canTakeNewGoal
       ? "\(always), or add a disk" : "delete values, or grow the file system"
   }
@@ -100,7 +103,9 @@ extension LayoutPlan {
   /// Describes the running change and how far it has progressed.
   private func changeDescription(from known: Layout, to next: MemberList) -> String {
     let share = "\(known.movedGroupCount * 100 / known.groups.count) %"
-    if isChangeReverted(known) { return "taking back the move to \(Self.abbreviatedList(next.hosts.map(\.name))): \(share)" }
+    if isChangeReverted(known) {
+      return "taking back the move to \(Self.abbreviatedList(next.hosts.map(\.name))): \(share)"
+    }
     guard next.desired.hosts == known.current.desired.hosts, next.rule == known.current.rule else {
       return "moving to \(Self.abbreviatedList(next.hosts.map(\.name))): \(share)"
     }

@@ -37,7 +37,8 @@ package struct VoteRecoveryRound: Sendable {
   ) {
     (self.lostVotes, self.heartbeats) = (lostVotes, heartbeats)
     (self.ballot, self.ownDisk, self.rules) = (ballot, own, rules)
-    layoutsToPrepare = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(\.element)
+    layoutsToPrepare = known.enumerated().filter { $0.offset == 0 || $0.element.version > known[0].version }.map(
+      \.element)
   }
 
   /// Returns the first actions of the round.

@@ -119,14 +119,17 @@ package struct LayoutRound: Sendable {
   /// a vote on it, they may be about to decide differently, so it is overridden instead of carried through.
   private func resumedProposal(_ newest: Layout) -> Layout {
     let electors = Set(electors(of: newest).map(\.member))
-    guard rules.contains(.overridesProposalsOfLostHosts), !lost.intersection(electors).isSubset(of: newest.lost) else { return newest }
+    guard rules.contains(.overridesProposalsOfLostHosts), !lost.intersection(electors).isSubset(of: newest.lost) else {
+      return newest
+    }
     return newest.givingUp(
       lost.intersection(newest.members.map(\.member)), since: known.version, proposal: ballot, rules: rules)
   }
 
   private func isDecided(_ layout: Layout, by disks: Set<DiskID>) -> Bool {
     let byOwn = !rules.contains(.requiresQuorumOfNewMembers) || layout.isQuorum(disks, without: lost)
-    let byPredecessors = !rules.contains(.requiresQuorumOfOldMembers) || layout.isQuorumOfPreviousLayout(disks, without: lost)
+    let byPredecessors =
+      !rules.contains(.requiresQuorumOfOldMembers) || layout.isQuorumOfPreviousLayout(disks, without: lost)
     return byOwn && byPredecessors
   }
 

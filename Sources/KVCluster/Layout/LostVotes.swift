@@ -54,7 +54,8 @@ package struct LostVotes: Sendable {
     guard let member = layout.member(of: own) else { return false }
     guard rules.contains(.keepsNeededRestoredValues) else { return layout.keepsQuorumWithout(member) }
     let others = layout.members.filter { restored.contains($0.disk) || isGone($0, of: layout, heard: heard) }
-    return layout.keepsQuorumWithout(member, along: Set(others.map(\.member))) && !isNeededForChanges(own, layout, heard)
+    return layout.keepsQuorumWithout(member, along: Set(others.map(\.member)))
+      && !isNeededForChanges(own, layout, heard)
   }
 
   /// Returns whether `own` is a data directory without values whose vote is needed to decide a layout. If it restarted

@@ -16,7 +16,9 @@ struct SupersededGoal: Hashable, Sendable {
 
 extension Layout {
   /// Returns the list from which the group moves or will move.
-  package func source(of group: Int) -> MemberList { superseded.first { $0.arrivedGroups.contains(group) }?.list ?? current }
+  package func source(of group: Int) -> MemberList {
+    superseded.first { $0.arrivedGroups.contains(group) }?.list ?? current
+  }
 
   /// Returns the list to which the group moves or will move; nil unless a change is running.
   func target(of group: Int) -> MemberList? { superseded.first { $0.arrivingGroups.contains(group) }?.list ?? next }

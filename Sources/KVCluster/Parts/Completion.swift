@@ -94,7 +94,9 @@ package struct Completion: Sendable {
 
   /// Starts an attempt. `attemptID` must be unique and not 0. If `hasOwnConditions` is true, the request has conditions
   /// of its own, which apply instead of an earlier attempt's fence.
-  package init(attemptID: UInt64, after attempts: CompletionAttempts, hasOwnConditions: Bool, rules: CompletionRules = .all) {
+  package init(
+    attemptID: UInt64, after attempts: CompletionAttempts, hasOwnConditions: Bool, rules: CompletionRules = .all
+  ) {
     (self.attemptID, self.attempts, self.hasOwnConditions, self.rules) = (attemptID, attempts, hasOwnConditions, rules)
   }
 

@@ -35,7 +35,9 @@ extension UploadRecord {
   }
 
   /// Returns the parts that can be deleted immediately once this record has ended its upload.
-  package func disposableParts(rules: PartRules = .all) -> [ValuePart] { mayHaveReferencedParts(rules: rules) ? [] : parts }
+  package func disposableParts(rules: PartRules = .all) -> [ValuePart] {
+    mayHaveReferencedParts(rules: rules) ? [] : parts
+  }
 }
 
 /// The sequence of reads by which a host determines which parts of one upload are still needed.
@@ -64,7 +66,8 @@ package struct PartInquiry: Sendable {
   /// names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)
-    pendingReads = !mayBeListed ? [.record] : rules.contains(.readsRecordBeforeKey) ? [.record, .key] : [.key, .record]
+    pendingReads =
+      !mayBeListed ? [.record] : rules.contains(.readsRecordBeforeKey) ? [.record, .key] : [.key, .record]
   }
 
   /// The next read to perform; nil once the inquiry is complete.

@@ -26,7 +26,8 @@ package struct Alarm: Sendable {
   package static func all(_ problems: [Problem], _ statuses: [NodeStatus], _ availability: Availability?) -> [Alarm] {
     // A cluster is new only if it has no values, because a host that stored values before the first layout still serves
     // them.
-    let isNew = problems.contains(where: \.blocksFirstLayout) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
+    let isNew =
+      problems.contains(where: \.blocksFirstLayout) && statuses.allSatisfy { $0.layout == 0 && $0.values == 0 }
     // Absent hosts cause many of the other problems, so they are listed first. In a new cluster they are reported as
     // the reason why it does not serve yet.
     let absences = isNew ? [] : problems.filter(\.isAbsence)

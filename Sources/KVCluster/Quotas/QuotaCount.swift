@@ -18,7 +18,9 @@ package struct QuotaCount: Equatable, Sendable {
   }
 
   /// Uses the `earlier` sums for the slots that could not be counted, since their values still exist.
-  mutating func fillGaps(from earlier: QuotaCount) { for owner in uncountedOwners { sums.raise(owner, to: earlier.sums[owner]) } }
+  mutating func fillGaps(from earlier: QuotaCount) {
+    for owner in uncountedOwners { sums.raise(owner, to: earlier.sums[owner]) }
+  }
 }
 
 extension Layout {

@@ -219,7 +219,9 @@ package struct Acceptor: Hashable, Sendable {
   private mutating func forgetOldestHalf() {
     let count = (promisedKeys.count + 1) / 2
     for key in promisedKeys.prefix(count) {
-      guard let forgotten = promises.removeValue(forKey: key), rules.contains(.keepsEvictedPromisesPerGroup) else { continue }
+      guard let forgotten = promises.removeValue(forKey: key), rules.contains(.keepsEvictedPromisesPerGroup) else {
+        continue
+      }
       groupFloors[forgotten.group] = max(groupFloors[forgotten.group] ?? .none, forgotten.ballot)
     }
     promisedKeys.removeFirst(count)

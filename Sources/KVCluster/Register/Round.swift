@@ -196,7 +196,9 @@ package struct Round: Sendable {
     // A write is acknowledged only if a quorum has its bytes.
     let isStored = isChosen && promises.isQuorum(of: view) { $0.held?.hasBytes == true }
     let isRepeat = current.map { write.isRetryOf($0.registerValue) } == true && rules.contains(.recognisesClientRetries)
-    if mayBeWritten, rules.contains(.appliesWritesAtMostOnce), !isRepeat || rules.contains(.recognisesRetryOnlyIfNotInFlight) {
+    if mayBeWritten, rules.contains(.appliesWritesAtMostOnce),
+      !isRepeat || rules.contains(.recognisesRetryOnlyIfNotInFlight)
+    {
       if proposal?.isUndecided(beside: current, foundBallot) == true { return propose(write, at: ballot) }
       guard current?.registerValue.blob == write.blob else { return finish(.unknown) }
       return isStored ? finish(.chosen(current)) : confirm(current, at: ballot)

@@ -33,7 +33,8 @@ package struct ExpirySchedule: Equatable, Sendable {
 
   /// Returns the second from which a value is due, provided that it has the rule's tags; nil if it never is.
   package func dueSeconds(byteCount: Int, storedAt: HTTPDate, isFirstOwner: Bool) -> Int? {
-    expiry.appliesToSize(byteCount: byteCount) ? earliestSeconds(storedAt: storedAt) + (isFirstOwner ? 0 : periodSeconds) : nil
+    expiry.appliesToSize(byteCount: byteCount)
+      ? earliestSeconds(storedAt: storedAt) + (isFirstOwner ? 0 : periodSeconds) : nil
   }
 
   /// Returns whether a value is due, provided that it has the rule's tags. `now` must be a time that has certainly

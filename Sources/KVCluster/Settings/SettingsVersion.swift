@@ -19,7 +19,9 @@ package struct SettingsStamp: Hashable, Comparable, Sendable {
   /// abandoned.
   package var restoreCount: UInt64 { revision >> 32 }
 
-  package func nextAfterRestore(nonce: UInt64) -> SettingsStamp { SettingsStamp(revision: (restoreCount + 1) << 32, nonce: nonce) }
+  package func nextAfterRestore(nonce: UInt64) -> SettingsStamp {
+    SettingsStamp(revision: (restoreCount + 1) << 32, nonce: nonce)
+  }
 
   package static func < (left: SettingsStamp, right: SettingsStamp) -> Bool {
     (left.revision, left.nonce) < (right.revision, right.nonce)
@@ -130,7 +132,9 @@ package struct TokenUses: Hashable, Sendable {
 
   package subscript(token: Token) -> Int? { lastUseSeconds[Self.digestPrefix(token)].map(Int.init) }
 
-  package mutating func note(_ token: Token, atSeconds now: Int) { lastUseSeconds[Self.digestPrefix(token)] = UInt32(clamping: now) }
+  package mutating func note(_ token: Token, atSeconds now: Int) {
+    lastUseSeconds[Self.digestPrefix(token)] = UInt32(clamping: now)
+  }
 
   /// Keeps the later of the two times for each access key.
   package mutating func merge(_ other: TokenUses) { lastUseSeconds.merge(other.lastUseSeconds, uniquingKeysWith: max) }
@@ -141,7 +145,9 @@ package struct TokenUses: Hashable, Sendable {
     lastUseSeconds = lastUseSeconds.filter { names.contains($0.key) }
   }
 
-  private static func digestPrefix(_ token: Token) -> UInt64 { token.digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+  private static func digestPrefix(_ token: Token) -> UInt64 {
+    token.digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+  }
 
   package func write(to writer: inout ByteWriter) {
     writer.write(lastUseSeconds.sorted { $0.key < $1.key }) { writer, use in

@@ -23,7 +23,8 @@ package struct VersionExpiry: Sendable {
   package init(of key: [UInt8], _ settings: SharedSettings) {
     policy = VersionPolicy(of: key, settings.rules)
     isWrittenByFollower = FollowedPrefixes(settings.rules).contains(key)
-    mayRemoveHiddenVersions = settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
+    mayRemoveHiddenVersions =
+      settings.releasedPrefixes.contains { key.starts(with: $0) } || policy.versioning?.isEnabled == false
     expiries = settings.rules.compactMap { key.starts(with: $0.prefix) ? $0.expiry : nil }.filter(\.isEnabled)
   }
 
@@ -59,7 +60,8 @@ package struct VersionExpiry: Sendable {
     // is far in the future.
     let storedAt = record.storedAtMilliseconds
     let age = Self.age(
-      of: Self.age(of: storedAt, at: now) >= -Self.futureDateToleranceSeconds ? max(replacedAt, storedAt) : replacedAt, at: now)
+      of: Self.age(of: storedAt, at: now) >= -Self.futureDateToleranceSeconds ? max(replacedAt, storedAt) : replacedAt,
+      at: now)
     guard isVisibleInS3(record, current: current) else { return mayRemoveHiddenVersion(ofAge: age) ? [[]] : [] }
     guard age >= policy.keepSeconds ?? 0 else { return [] }
     return expiries.filter {
@@ -79,7 +81,8 @@ package struct VersionExpiry: Sendable {
     let storedAt = HTTPDate(millisecondsSince1970: marker.storedAtMilliseconds)
     return expiries.contains { expiry in
       guard !expiry.isFiltered else { return false }
-      return expiry.removesLoneMarkers == true || expiry.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
+      return expiry.removesLoneMarkers == true
+        || expiry.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0 < now } == true
     }
   }
 
@@ -94,19 +97,23 @@ package struct VersionExpiry: Sendable {
       starts = [replacedAt] + starts.filter { $0 > replacedAt }
       spans += expiries.compactMap(\.oldVersionSeconds)
     } else {
-      moments += expiries.compactMap { $0.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0.secondsSince1970 + 1 } }
+      moments += expiries.compactMap {
+        $0.expirationDate(ofBytes: 0, storedAt: storedAt).map { $0.secondsSince1970 + 1 }
+      }
     }
     return moments + starts.flatMap { start in spans.map { start + $0 + ExpirySchedule.marginSeconds } }
   }
 
   /// Returns whether an old version stays although no rule keeps it, which suggests that its rule was lost.
   package func lacksRule(_ record: VersionRecord, current: VersionRecord?) -> Bool {
-    policy.keepSeconds == nil && (isVisibleInS3(record, current: current) ? policy.versioning == nil : !mayRemoveHiddenVersions)
+    policy.keepSeconds == nil
+      && (isVisibleInS3(record, current: current) ? policy.versioning == nil : !mayRemoveHiddenVersions)
   }
 
   private func mayRemoveHiddenVersion(ofAge seconds: Int) -> Bool {
     if let keepSeconds = policy.keepSeconds { return seconds >= keepSeconds }
-    return mayRemoveHiddenVersions && (seconds >= Self.ruleRemovalGraceSeconds || seconds < -Self.futureDateToleranceSeconds)
+    return mayRemoveHiddenVersions
+      && (seconds >= Self.ruleRemovalGraceSeconds || seconds < -Self.futureDateToleranceSeconds)
   }
 
   private static func age(of milliseconds: Int64, at now: HTTPDate) -> Int {

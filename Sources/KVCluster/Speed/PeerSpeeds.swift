@@ -38,7 +38,9 @@ package struct PeerSpeeds: Sendable {
     var costs: [(name: String, cost: Double)] = []
     for name in Array(hosts.keys) {
       if let cost = hosts[name]?[measure]?.endPeriod(at: now) { costs.append((name, cost)) }
-      if let last = hosts[name]?[measure]?.lastSampleAt, now.since(last) > Self.measurementLifetime { hosts[name]?[measure] = nil }
+      if let last = hosts[name]?[measure]?.lastSampleAt, now.since(last) > Self.measurementLifetime {
+        hosts[name]?[measure] = nil
+      }
     }
     for (name, cost) in costs {
       // An upload goes to all owners in lockstep, so a slow owner hides the speed of the others.
@@ -74,7 +76,9 @@ package struct PeerSpeeds: Sendable {
   }
 
   /// Returns whether a host has been slow for long enough to report it to the administrator.
-  package func isPersistentlySlow(_ name: String) -> Bool { hosts[name]?.values.contains(where: \.isPersistentlySlow) ?? false }
+  package func isPersistentlySlow(_ name: String) -> Bool {
+    hosts[name]?.values.contains(where: \.isPersistentlySlow) ?? false
+  }
 
   /// Returns whether the next request of this kind to a slow host should be a trial, sent as if the host were healthy.
   /// If so, schedules the following trial.
@@ -86,7 +90,9 @@ package struct PeerSpeeds: Sendable {
 
   /// Returns whether a transfer of `byteCount` bytes that has taken `waited` would be much faster from one of the hosts
   /// in `names`.
-  package func isTransferTooSlow(_ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String])
+  package func isTransferTooSlow(
+    _ measure: SpeedMeasure = .download, waited: Duration, byteCount: Int, beside names: [String]
+  )
     -> Bool
   {
     let others = names.filter { !slowNames.contains($0) }

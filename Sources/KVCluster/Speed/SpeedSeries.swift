@@ -62,7 +62,9 @@ struct SpeedSeries: Sendable {
     max(waited.inSeconds, 1e-6) / max(Double(byteCount) / Double(1 << 20), 1)
   }
 
-  var isPersistentlySlow: Bool { isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.persistentDurationMin } == true }
+  var isPersistentlySlow: Bool {
+    isSlow && badPeriods.map { $0.upperBound.since($0.lowerBound) >= Self.persistentDurationMin } == true
+  }
 
   /// The response time (per MiB for large values) with which other hosts are compared. It is the greater of the average
   /// and the last period's, because if this host's own link becomes slow, the averages of all hosts are too low for a

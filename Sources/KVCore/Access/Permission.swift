@@ -33,7 +33,9 @@ package struct RequiredPermission: Equatable, Sendable {
   package let keyOrPrefix: [UInt8]
 
   /// By default the requirement concerns no key or all keys.
-  package init(_ permission: Permission, keyOrPrefix: [UInt8] = []) { (self.permission, self.keyOrPrefix) = (permission, keyOrPrefix) }
+  package init(_ permission: Permission, keyOrPrefix: [UInt8] = []) {
+    (self.permission, self.keyOrPrefix) = (permission, keyOrPrefix)
+  }
 }
 
 extension Request {
@@ -48,7 +50,8 @@ extension Request {
       .node(.page, _), .node(.bundle, _), .node(.slots, _):
       RequiredPermission(.status)
     case .node(.pass(let key, _), _), .node(.parts(let key), _): RequiredPermission(.read, keyOrPrefix: key.bytes)
-    case .node(.leftovers(let request), _): RequiredPermission(request.freesSpace ? .delete : .list, keyOrPrefix: request.prefix)
+    case .node(.leftovers(let request), _):
+      RequiredPermission(request.freesSpace ? .delete : .list, keyOrPrefix: request.prefix)
     case .settings(let request): request.requiredPermission
     case .versions(let request): request.requiredPermissions.first
     case .node(.health, _), .node(.reach, _), .node(.welcome, _), .node(.methods, _), .node(.methodsOfNode, _),

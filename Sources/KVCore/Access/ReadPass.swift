@@ -21,7 +21,8 @@ package struct ReadPass: Equatable, Sendable {
 
   /// Creates and signs a pass. `authenticationCode` must return the HMAC-SHA-256 of its argument.
   package init(
-    to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds, authenticationCode: ([UInt8]) -> [UInt8]
+    to key: Key, for holder: String, now: HTTPDate, seconds: Int = lifetimeSeconds,
+    authenticationCode: ([UInt8]) -> [UInt8]
   ) {
     (self.key, self.accessKeyName) = (key.bytes, holder)
     until = HTTPDate(secondsSince1970: now.secondsSince1970 + seconds)

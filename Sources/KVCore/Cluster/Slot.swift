@@ -12,7 +12,8 @@ package struct Slot: Hashable, Comparable, Sendable {
 
   /// Reads the slot from the first two bytes of a digest.
   package init(digestByte0: UInt8, digestByte1: UInt8) {
-    self.init(group: Int(digestByte0) & (Self.groupCount - 1), indexInGroup: Int(digestByte1) & (Self.countPerGroup - 1))
+    self.init(
+      group: Int(digestByte0) & (Self.groupCount - 1), indexInGroup: Int(digestByte1) & (Self.countPerGroup - 1))
   }
 
   /// Creates the slot at position `indexInGroup` within a group.
@@ -25,7 +26,9 @@ package struct Slot: Hashable, Comparable, Sendable {
   }
 
   /// The slots of a group, in order.
-  package static func all(inGroup group: Int) -> [Slot] { (0..<countPerGroup).map { Slot(group: group, indexInGroup: $0) } }
+  package static func all(inGroup group: Int) -> [Slot] {
+    (0..<countPerGroup).map { Slot(group: group, indexInGroup: $0) }
+  }
 
   /// The slot's group. The slots of a group move together, and their values share a directory.
   package var group: Int { number >> Self.bits }

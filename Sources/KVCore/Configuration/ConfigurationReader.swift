@@ -23,7 +23,8 @@ struct ConfigurationReader {
   var errors = ConfigurationProblemList()
   var warnings = ConfigurationProblemList()
 
-  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitiveSections: Set<String>) {
+  init(_ files: [(name: String, contents: [UInt8])], hostName: String, isNode: Bool, caseSensitiveSections: Set<String>)
+  {
     (mainFile, self.isNode, self.caseSensitiveSections) = (files.first?.name, isNode, caseSensitiveSections)
     defaults = Configuration(nodeName: hostName)
     configuration = defaults

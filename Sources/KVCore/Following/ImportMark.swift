@@ -30,7 +30,8 @@ package struct ImportMark: Equatable, Sendable, CustomStringConvertible {
   /// Returns whether both marks have the same source, key and second. Milliseconds are ignored, because a listing may
   /// lack them after a downgrade.
   package func matches(_ other: ImportMark) -> Bool {
-    originHash == other.originHash && matchesModificationTime(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))
+    originHash == other.originHash
+      && matchesModificationTime(HTTPDate(millisecondsSince1970: other.storedAtMilliseconds))
   }
 
   /// Returns whether the value still has the time with which it was imported.

@@ -30,7 +30,8 @@ package struct SecondSite: Equatable, Sendable {
       } else if let failure = report.failure {
         age(report.completeUpToMilliseconds ?? report.sinceMilliseconds) > Self.failureSecondsMax ? failure : nil
       } else {
-        age(report.completeUpToMilliseconds ?? now) > Self.lagSecondsMax ? "a pass takes long, as over a slow link" : nil
+        age(report.completeUpToMilliseconds ?? now) > Self.lagSecondsMax
+          ? "a pass takes long, as over a slow link" : nil
       }
     return reason.map { "\(name) is \(FollowerReport.text(ofComplete: report.completeUpToMilliseconds)): \($0)" }
   }
@@ -53,7 +54,9 @@ extension [SecondSite] {
   /// Returns the problems of the followers. Only the first lagging prefix is described, because a status is limited in
   /// size.
   package func problems(atMilliseconds now: Int64) -> [Problem] {
-    let (troubles, holding) = (compactMap { $0.problemReason(atMilliseconds: now) }, filter(\.report.isVersionRemovalPaused))
+    let (troubles, holding) = (
+      compactMap { $0.problemReason(atMilliseconds: now) }, filter(\.report.isVersionRemovalPaused)
+    )
     let others = troubles.count > 1 ? " (and \(Counted(troubles.count - 1, "other prefix", "other prefixes")))" : ""
     let behind = filter { $0.problemReason(atMilliseconds: now) != nil }
     let firstPrefix = { (sites: [SecondSite]) in sites.prefix(1).map { String(decoding: $0.prefix, as: UTF8.self) } }

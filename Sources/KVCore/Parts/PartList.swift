@@ -163,7 +163,9 @@ package enum PartSize {
 
   /// Returns how many bytes of a value of unknown length are received into one file, and the size of the parts into
   /// which that file divides.
-  package static func initialFileSizes(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (bytes: Int, partBytes: Int) {
+  package static func initialFileSizes(splitAboveBytes: Int, roomBytes: Int, diskBytes: Int) -> (
+    bytes: Int, partBytes: Int
+  ) {
     // The remaining free space is left for other writes, and for the upload's record and list.
     let limit = min(splitAboveBytes, max(roomBytes / 8 * 7, splitBytesMin))
     let count = (limit - 1) / bytes(splitAboveBytes: splitAboveBytes, diskBytes: diskBytes, valueBytes: limit) + 1

@@ -90,7 +90,8 @@ extension ValueHead {
   /// The head of the whole value if this is the head of its part list. Nil for other values, or if the label cannot be
   /// parsed.
   package var wholeValueHead: ValueHead? {
-    guard isPartList, let label = PartListMetadata(parsing: fields.contentType), let fields = fields.wholeValueFields(label)
+    guard isPartList, let label = PartListMetadata(parsing: fields.contentType),
+      let fields = fields.wholeValueFields(label)
     else { return nil }
     var whole = ValueHead(byteCount: label.byteCount, checksum: label.checksum, modifiedAt: modifiedAt, fields: fields)
     (whole.consistency, whole.blob, whole.versionRecord) = (consistency, blob, versionRecord)

@@ -12,10 +12,13 @@ extension Problem {
         "A host has missed a change of the list, and can fetch it from the others.",
         Remedy.Command(["kvctl", "host", "catch-up"], on: .everyHost))
     case .configurationChanged where hasFlag("invalid"), .configurationRefused:
-      Remedy("Correct the error that the first command shows.", commandOnHost("kvnode --check-config"), commandOnHost(Self.reload))
+      Remedy(
+        "Correct the error that the first command shows.", commandOnHost("kvnode --check-config"),
+        commandOnHost(Self.reload))
     case .configurationChanged:
       Remedy(
-        "The node is still using its earlier configuration.", commandOnHost(hasFlag("restart") ? Self.restart : Self.reload))
+        "The node is still using its earlier configuration.",
+        commandOnHost(hasFlag("restart") ? Self.restart : Self.reload))
     case .diskFailed: Remedy(wording.advice, commandOnHost(disk == nil ? Self.restart : Self.reload))
     case .statusDenied where hasFlag("needs_root"):
       Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatusCommand)

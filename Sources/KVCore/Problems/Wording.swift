@@ -36,7 +36,8 @@ package struct Wording: Equatable, Sendable {
 
   private static let table: [Problem.Code: Wording] = [
     .starting: Wording(.warning, .disk, "is starting", "are starting", advice: "Wait a moment.", state: "starting"),
-    .unhealthy: Wording(.critical, .disk, "is not healthy", "are not healthy", advice: readLogAdvice, state: "not healthy"),
+    .unhealthy: Wording(
+      .critical, .disk, "is not healthy", "are not healthy", advice: readLogAdvice, state: "not healthy"),
     .diskFull: Wording(
       .critical, .space, "has a full disk and accepts no uploads", "have full disks and accept no uploads",
       advice: freeSpaceAdvice, state: "disk full"),

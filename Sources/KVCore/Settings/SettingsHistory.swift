@@ -44,7 +44,8 @@ package struct SettingsHistory: Equatable, Sendable {
     creators = Dictionary(kept) { first, _ in first }
     entries += settings.changes(since: earlier).suffix(Self.entriesMax).map {
       Entry(
-        change: AdministrativeChange($0.subject, before: Self.truncated($0.before), after: Self.truncated($0.after)), origin: origin
+        change: AdministrativeChange($0.subject, before: Self.truncated($0.before), after: Self.truncated($0.after)),
+        origin: origin
       )
     }
     entries = entries.suffix(Self.entriesMax)

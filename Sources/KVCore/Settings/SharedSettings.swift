@@ -59,7 +59,9 @@ package struct SharedSettings: Equatable, Sendable {
       guard !isReplaced || rule.versioning?.isEnabled == false else { continue }
       releasedPrefixes = releasedPrefixes.filter { !$0.starts(with: rule.prefix) } + [rule.prefix]
     }
-    while releasedPrefixes.count > Self.releasedPrefixesMax.count || releasedPrefixes.joined().count > Self.releasedPrefixesMax.bytes {
+    while releasedPrefixes.count > Self.releasedPrefixesMax.count
+      || releasedPrefixes.joined().count > Self.releasedPrefixesMax.bytes
+    {
       releasedPrefixes.removeFirst()
     }
   }
@@ -78,7 +80,9 @@ package struct SharedSettings: Equatable, Sendable {
 
   /// Records that every host has the rules of `spread`. The prefix stays pending if its rules have changed since then.
   package mutating func endPending(_ prefix: [UInt8], of spread: SharedSettings) {
-    if rulesAffectingWrites(of: prefix) == spread.rulesAffectingWrites(of: prefix) { pendingPrefixes.removeAll { $0 == prefix } }
+    if rulesAffectingWrites(of: prefix) == spread.rulesAffectingWrites(of: prefix) {
+      pendingPrefixes.removeAll { $0 == prefix }
+    }
   }
 
   /// Returns the rules of a prefix that affect writes.

@@ -171,9 +171,13 @@ package struct NodeStatus: Equatable, Sendable {
   /// properties.
   package mutating func report(_ problems: [Problem]) {
     reportedProblems = addingDerivedProblems(problems)
-    (attention, isAttentionInformational) = (reportedProblems.attention?.text, reportedProblems.attention?.isOnlyNoted ?? false)
+    (attention, isAttentionInformational) = (
+      reportedProblems.attention?.text, reportedProblems.attention?.isOnlyNoted ?? false
+    )
     // Drops the problems if the status is too long, because readers would then consider the host down.
-    if !reportedProblems.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) { reportedProblems = [] }
+    if !reportedProblems.isEmpty, json.bytes.count >= (disks.isEmpty ? Self.plainBytesMax : Self.bytesMax) {
+      reportedProblems = []
+    }
   }
 
   /// Returns `problems` plus those that follow from the status's figures, each with this host's name.
@@ -234,7 +238,9 @@ package struct NodeStatus: Equatable, Sendable {
     if let backupTarget { object.add("backup_target", backupTarget) }
     if isManaged { object.add("managed", 1) }
     if let followedPrefixesText { object.add("follows", followedPrefixesText) }
-    if let time = completeUpToMilliseconds { object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp) }
+    if let time = completeUpToMilliseconds {
+      object.add("complete_up_to", HTTPDate(millisecondsSince1970: time).timestamp)
+    }
     if let access { object.add("access", access.rawValue) }
     if let publicAccess { object.add("public", publicAccess) }
     if let nearlyFullQuotasText { object.add("nearly_full", nearlyFullQuotasText) }

@@ -58,7 +58,9 @@ package struct SeekTable: Sendable {
   package init(valueBytes: Int) { self.valueBytes = valueBytes }
 
   /// How many frames hold the value.
-  package var frameCount: Int { (valueBytes + CompressedFileHeader.frameContentBytes - 1) / CompressedFileHeader.frameContentBytes }
+  package var frameCount: Int {
+    (valueBytes + CompressedFileHeader.frameContentBytes - 1) / CompressedFileHeader.frameContentBytes
+  }
 
   /// The length of the table.
   package var byteCount: Int { 16 + frameCount * Self.entryBytes + 9 }
@@ -71,7 +73,8 @@ package struct SeekTable: Sendable {
 
   /// The offsets of the value that a frame holds.
   package func content(ofFrame number: Int) -> Range<Int> {
-    number * CompressedFileHeader.frameContentBytes..<min((number + 1) * CompressedFileHeader.frameContentBytes, valueBytes)
+    number
+      * CompressedFileHeader.frameContentBytes..<min((number + 1) * CompressedFileHeader.frameContentBytes, valueBytes)
   }
 
   /// Returns the table entry for a frame whose compressed length is `frameBytes`.

@@ -22,7 +22,8 @@ extension VersioningOptions {
   package var originalText: String? {
     guard let sourceMetadata else { return nil }
     let words = [
-      "time=\(sourceMetadata.storedAtMilliseconds)", sourceMetadata.isNull ? "null" : nil, writer.map { "writer=\($0)" },
+      "time=\(sourceMetadata.storedAtMilliseconds)", sourceMetadata.isNull ? "null" : nil,
+      writer.map { "writer=\($0)" },
       lock.retention.map { "\($0.mode)=\($0.untilMilliseconds)" }, lock.hasLegalHold ? "hold" : nil,
     ]
     return words.compactMap(\.self).joined(separator: "&")

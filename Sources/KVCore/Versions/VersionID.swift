@@ -91,5 +91,7 @@ extension Key {
 
   /// Returns the other key under which the version may be stored: the old-version key for a client's key, and vice
   /// versa.
-  package func alternateStorageKey(for record: VersionRecord) -> Key? { isOldVersion ? clientKeyAndVersion?.key : oldVersion(record.number) }
+  package func alternateStorageKey(for record: VersionRecord) -> Key? {
+    isOldVersion ? clientKeyAndVersion?.key : oldVersion(record.number)
+  }
 }

@@ -31,7 +31,8 @@ package struct VersionPolicy: Equatable, Sendable {
     let following = (previous?.storedAtMilliseconds ?? -1) + 1
     let storedAt = min(
       following - VersionRecord.clockSkewMillisecondsMax > now ? now : max(now, following), HTTPDate.millisecondsMax)
-    var record = VersionRecord(number: number, storedAtMilliseconds: terms.sourceMetadata?.storedAtMilliseconds ?? storedAt)
+    var record = VersionRecord(
+      number: number, storedAtMilliseconds: terms.sourceMetadata?.storedAtMilliseconds ?? storedAt)
     // While versioning is enabled, no write supersedes a version, so a follower's second `null` version gets an ID.
     let mayBeNull = versioning?.isEnabled != true || terms.sourceMetadata?.isNull == true && previous?.nullNumber == nil
     let isNull = mayBeNull && (versioning == nil || terms.sourceMetadata?.isNull != false)

@@ -92,7 +92,9 @@ package struct VersionListRequest: Equatable, Sendable {
   /// Whether to omit the versions that are hidden from S3.
   package var isForS3 = false
 
-  package init(prefix: [UInt8], listsExactKeyOnly: Bool = false) { (self.prefix, self.listsExactKeyOnly) = (prefix, listsExactKeyOnly) }
+  package init(prefix: [UInt8], listsExactKeyOnly: Bool = false) {
+    (self.prefix, self.listsExactKeyOnly) = (prefix, listsExactKeyOnly)
+  }
 }
 
 /// The metadata of one version in a listing.
@@ -171,7 +173,8 @@ extension VersionCursor: Comparable {
     // The index may truncate a long name within its ID.
     let digitCount = name.dropFirst().firstIndex(of: 0).map { name.count - $0 - 1 } ?? VersionID.digitCount
     let whole = name + repeatElement(UInt8(ascii: "0"), count: max(VersionID.digitCount - digitCount, 0))
-    guard let (key, number) = (try? Key(whole))?.clientKeyAndVersion, let ballot = number?.ballot, ballot.counter < .max else {
+    guard let (key, number) = (try? Key(whole))?.clientKeyAndVersion, let ballot = number?.ballot, ballot.counter < .max
+    else {
       self = .start(of: Key.unescaped(oldVersionsName: name))
       return
     }

@@ -41,7 +41,9 @@ package struct ConfigurationFiles: Sendable {
       configuration.ignoredLines.append(IgnoredLine(problem))
       warnings.append(problem)
     }
-    if path.hasSuffix(".conf") { configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.sealedOfferFileName)" }
+    if path.hasSuffix(".conf") {
+      configuration.offerFile = "\(path.dropLast(".conf".count))/\(Self.sealedOfferFileName)"
+    }
     if isNode { try Self.readReferencedFiles(&configuration, &warnings) }
     return (configuration, warnings)
   }

@@ -35,7 +35,8 @@ package struct MountTable: Sendable {
       let words = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
       guard words.count >= 10 else { return nil }
       let mount = Mount(
-        path: Self.unescapedField(words[4]), device: Self.unescapedField(words[2]), source: Self.unescapedField(words[words.count - 2]))
+        path: Self.unescapedField(words[4]), device: Self.unescapedField(words[2]),
+        source: Self.unescapedField(words[words.count - 2]))
       return Line(id: words[0], parentID: words[1], mount: mount, type: Self.unescapedField(words[words.count - 3]))
     }
     self.init(Self.visible(lines))

@@ -80,7 +80,9 @@ private final class RotationalDisk: Sendable {
     let device = status.st_dev
     return disksByDevice.withLock { known in
       if let disk = known[device] { return disk }
-      let seeks = setting("rotational", of: device) == 1 && setting("read_ahead_kb", of: device) ?? 0 < sufficientReadAheadKibibytes
+      let seeks =
+        setting("rotational", of: device) == 1
+        && setting("read_ahead_kb", of: device) ?? 0 < sufficientReadAheadKibibytes
       let disk = seeks ? RotationalDisk() : nil
       known.updateValue(disk, forKey: device)
       return disk

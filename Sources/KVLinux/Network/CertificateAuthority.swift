@@ -29,7 +29,8 @@ package struct CertificateAuthority: ~Copyable {
     let key = try Self.requireCreated("a key", ccrypto_make_key())
     let certificate: OpaquePointer
     do throws(TLSError) {
-      certificate = try Self.makeUnsignedCertificate(String(name.unicodeScalars.prefix(Self.nameCharactersMax)), key, days: days)
+      certificate = try Self.makeUnsignedCertificate(
+        String(name.unicodeScalars.prefix(Self.nameCharactersMax)), key, days: days)
       try Self.sign(
         certificate, by: certificate, key,
         [
@@ -97,7 +98,9 @@ package struct CertificateAuthority: ~Copyable {
     return try Self.pair(issued, hostKey)
   }
 
-  private static func makeUnsignedCertificate(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError) -> OpaquePointer {
+  private static func makeUnsignedCertificate(_ name: String, _ key: OpaquePointer, days: Int) throws(TLSError)
+    -> OpaquePointer
+  {
     let certificate = try requireCreated("a certificate", X509_new())
     let isMade =
       X509_set_version(certificate, 2) == 1

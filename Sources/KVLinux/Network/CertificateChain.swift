@@ -81,7 +81,9 @@ package final class CertificateChain: @unchecked Sendable {
   package var text: [UInt8] {
     get throws(TLSError) {
       var text: [UInt8] = []
-      for certificate in [leafCertificate] + Self.list(otherCertificates) { text += try PEM.written { PEM_write_bio_X509($0, certificate) } }
+      for certificate in [leafCertificate] + Self.list(otherCertificates) {
+        text += try PEM.written { PEM_write_bio_X509($0, certificate) }
+      }
       guard let key else { return text }
       return text + (try PEM.written { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) })
     }
@@ -100,7 +102,9 @@ package final class CertificateChain: @unchecked Sendable {
       X509_STORE_free(store)
     }
     guard store != nil, verification != nil,
-      ([authorities.leafCertificate] + Self.list(authorities.otherCertificates)).allSatisfy({ X509_STORE_add_cert(store, $0) == 1 }),
+      ([authorities.leafCertificate] + Self.list(authorities.otherCertificates)).allSatisfy({
+        X509_STORE_add_cert(store, $0) == 1
+      }),
       X509_STORE_CTX_init(verification, store, leafCertificate, otherCertificates) == 1,
       X509_STORE_CTX_set_default(verification, role.rawValue) == 1
     else { throw .last(subject) }
@@ -109,7 +113,8 @@ package final class CertificateChain: @unchecked Sendable {
       let reason = X509_verify_cert_error_string(Int(X509_STORE_CTX_get_error(verification)))
       throw TLSError(subject: subject, reason: reason.map { String(cString: $0) } ?? "no reason")
     }
-    return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.expirySeconds).min() ?? endSeconds
+    return Self.list(X509_STORE_CTX_get0_chain(verification)).dropFirst().compactMap(Self.expirySeconds).min()
+      ?? endSeconds
   }
 
   /// Makes a TLS handshake present this chain instead of its context's certificate. Returns false on failure.

@@ -234,7 +234,9 @@ package final class TLSContext: @unchecked Sendable {
         chosen?.pointee = UnsafePointer(place)
         return true
       }
-      guard choose(certificateProtocol) else { return choose(httpProtocolList) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL }
+      guard choose(certificateProtocol) else {
+        return choose(httpProtocolList) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
+      }
       let this = argument.map { Unmanaged<TLSContext>.fromOpaque($0).takeUnretainedValue() }
       if this?.authorities.isEmpty == false { SSL_set_verify(session, SSL_VERIFY_PEER, nil) }
       return SSL_TLSEXT_ERR_OK

@@ -100,7 +100,9 @@ package final class TLSSession: @unchecked Sendable {
         X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
         X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE,
       ].contains { Int($0) == verdict }
-      refusal.isOutsideValidityPeriod = [X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID].contains { Int($0) == verdict }
+      refusal.isOutsideValidityPeriod = [X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID].contains {
+        Int($0) == verdict
+      }
       throw refusal
     }
   }

@@ -51,7 +51,9 @@ package struct ChildProcess: Sendable {
     let channel = try ChildChannel()
     let child = try Process.spawn(
       arguments, input: source.descriptor, output: channel.childEnd, errors: errors.descriptor)
-    do throws(SystemError) { status = try Self.readLinesUntilExit(child, channel.parentEnd, errors, silenceMax, onLine) } catch {
+    do throws(SystemError) {
+      status = try Self.readLinesUntilExit(child, channel.parentEnd, errors, silenceMax, onLine)
+    } catch {
       if error.call != "waitpid", waitpid(child, nil, WNOHANG) == 0 {
         kill(child, SIGKILL)
         _ = try systemCall("waitpid") { waitpid(child, nil, 0) }

@@ -22,7 +22,8 @@ package enum Process {
 
   /// The memory that this process and its share of the page cache may use, in bytes.
   package static let memoryBytes = min(
-    Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))), ControlGroupLimits.currentProcess.memoryBytes ?? .max)
+    Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))),
+    ControlGroupLimits.currentProcess.memoryBytes ?? .max)
 
   /// Returns an environment variable, or nil if it is unset, empty or not valid UTF-8 (getenv(3)).
   package static func environment(_ name: String) -> String? {

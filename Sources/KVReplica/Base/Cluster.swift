@@ -75,7 +75,8 @@ package final class CurrentCluster: Sendable {
       let old = stored
       stored = Cluster(
         configuration, layout: old.topology.layout, disk: old.topology.ownDisk,
-        known: old.topology.peers + old.topology.unlistedPeers, isAlone: old.topology.isStandalone, settings: old.settings)
+        known: old.topology.peers + old.topology.unlistedPeers, isAlone: old.topology.isStandalone,
+        settings: old.settings)
       return old.configuration
     }
   }

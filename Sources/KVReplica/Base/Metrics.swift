@@ -108,7 +108,9 @@ package final class Metrics: Sendable {
   }
 
   /// Records whether a peer answered a health check.
-  package func recordReachability(of peer: String, _ answers: Bool) { state.withLock { $0.answeringPeers[peer] = answers } }
+  package func recordReachability(of peer: String, _ answers: Bool) {
+    state.withLock { $0.answeringPeers[peer] = answers }
+  }
 
   /// Counts a client's TLS handshake.
   package func countHandshake(isResumed: Bool) { state.withLock { $0.handshakes[isResumed, default: 0] += 1 } }

@@ -33,7 +33,9 @@ package final class MovePace: Sendable {
     }
     guard let rate = configuration.moveRate.bytesPerSecondMax else { return }
     let clientBytes = metrics.load.bytes(ofDisk: MemberName.disk(of: configuration.nodeName))
-    let due = pace.withLock { $0.scheduleNextTransfer(after: byteCount, besideClients: clientBytes, bytesPerSecond: rate, at: .now) }
+    let due = pace.withLock {
+      $0.scheduleNextTransfer(after: byteCount, besideClients: clientBytes, bytesPerSecond: rate, at: .now)
+    }
     _ = await IOExecutor.current.wait(until: due)
   }
 
@@ -98,11 +100,14 @@ struct Pace {
 
   /// Records `byteCount` bytes, and returns when the next transfer may start, also charging for client traffic.
   /// `clientBytes` is the clients' total since the start.
-  mutating func scheduleNextTransfer(after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant)
+  mutating func scheduleNextTransfer(
+    after byteCount: Int, besideClients clientBytes: Int, bytesPerSecond: Int, at now: Instant
+  )
     -> Instant
   {
     let isResuming = nextTransferAt.map { now.since($0) > .seconds(Self.clientDebtSecondsMax) } ?? true
-    let debt = isResuming ? 0 : min(clientBytes &- chargedClientBytes, min(bytesPerSecond, 1 << 40) * Self.clientDebtSecondsMax)
+    let debt =
+      isResuming ? 0 : min(clientBytes &- chargedClientBytes, min(bytesPerSecond, 1 << 40) * Self.clientDebtSecondsMax)
     let paid = min(debt, byteCount * Self.clientFactorMax)
     chargedClientBytes = clientBytes &- (debt - paid)
     return scheduleNextTransfer(after: byteCount + paid, bytesPerSecond: bytesPerSecond, at: now)

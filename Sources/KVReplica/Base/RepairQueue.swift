@@ -27,7 +27,9 @@ package final class RepairQueue: Sendable {
   package init(hasCopies: @escaping @Sendable () -> Bool) { self.hasCopies = hasCopies }
 
   /// Adds a key for which `member`, or this host if it is nil, may be behind the other owners.
-  package func scheduleRepair(_ key: Key, at member: Member? = nil) { add(key, .behind, after: Self.repairDelay, member) }
+  package func scheduleRepair(_ key: Key, at member: Member? = nil) {
+    add(key, .behind, after: Self.repairDelay, member)
+  }
 
   /// Adds a key that was deleted.
   func noteDeleted(_ key: Key) { add(key, .deleted, after: Self.tombstonePurgeAge, nil) }

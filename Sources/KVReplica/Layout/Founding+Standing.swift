@@ -13,7 +13,8 @@ extension Founding {
   /// nothing: it may be the replacement disk of a host that had many values.
   var servesAlone: Bool {
     guard current.value.topology.isStandalone else { return false }
-    return layouts.foundingState.withLock { $0.isMarkedAlone } || !layouts.wasEmptyAtStartup || store.usage.total.count.values > 0
+    return layouts.foundingState.withLock { $0.isMarkedAlone } || !layouts.wasEmptyAtStartup
+      || store.usage.total.count.values > 0
   }
 
   /// Whether `updateStandalone` has work to do: the host must either become standalone or record on disk that it is.

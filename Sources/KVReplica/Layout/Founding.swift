@@ -36,7 +36,9 @@ package struct Founding: Sendable {
   /// Whether a round for the first layout may block this host's writes now. Rounds that fail repeatedly must not keep
   /// the host from serving.
   var mayBlockWrites: Bool {
-    layouts.foundingState.withLock { state in state.revokedAt.map { Instant.now.since($0) > Self.backoffAfterRevocation } ?? true }
+    layouts.foundingState.withLock { state in
+      state.revokedAt.map { Instant.now.since($0) > Self.backoffAfterRevocation } ?? true
+    }
   }
 
   /// Blocks writes after the disk has promised a ballot for the first layout. On return, no write without a layout is

@@ -82,7 +82,9 @@ package final class HostMembers: Sendable {
     guard !hostHeartbeat.disks.isEmpty else { return hostHeartbeat }
     noteRestored(
       hostHeartbeat, hostHeartbeat.all.map { reports.record($0, isMember: layouts.isMember($0), by: .answer) })
-    if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newestLayout { propagate(newestLayout) }
+    if hostHeartbeat.disks.contains(where: { $0.version != hostHeartbeat.host.version }), let newestLayout {
+      propagate(newestLayout)
+    }
     return hostHeartbeat
   }
 

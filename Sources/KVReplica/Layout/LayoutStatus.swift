@@ -15,7 +15,9 @@ package struct LayoutStatus: Sendable {
   var peerReports: PeerReports { layouts.reports }
 
   /// Whether the disk's last attempt to record a layout failed.
-  package var failedToSaveLayout: Bool { layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil } }
+  package var failedToSaveLayout: Bool {
+    layouts.state.withLock { $0.obstacle.text != nil || $0.unwritable.text != nil }
+  }
 
   /// The layout and the hosts' latest reports, as shown to administrators.
   package var report: LayoutReport {
@@ -70,7 +72,8 @@ package struct LayoutStatus: Sendable {
       return LayoutProgress(text: "the other hosts are being asked for their lists")
     }
     let (trouble, estimate) = (layouts.moves.firstGroupFailure, layouts.moves.estimate)
-    if let knownLayout, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(knownLayout, at: .now) {
+    if let knownLayout, trouble == nil, !progress.isWaiting, let seconds = estimate?.secondsLeft(knownLayout, at: .now)
+    {
       progress.secondsLeft = seconds
       progress.text += ", \(MoveEstimate.text(secondsLeft: seconds))"
     }
@@ -88,7 +91,8 @@ package struct LayoutStatus: Sendable {
   /// Returns the members that respond to this host, and those among them that accept writes.
   package func reachedMembers(of layout: Layout) -> (answering: Set<Member>, writable: Set<Member>) {
     // A host that hangs delays the heartbeats to all others.
-    let hellos = peerReports.recent(within: PeerReports.reportLifetime + current.value.limits.connectTimeout * 2) + [layouts.hello]
+    let hellos =
+      peerReports.recent(within: PeerReports.reportLifetime + current.value.limits.connectTimeout * 2) + [layouts.hello]
     let (reports, silent) = (Dictionary(hellos.map { ($0.disk, $0) }) { $1 }, layouts.silentMembers(of: layout))
     let answering = layout.members.filter { reports[$0.disk] != nil && !silent.contains($0.member) }
     let writable = answering.filter { reports[$0.disk].map { !$0.isUnwritable && $0.space?.freeBytes != 0 } == true }

@@ -46,7 +46,9 @@ extension LayoutStore {
   /// Returns whether the node may follow a layout that its disk cannot record. A data directory without values uses the
   /// layout only for relaying. An additional disk learns it again from the data directory before it next serves.
   private func mayAdoptWithoutSaving(_ layout: Layout) -> Bool {
-    if let host { return store.isOpenedReadOnly && host.knownLayout?.version ?? 0 >= layout.version && !host.isUnwritable }
+    if let host {
+      return store.isOpenedReadOnly && host.knownLayout?.version ?? 0 >= layout.version && !host.isUnwritable
+    }
     let lists = layout.lists + (knownLayout?.lists ?? [])
     return current.value.topology.storesOnlyOnOtherDisks
       && !lists.contains { $0.members.contains { $0.disk == ownDisk && $0.storesValues } }
@@ -109,7 +111,8 @@ extension LayoutStore {
   private func setAsideLastCopies(_ layout: Layout, since earlier: Layout?) -> Bool {
     guard let earlier, let member = earlier.member(of: ownDisk) else { return true }
     let isGivenUp =
-      layout.version >= earlier.version + Layout.forcedVersionJumpMin && layout.membersGivenUp(since: earlier).contains(member)
+      layout.version >= earlier.version + Layout.forcedVersionJumpMin
+      && layout.membersGivenUp(since: earlier).contains(member)
     let slots =
       isGivenUp && isAdditionalDisk && earlier.current.copies == 1
       ? Set(layout.groups.indices.flatMap { Slot.all(inGroup: $0) }) : layout.orphanedSlots(at: member, since: earlier)

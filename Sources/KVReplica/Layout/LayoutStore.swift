@@ -100,7 +100,8 @@ package final class LayoutStore: Sendable {
     if try !store.holdingDirectories.groups(in: StoreName.joining).isEmpty { joining.recordAddedValues(count: 1) }
     wasEmptyAtStartup = try !store.groupFiles.hasValues()
     reports = PeerReports(
-      ownDisk: store.disk, rememberedDisks: file.remembered, isWithheld: store.votes.record.isWithheld, beside: host?.reports
+      ownDisk: store.disk, rememberedDisks: file.remembered, isWithheld: store.votes.record.isWithheld,
+      beside: host?.reports
     )
     state = Mutex(State(file: file, acceptor: LayoutAcceptor(file.record, horizon: store.votes.ignoredRoundCounterMax)))
     foundingState = Mutex(Founding.State(isMarkedAlone: try store.joining.isMarkedStandalone()))
@@ -159,7 +160,9 @@ package final class LayoutStore: Sendable {
       strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       hasCheckedLeftoverValues: sweeps.isEmpty, addresses: addresses)
     hello.groupsWithoutSpace = moves.groupsLackingSpace.subtracting(synced).sorted { $0.group < $1.group }
-    (hello.space, hello.leavingDiskNumbers, hello.overdueDiskNumbers) = state.withLock { ($0.space, $0.leaving, $0.overdue) }
+    (hello.space, hello.leavingDiskNumbers, hello.overdueDiskNumbers) = state.withLock {
+      ($0.space, $0.leaving, $0.overdue)
+    }
     hello.isUnwritable = isUnwritable
     return hello
   }
@@ -265,7 +268,9 @@ package final class LayoutStore: Sendable {
 
   /// Whether this disk may vote. It may not before the other hosts have had a chance to detect a restore, or if it is a
   /// copy of another data directory.
-  package var mayVote: Bool { reasonNotVoting == nil && (Instant.now > initialContactDeadline || hasHeardFromPeers) && isReachableByPeers }
+  package var mayVote: Bool {
+    reasonNotVoting == nil && (Instant.now > initialContactDeadline || hasHeardFromPeers) && isReachableByPeers
+  }
 
   /// Whether the other hosts reach this process at the address that they have for this host.
   var isReachableByPeers: Bool { reports.hasBeenReachedByPeer || knownLayout.map(reports.isReachableByPeers) ?? true }

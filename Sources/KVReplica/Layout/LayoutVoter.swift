@@ -16,7 +16,9 @@ package struct LayoutVoter: Sendable {
 
   package func prepare(_ ballot: Ballot) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.mayVote, knownLayout != nil || layouts.founding.mayBlockWrites, extendHorizon(ballot) else { return nil }
+      guard layouts.mayVote, knownLayout != nil || layouts.founding.mayBlockWrites, extendHorizon(ballot) else {
+        return nil
+      }
       let answer = layouts.state.withLock { $0.acceptor.prepare(ballot) }
       if case .promised = answer, knownLayout == nil { layouts.founding.holdChanges() }
       return answer
@@ -26,7 +28,8 @@ package struct LayoutVoter: Sendable {
   /// Handles a restored disk's PREPARE on this disk, if it was also restored. Returns nil on any other disk.
   func prepare(for request: VoteRecoveryRequest) async -> LayoutResponse? {
     await store.changingLayout {
-      guard layouts.isRestored, layouts.isReachableByPeers, peerReports.withLostVotes({ $0.record(request) }), extendHorizon(request.ballot)
+      guard layouts.isRestored, layouts.isReachableByPeers, peerReports.withLostVotes({ $0.record(request) }),
+        extendHorizon(request.ballot)
       else { return nil }
       return layouts.state.withLock { $0.acceptor.prepare(request.ballot) }
     }
@@ -71,7 +74,8 @@ package struct LayoutVoter: Sendable {
   /// Whether a layout gives up a host or disk that is alive and can vote.
   private func abandonsLiveMember(_ layout: Layout) -> Bool {
     let given = layout.lost.subtracting(knownLayout?.lost ?? [])
-    let living = peerReports.recent(within: LayoutStore.livenessWindow).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
+    let living =
+      peerReports.recent(within: LayoutStore.livenessWindow).filter { !$0.isReadOnly }.map(\.disk) + [layouts.ownDisk]
     return layout.members.contains { given.contains($0.member) && living.contains($0.disk) }
   }
 

@@ -167,7 +167,9 @@ package final class PeerReports: Sendable {
   /// Returns whether a matching report was received in the last few seconds.
   func hasReportedLately(where matches: (Hello) -> Bool) -> Bool {
     let now = Instant.now
-    return shared.state.withLock { $0.heard.values.contains { now.since($0.at) < Self.reportLifetime && matches($0.hello) } }
+    return shared.state.withLock {
+      $0.heard.values.contains { now.since($0.at) < Self.reportLifetime && matches($0.hello) }
+    }
   }
 
   /// Returns those of `disks` that have been silent for so long that moves no longer wait for them. For a disk that has
@@ -194,8 +196,10 @@ package final class PeerReports: Sendable {
   /// The names of the members that have reported recently and were restored from a backup.
   var restoredNames: [String] {
     let now = Instant.now
-    return shared.state.withLock { $0.restored.values.filter { now.since($0.at) < Self.reportLifetime }.map(\.hello.name) }
-      .sorted()
+    return shared.state.withLock {
+      $0.restored.values.filter { now.since($0.at) < Self.reportLifetime }.map(\.hello.name)
+    }
+    .sorted()
   }
 
   /// Returns whether a disk's last report was older than its remembered progress, so that it has forgotten votes.
@@ -209,7 +213,9 @@ package final class PeerReports: Sendable {
 
   /// The host that has a copy of the data directory.
   package var cloneHostName: String? {
-    guard let twin = lastCloneReport.withLock({ $0 }), Instant.now.since(twin.at) < Self.cloneReportLifetime else { return nil }
+    guard let twin = lastCloneReport.withLock({ $0 }), Instant.now.since(twin.at) < Self.cloneReportLifetime else {
+      return nil
+    }
     return twin.hello.name
   }
 

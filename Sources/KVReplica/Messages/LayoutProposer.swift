@@ -92,7 +92,9 @@ struct LayoutProposer: Sendable {
 
   /// Asks all hosts again what they store, and returns the resulting first layout. Returns nil if a host does not
   /// respond or has been replaced.
-  private func recountHostContents(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot) async -> Layout? {
+  private func recountHostContents(_ hosts: [Hello], _ earlier: MemberList, _ cluster: ClusterID, _ ballot: Ballot)
+    async -> Layout?
+  {
     let replies = await peerRequests.exchangeWithAll(current.value)
     let plan = layouts.plan
     guard replies.allSatisfy({ $0.1 == .heard }), plan.foundingHosts.map(\.disk) == hosts.map(\.disk),

@@ -27,7 +27,9 @@ struct LayoutWorker: Worker {
     (self.proposer, self.layouts, self.current, self.reports) = (proposer, layouts, current, reports)
   }
 
-  var pace: Duration { isIdleAdditionalDisk ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace }
+  var pace: Duration {
+    isIdleAdditionalDisk ? Self.idlePace : isPending ? max(Self.pendingPace, delay) : Self.settledPace
+  }
   var events: [Event] { isIdleAdditionalDisk ? [layouts.changes] : [layouts.changes, reports.reportsChanged] }
   /// Longer before the first layout, when every host has news and each step reads the reports of all hosts.
   var delay: Duration {
@@ -44,7 +46,8 @@ struct LayoutWorker: Worker {
     // An additional disk proposes only while its host's data directory cannot, because that is failing or is not a
     // member, for example after a reinstallation.
     if let host = layouts.host {
-      isIdleAdditionalDisk = layouts.knownLayout == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
+      isIdleAdditionalDisk =
+        layouts.knownLayout == nil || host.current.value.topology.ownMember != nil && !host.isUnwritable
     }
     if isIdleAdditionalDisk { return }
     let plan = layouts.plan

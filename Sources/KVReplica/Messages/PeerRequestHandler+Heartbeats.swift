@@ -46,7 +46,9 @@ extension PeerRequestHandler {
     } else if let peer = cluster.topology.peer(named: name) {
       await exchange(with: peer.disk(0), cluster)
     }
-    if let newest = host.newestLayout, newest.version > layouts.knownLayout?.version ?? 0 { await layouts.learn(newest) }
+    if let newest = host.newestLayout, newest.version > layouts.knownLayout?.version ?? 0 {
+      await layouts.learn(newest)
+    }
   }
 
   /// Sends a heartbeat to a host, and records the state in its response.
@@ -69,7 +71,8 @@ extension PeerRequestHandler {
   }
 
   private func recordSettingsNote(in heartbeat: HostHeartbeat, of peer: Peer, askedAt: Instant?) {
-    guard heartbeat.host.name == peer.name, let cluster = heartbeat.host.cluster, cluster == layouts.knownLayout?.cluster
+    guard heartbeat.host.name == peer.name, let cluster = heartbeat.host.cluster,
+      cluster == layouts.knownLayout?.cluster
     else { return }
     settings.record(heartbeat.settings, of: peer.name, askedAt: askedAt)
   }

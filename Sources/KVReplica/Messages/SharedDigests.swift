@@ -44,7 +44,9 @@ final class SharedDigests: Sendable {
       let owners = layout.view(of: Slot(group: group, indexInGroup: place)).owners
       for owner in owners where owner != own && owners.contains(own) { numbers[owner, default: 0] ^= number }
     }
-    cache.withLock { [numbers] in $0[group] = CachedGroupDigests(version: layout.version, stamp: stamp, numbers: numbers) }
+    cache.withLock { [numbers] in
+      $0[group] = CachedGroupDigests(version: layout.version, stamp: stamp, numbers: numbers)
+    }
     return numbers
   }
 }

@@ -52,7 +52,9 @@ final class GroupClaims: Sendable {
 
   var rescuedCount: Int { state.withLock { $0.rescuedCount } }
 
-  func hasFetchedLastCopies(_ goal: SyncedGroup) -> Bool { state.withLock { $0.rescuedEpochs[goal.group] == goal.epoch } }
+  func hasFetchedLastCopies(_ goal: SyncedGroup) -> Bool {
+    state.withLock { $0.rescuedEpochs[goal.group] == goal.epoch }
+  }
 
   /// Returns the earliest retry that is scheduled after `time`.
   func nextRetry(after time: Instant) -> Instant? {

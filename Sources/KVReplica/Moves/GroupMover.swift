@@ -61,7 +61,8 @@ struct GroupMover: Worker {
   private func recheckSpaceShortage() async -> Bool {
     guard moves.lacksSpace else { return false }
     // Wait for the sweep: the leftovers of a group that moves again would go to aside/, and occupy space there.
-    let roomBytes = layouts.hellos.allSatisfy(\.hasCheckedLeftoverValues) ? await store.freeSpace.availableBytes() ?? 0 : 0
+    let roomBytes =
+      layouts.hellos.allSatisfy(\.hasCheckedLeftoverValues) ? await store.freeSpace.availableBytes() ?? 0 : 0
     return moves.recheckSpaceShortage(roomBytes: roomBytes)
   }
 
@@ -72,7 +73,9 @@ struct GroupMover: Worker {
   }
 
   private func attempt(_ goal: SyncedGroup, _ member: Member, _ layout: Layout) async -> GroupClaims.Attempt {
-    if layout.mayHaveLostCopyMajority, !claims.hasFetchedLastCopies(goal) { return await fetchLastCopies(Int(goal.group), to: member, layout) }
+    if layout.mayHaveLostCopyMajority, !claims.hasFetchedLastCopies(goal) {
+      return await fetchLastCopies(Int(goal.group), to: member, layout)
+    }
     let (group, began, roomBytes) = (Int(goal.group), Instant.now, await store.freeSpace.availableBytes() ?? 0)
     do throws(MoveObstacle) {
       try await copyGroup(group, to: member, layout)

@@ -136,7 +136,8 @@ extension KeySync {
   /// Records, without its bytes, a version that this owner had missed before the move and still has no space for.
   /// Otherwise a full host would block the very groups whose move frees its space. Repair fetches the bytes later.
   /// Returns false if a round is needed first.
-  private func recordWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle) -> Bool
+  private func recordWithoutBytes(_ held: HeldKey, _ layout: Layout, _ reason: String) async throws(MoveObstacle)
+    -> Bool
   {
     let view = layout.view(of: held.key.slot)
     guard let own = current.value.topology.ownMember, let next = view.nextOwners,

@@ -79,7 +79,11 @@ extension PeerClient {
     ask(.register(request), of: peer, in: batcher, cluster) { answer in
       self.votes.end(at: member)
       // Votes are idempotent, so the request can be sent again.
-      if answer == .busy { self.requestUnbatchedVote(request, of: member, peer, cluster, listener) } else { listener(answer) }
+      if answer == .busy {
+        self.requestUnbatchedVote(request, of: member, peer, cluster, listener)
+      } else {
+        listener(answer)
+      }
     }
   }
 

@@ -76,7 +76,9 @@ extension PeerClient {
       if request.hello != nil { watch.noteHeartbeat(peer, failure: nil) }
     } catch {
       guard case .refused(let failure) = error else { return .silence }
-      if failure.peerCause == .accessDenied { watch.recordMembershipResponse(peer, refusal: failure.reason(about: link.subject)) }
+      if failure.peerCause == .accessDenied {
+        watch.recordMembershipResponse(peer, refusal: failure.reason(about: link.subject))
+      }
       if failure.showsLack(of: request.feature) { return .notUnderstood }
       if request.hello != nil { watch.noteHeartbeat(peer, failure: failure.reason(about: link.subject)) }
       return .silence

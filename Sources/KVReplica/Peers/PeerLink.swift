@@ -118,7 +118,8 @@ package struct PeerLink: Sendable {
       throw recordFailure(error)
     }
     guard answer.status == 200 else {
-      throw recordFailure(.refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
+      throw recordFailure(
+        .refused, PeerProtocol.failure(status: answer.status, answer.fields, text: text[...], from: peer))
     }
     release(connection)
     return text

@@ -45,7 +45,9 @@ package final class PeerWatch: Sendable {
   /// requests detect when it has been upgraded.
   func reasonNotToSend(to peer: Peer, isBackground: Bool) -> String? {
     state.withLock { state in
-      if !isBackground, state.levels[peer.address]?.has(.layouts) == false { return Self.outdatedHostsMessage([peer.name]) }
+      if !isBackground, state.levels[peer.address]?.has(.layouts) == false {
+        return Self.outdatedHostsMessage([peer.name])
+      }
       // Heartbeats detect when a host is back, so its disks need not each delay requests meanwhile.
       let ofHost = peer.diskNumber > 0 ? state.suspicions[Disk(hostOf: peer)]?.verdictWithoutProbe : nil
       let verdict = ofHost ?? state.suspicions[Disk(peer), default: PeerSuspicion()].admitRequest(at: .now)
@@ -116,7 +118,9 @@ package final class PeerWatch: Sendable {
   func noteIncomingHeartbeat(_ peer: Peer) { state.withLock { $0.suspicions[Disk(peer)]?.recordIncomingMessage() } }
 
   /// Records that the node answered a message (`refusal` is nil), or why it rejected this node as a member.
-  func recordMembershipResponse(_ peer: Peer, refusal: String?) { state.withLock { $0.refusals[peer.address] = refusal } }
+  func recordMembershipResponse(_ peer: Peer, refusal: String?) {
+    state.withLock { $0.refusals[peer.address] = refusal }
+  }
 
   /// Returns why the node refused the last message, if it rejected this node as a member of the cluster.
   package func refusal(by peer: Peer) -> String? { state.withLock { $0.refusals[peer.address] } }

@@ -36,7 +36,9 @@ package final class SlowPeers: Sendable {
     var stalls: [String: Instant] = [:]
     var unanswered = UnansweredAccepts()
 
-    fileprivate func appliesBackpressure(_ name: String) -> Bool { names.contains(name) && trends[name]?.slowsWriters == true }
+    fileprivate func appliesBackpressure(_ name: String) -> Bool {
+      names.contains(name) && trends[name]?.slowsWriters == true
+    }
   }
 
   /// An upload to another owner. It counts towards that owner's limit for as long as this object lives.
@@ -152,7 +154,8 @@ package final class SlowPeers: Sendable {
   /// Whether a transfer would be much faster with one of these owners.
   package func isMuchSlower(_ measure: SpeedMeasure, _ sample: WaitMeter.Sample, beside owners: [Peer]) -> Bool {
     state.withLock {
-      $0.speeds.isTransferTooSlow(measure, waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
+      $0.speeds.isTransferTooSlow(
+        measure, waited: sample.waited, byteCount: sample.byteCount, beside: owners.map(\.name))
     }
   }
 

@@ -42,7 +42,8 @@ extension Acceptors {
       throw .refused(Failure(.unavailable, "\(request.subject): \(peer) has another value"))
     }
     let isWhole = try await fetch.run(
-      into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil }, moved: { await pace?.recordAndThrottle($0) })
+      into: &staged, wait: { (try? await $0.wait(.readable, urgency: .bulk)) != nil },
+      moved: { await pace?.recordAndThrottle($0) })
     guard isWhole else { throw .broken(reason: "\(peer) has not sent all") }
     do throws(StoreError) {
       // Sync a large value now, because requests for the key must wait while its commit makes the file durable.

@@ -114,7 +114,9 @@ package struct Acceptors: Sendable {
     }
     guard let answer else { return await refusal(of: request) }
     // A slow host is given no source, and fetches the missing value later by repair.
-    if answer == .lacksBytes, request.source == nil, case .accept = request.request { repairQueue.scheduleRepair(request.key) }
+    if answer == .lacksBytes, request.source == nil, case .accept = request.request {
+      repairQueue.scheduleRepair(request.key)
+    }
     return .register(answer, member)
   }
 

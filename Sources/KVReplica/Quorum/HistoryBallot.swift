@@ -51,7 +51,9 @@ struct HistoryBallot {
 
   /// Returns the chosen value, as `chosen` does, with its ballot. For an absent key, the ballot is the quorum's highest
   /// floor.
-  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (found: StoredRegister?, ballot: Ballot) {
+  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (
+    found: StoredRegister?, ballot: Ballot
+  ) {
     var round = Round(.settling, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))
     switch try await run(&round, first, key, .none) {

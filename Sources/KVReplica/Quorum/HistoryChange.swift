@@ -126,7 +126,8 @@ extension HistoryChange {
     record?.isCreation = current?.value == nil
     guard record == nil || key.oldVersion(number) != nil else { return .declined(.keyTooLong) }
     // A follower adds versions also while versioning is suspended.
-    if let current, let record, !current.registerValue.isTombstone, policy.keepsWhenReplaced(previous) || !record.isNull {
+    if let current, let record, !current.registerValue.isTombstone, policy.keepsWhenReplaced(previous) || !record.isNull
+    {
       // A keep rule counts by this cluster's clocks, whatever time a follower states.
       let isKeptFromNow = terms.sourceMetadata != nil && policy.keepSeconds != nil
       try await keep(current, until: isKeptFromNow ? now : record.storedAtMilliseconds, registers)
@@ -144,7 +145,8 @@ extension HistoryChange {
 
   private func refusal(_ terms: VersioningOptions, _ current: Found?) -> WriteReport? {
     guard terms.allowsWrite(after: current?.record) else { return .declined(.outdated) }
-    let isNeedless = command.isDeletion && current?.value == nil && !(terms.addsMarkerIfAbsent && policy.versioning != nil)
+    let isNeedless =
+      command.isDeletion && current?.value == nil && !(terms.addsMarkerIfAbsent && policy.versioning != nil)
     return !isNeedless && command.condition.holds(current?.value) ? nil : .refused(exists: current?.value != nil)
   }
 

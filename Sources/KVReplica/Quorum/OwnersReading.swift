@@ -27,7 +27,9 @@ struct OwnersReading: Sendable {
       }
     }
     outcome = reading.end()
-    (unanimousTombstoneBallot, highest, self.silent, self.held) = (reading.purgeableBallot, reading.highest, silent, held)
+    (unanimousTombstoneBallot, highest, self.silent, self.held) = (
+      reading.purgeableBallot, reading.highest, silent, held
+    )
   }
 
   /// Returns the version that a member holds.

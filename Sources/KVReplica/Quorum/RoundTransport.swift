@@ -78,8 +78,12 @@ struct RoundTransport {
     guard !spared.isEmpty else { return ask(request, members, bytes) }
     let mayWait = bytes.content != nil && !layout.view(of: key.slot).isMoving
     skippedSlowOwners = mayWait ? spared.filter(coordinator.acceptors.peers.slow.isBusy) : []
-    ask(request, spared.filter { !skippedSlowOwners.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content))
-    ask(request, members.filter { !spared.contains($0) }, then: skippedSlowOwners, after: SlowPeers.stragglerWaitMin, bytes)
+    ask(
+      request, spared.filter { !skippedSlowOwners.contains($0) }, Coordinator.Bytes(source: nil, content: bytes.content)
+    )
+    ask(
+      request, members.filter { !spared.contains($0) }, then: skippedSlowOwners, after: SlowPeers.stragglerWaitMin,
+      bytes)
   }
 
   /// Returns the slow owners, if a quorum of other owners responds. They are not given a source for the bytes, because
@@ -118,7 +122,8 @@ struct RoundTransport {
   nonisolated(nonsending) mutating func awaitLaggards() async {
     let peers = coordinator.acceptors.peers.slow
     guard !unanswered.isEmpty,
-      let laggard = layout.members.first(where: { unanswered.contains($0.member) && peers.appliesBackpressure($0.name) })
+      let laggard = layout.members.first(where: { unanswered.contains($0.member) && peers.appliesBackpressure($0.name) }
+      )
     else { return }
     call.end(after: peers.stragglerTimeout(with: laggard.name, after: Instant.now.since(began)))
     while unanswered.contains(laggard.member), case .answer(let (event, _)) = await call.next() {
@@ -136,7 +141,8 @@ struct RoundTransport {
       switch event {
       case .answer(.promised, _, _, _): return event
       // Repair finds a difference only once an owner has the write.
-      case .answer(.done, _, _, _): for member in exchange(&skippedSlowOwners, with: []) { coordinator.repairQueue.scheduleRepair(key, at: member) }
+      case .answer(.done, _, _, _):
+        for member in exchange(&skippedSlowOwners, with: []) { coordinator.repairQueue.scheduleRepair(key, at: member) }
       default: call.askRemainingOwners()
       }
       // Retrying with a higher ballot is quicker than waiting for a slow owner. A waiting round blocks the key's other

@@ -94,7 +94,8 @@ package struct Writes: Sendable {
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     let asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
-      source: own ?? owner, content: order.content, conditions: order.preconditions.lines, mayAlreadyBeApplied: mayBeWritten,
+      source: own ?? owner, content: order.content, conditions: order.preconditions.lines,
+      mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
     return await coordinator.acceptors.peers.delegate(asked, by: layout.version, of: peer, cluster)
   }

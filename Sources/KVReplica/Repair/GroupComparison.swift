@@ -63,7 +63,8 @@ struct GroupComparison: Sendable {
           summary.leftOut.insert(partner)
           continue
         }
-        if let shared, await partnerDigest(of: group, at: partner, for: own, layout, &reported) == shared[partner] ?? 0 {
+        if let shared, await partnerDigest(of: group, at: partner, for: own, layout, &reported) == shared[partner] ?? 0
+        {
           continue
         }
         await compare(group, slots, &digest, with: partner, layout, &summary)

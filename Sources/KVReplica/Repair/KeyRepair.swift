@@ -83,7 +83,9 @@ struct KeyRepair: Sendable {
   /// Finishes the repair of a key on which all responding owners agree, and purges its tombstone if that is due.
   private func finishAgreedKey(_ key: Key, _ layout: Layout, _ view: View, _ reading: OwnersReading) async -> Outcome {
     if !reading.silent.isEmpty, reading.highest != nil { return .waiting(for: reading.silent) }
-    guard let ballot = reading.unanimousTombstoneBallot, let deletion = reading.highest?.registerValue else { return .done }
+    guard let ballot = reading.unanimousTombstoneBallot, let deletion = reading.highest?.registerValue else {
+      return .done
+    }
     let age = Duration.nanoseconds(Instant.wallNanoseconds - deletion.committedAtNanoseconds)
     // A timestamp from a clock that is far ahead must not keep the tombstone forever.
     if age >= .zero - RepairQueue.tombstonePurgeAge, age < RepairQueue.tombstonePurgeAge {
@@ -116,7 +118,9 @@ struct KeyRepair: Sendable {
   }
 
   /// Stages the bytes of a missed version. Returns the reason for a failure, or nil on success.
-  private func stageMissedBytes(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<BlobID>) async -> String? {
+  private func stageMissedBytes(_ missed: HeldKey, from holders: [Member], _ fetched: inout Set<BlobID>) async
+    -> String?
+  {
     guard missed.registerValue.kind == .value else { return nil }
     switch await sync.stageBytes(missed, from: holders) {
     case .fetched: fetched.insert(missed.registerValue.blob)
@@ -140,7 +144,9 @@ struct KeyRepair: Sendable {
       // Ask the holders to repair the key too: a round that a holder runs is certain to see the version, because its
       // own vote comes first.
       if !isFirst { await requestRepair(key, holders) }
-      if let obstacle = await stageMissedBytes(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty { return obstacle }
+      if let obstacle = await stageMissedBytes(HeldKey(key, highest), from: holders, &fetched), holders.isEmpty {
+        return obstacle
+      }
     }
     return await decide(key, layout, .settling(ofAtLeast: highest.ballot))
   }

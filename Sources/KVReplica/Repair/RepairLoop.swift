@@ -40,7 +40,8 @@ package struct RepairLoop: Sendable {
       network: executors.network, sharedDigests: sharedDigests)
     self.record = record
     workers =
-      [any Worker](repeating: BacklogWorker(repair, layouts: layouts, store: coordinator.store), count: Self.concurrentRepairsMax)
+      [any Worker](
+        repeating: BacklogWorker(repair, layouts: layouts, store: coordinator.store), count: Self.concurrentRepairsMax)
       + [ComparisonWorker(comparison, layouts: layouts, current: current)]
   }
 

@@ -73,7 +73,8 @@ extension [RepairStatus] {
       "kvnode_keys_behind", .gauge,
       "Keys of which an owner is known to hold less than the others, up to the size of the backlog.",
       sum(\.staleKeyCount))
-    let age = compactMap { $0.queue.withBacklog { $0.oldestStaleSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
+    let age =
+      compactMap { $0.queue.withBacklog { $0.oldestStaleSince } }.min().map { Instant.now.seconds(since: $0) } ?? 0
     text.writeSingleSample(
       "kvnode_keys_behind_seconds", .gauge, "How long ago the first of these keys was found to be so; 0 without any.",
       age)

@@ -63,7 +63,9 @@ struct StallWatch: Worker {
   private mutating func stalledDecision(_ layout: Layout) -> String? {
     guard !layouts.isAdditionalDisk else { return nil }
     let plan = layouts.plan
-    guard decisionStandstill.observe(plan.nextLayout(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now) else {
+    guard
+      decisionStandstill.observe(plan.nextLayout(layout, .none).map { _ in [Int(clamping: layout.version)] }, at: .now)
+    else {
       return nil
     }
     return "a change waits for \(plan.otherProposer ?? "this host") to get the votes of most hosts\(silentHostsText)"
@@ -76,7 +78,8 @@ struct StallWatch: Worker {
     guard repairStandstill.observe(since.map { [Int($0.nanoseconds), counts.repaired, byteCount] }, at: .now) else {
       return nil
     }
-    return "the repair of \(Counted(repair.staleKeyCount, "key")) waits: \(repair.lastFailureReason ?? "the log has the reason")"
+    return
+      "the repair of \(Counted(repair.staleKeyCount, "key")) waits: \(repair.lastFailureReason ?? "the log has the reason")"
   }
 
   private var silentHostsText: String {

@@ -7,5 +7,7 @@ struct LeaseRenewal: Worker {
   var events: [Event] { [exchange.newerSettingsReported, exchange.copy.changes] }
   var pace: Duration { exchange.copy.current.value.usesSettings ? .seconds(1) : Self.idlePace }
 
-  func step() { if exchange.copy.current.value.usesSettings || exchange.hasUnfetchedSettings { exchange.renewLeases() } }
+  func step() {
+    if exchange.copy.current.value.usesSettings || exchange.hasUnfetchedSettings { exchange.renewLeases() }
+  }
 }

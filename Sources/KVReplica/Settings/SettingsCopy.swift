@@ -101,7 +101,9 @@ package final class SettingsCopy: Sendable {
 
   /// Whether the version in force is on the disk.
   package var isDurable: Bool {
-    state.withLock { ($0.saved.version.stamp, $0.saved.mayLackSettings) == ($0.wanted.version.stamp, $0.wanted.mayLackSettings) }
+    state.withLock {
+      ($0.saved.version.stamp, $0.saved.mayLackSettings) == ($0.wanted.version.stamp, $0.wanted.mayLackSettings)
+    }
   }
 
   /// A counter that increases when this host joins a cluster, so that settings read before cannot be adopted into that

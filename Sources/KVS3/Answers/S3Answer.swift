@@ -105,7 +105,8 @@ package struct S3Answer {
     let overrides = readOptions?.overrides ?? []
     for field in all where !overrides.contains(where: { $0.name.lowercased() == field.name.lowercased() }) {
       if field.name.utf8.span.startsIgnoringCase(with: ValueFields.userMetadataPrefix) {
-        fields.append(Self.metadataPrefix + field.name.lowercased().dropFirst(ValueFields.userMetadataPrefix.count), field.value)
+        fields.append(
+          Self.metadataPrefix + field.name.lowercased().dropFirst(ValueFields.userMetadataPrefix.count), field.value)
       } else if field.name != ValueFields.s3Name, field.name != ValueFields.digestName {
         fields.append(field.name, field.value)
       }

@@ -59,7 +59,8 @@ extension S3ObjectListing {
   package func document(bucket: String, _ page: VersionPage, owner: S3Owner) -> [UInt8] {
     let shown = { (key: [UInt8]) in S3KeyText.text(Array(key.dropFirst(bucket.utf8.count + 1)), isEncoded: encodesKeys)
     }
-    let last = [page.versions.last?.continuationCursor, page.groups.last.map(VersionCursor.end)].compactMap(\.self).max()
+    let last = [page.versions.last?.continuationCursor, page.groups.last.map(VersionCursor.end)].compactMap(\.self)
+      .max()
     let next = page.next == nil ? nil : last
     return XMLWriter.document("ListVersionsResult") { writer in
       writer.keepsAllCharacters = true

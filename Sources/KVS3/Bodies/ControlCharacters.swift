@@ -22,7 +22,9 @@ package struct ControlCharacters {
     var end = 0
     while let (range, character) = Self.first(in: document, from: end) {
       replaced +=
-        document[end..<range.lowerBound] + "\(mark)".utf8 + [UInt8(truncatingIfNeeded: character & 0x3F) + Self.substituteOffset]
+        document[end..<range.lowerBound] + "\(mark)".utf8 + [
+          UInt8(truncatingIfNeeded: character & 0x3F) + Self.substituteOffset
+        ]
       end = range.upperBound
     }
     self.document = replaced + document[end...]

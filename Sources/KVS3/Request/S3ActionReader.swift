@@ -41,12 +41,16 @@ struct S3ActionReader {
     case .bucket:
       let isDeletion = head.method == "DELETE"
       if isDeletion, query.first(of: S3ActionTable.deletableSettings) != nil { return nil }
-      if let name = query.first(of: S3QueryNames.unimplementedBucketSubresources) { return .notImplemented("?\(name) of a bucket") }
+      if let name = query.first(of: S3QueryNames.unimplementedBucketSubresources) {
+        return .notImplemented("?\(name) of a bucket")
+      }
       guard isDeletion, !query.contains("tagging") else { return nil }
       let setting = query.first(of: S3BucketSetting.allCases.map(\.rawValue))
       return setting.map { .notImplemented("deleting ?\($0) of a bucket") }
     case .object:
-      if let name = query.first(of: S3QueryNames.unimplementedObjectSubresources) { return .notImplemented("?\(name) of an object") }
+      if let name = query.first(of: S3QueryNames.unimplementedObjectSubresources) {
+        return .notImplemented("?\(name) of an object")
+      }
       guard let name = Self.unimplementedFields.first(where: { head.fields.contains(prefix: $0) }) else { return nil }
       let header = head.fields.first { $0.name.lowercased().hasPrefix(name) }?.name
       return .notImplemented("what \(name) asks for", header: header)

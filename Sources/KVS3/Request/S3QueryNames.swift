@@ -33,7 +33,9 @@ struct S3QueryNames {
 
   /// Every name that means something to S3 or to kvnode's plain HTTP.
   private static let known: Set<String> = {
-    var names = Set(unimplementedBucketSubresources + unimplementedObjectSubresources + unimplementedSubresourceOptions + HTTPTarget.reservedParameters)
+    var names = Set(
+      unimplementedBucketSubresources + unimplementedObjectSubresources + unimplementedSubresourceOptions
+        + HTTPTarget.reservedParameters)
     names.formUnion([ReadPass.parameter, ResumableRequest.parameter, "message"])
     for entry in Target.allCases.flatMap(S3ActionTable.entries) {
       names.formUnion(entry.options)

@@ -59,7 +59,9 @@ package struct S3BucketPolicy: Equatable, Sendable {
         throw .unsupportedPolicy("\(clause.name.quoted) needs \(permission.actionOfS3) for the same keys")
       }
       guard clause.makesRule else { continue }
-      if let index = found.firstIndex(where: { $0.keys == clause.keys && $0.access.appliesToOldVersions == isOfVersions }) {
+      if let index = found.firstIndex(where: {
+        $0.keys == clause.keys && $0.access.appliesToOldVersions == isOfVersions
+      }) {
         found[index].access.permissions.insert(permission)
       } else {
         var access = PublicAccess([permission])
@@ -109,7 +111,9 @@ extension PolicyStatement.Clause {
 
   fileprivate func isDenied(by rule: PrefixRule) -> Bool {
     guard let denial = rule.denial, let permission = action.permission else { return false }
-    return (rule.prefix, denial.pattern, denial.appliesToOldVersions) == (keys.prefix, keys.pattern, action.isOfVersions)
+    return (rule.prefix, denial.pattern, denial.appliesToOldVersions) == (
+      keys.prefix, keys.pattern, action.isOfVersions
+    )
       && denial.permissions.contains(permission)
   }
 
@@ -167,7 +171,8 @@ extension S3BucketRules {
     if permissions.contains(.list) {
       let condition = rule.prefix == prefix ? nil : ("StringLike", "s3:prefix", pattern)
       statements.append(
-        statement(effect, [access.appliesToOldVersions ? "s3:ListBucketVersions" : "s3:ListBucket"], on: bucket, if: condition))
+        statement(
+          effect, [access.appliesToOldVersions ? "s3:ListBucketVersions" : "s3:ListBucket"], on: bucket, if: condition))
     }
     return statements
   }

@@ -37,7 +37,8 @@ package struct S3Lifecycle: Equatable, Sendable {
     // The same document gets the same IDs, so that putting it again changes nothing.
     var freeNames = (1...).lazy.map { "rule-\($0)" }.filter { [names] in !names.contains($0) }.makeIterator()
     for element in elements {
-      rules += try Self.rules(element, named: S3BucketRules.validatedRuleID(element["ID"]?.text) ?? freeNames.next(), bucket)
+      rules += try Self.rules(
+        element, named: S3BucketRules.validatedRuleID(element["ID"]?.text) ?? freeNames.next(), bucket)
     }
   }
 

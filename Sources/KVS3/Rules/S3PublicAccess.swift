@@ -48,7 +48,9 @@ package struct S3PublicAccessMechanisms: OptionSet, Sendable {
   package init(of bucket: S3BucketRules, _ settings: SharedSettings, configured: Grants) {
     let isOpen = PublicAccess.grantablePermissions.contains { configured.permitAny($0, below: bucket.prefix) }
     self.init(
-      isOpen ? [.byACL, .byPolicy] : bucket.publicAccessRules(in: settings).map { $0.isFromCannedACL ? Self.byACL : .byPolicy })
+      isOpen
+        ? [.byACL, .byPolicy]
+        : bucket.publicAccessRules(in: settings).map { $0.isFromCannedACL ? Self.byACL : .byPolicy })
   }
 
   private init(_ ways: [S3PublicAccessMechanisms]) { self = ways.reduce([]) { $0.union($1) } }

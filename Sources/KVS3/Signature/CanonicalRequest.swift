@@ -42,7 +42,9 @@ struct CanonicalRequest {
   /// Returns whether an error may quote the texts. A client can list any header as signed, and could otherwise read
   /// headers that a browser or proxy added, such as cookies.
   static func mayBeQuotedInError(_ authorization: S3Authorization) -> Bool {
-    authorization.signedFields.allSatisfy { name in clientFieldPrefixes.contains { name.span.startsIgnoringCase(with: $0) } }
+    authorization.signedFields.allSatisfy { name in
+      clientFieldPrefixes.contains { name.span.startsIgnoringCase(with: $0) }
+    }
   }
 
   /// Returns the name of a header that must be signed but is not. Such a header would let the holder of a presigned URL

@@ -86,7 +86,8 @@ package struct S3SignatureVersion2: Sendable {
   /// Returns the string to sign for a canonical resource.
   private func text(_ resource: [UInt8]) -> [UInt8] {
     let opening = [head.method, head.fields["Content-MD5"] ?? "", head.fields["Content-Type"] ?? "", timeText]
-    let names = Set(head.fields.indices.filter(head.fields.isS3Header).map { head.fields[$0].name.lowercased() }).sorted()
+    let names = Set(head.fields.indices.filter(head.fields.isS3Header).map { head.fields[$0].name.lowercased() })
+      .sorted()
     let fields = names.map { "\($0):\(head.fields.all($0).joined(separator: ","))" }
     return Array(((opening + fields).map(HTTPFields.bytes) + [resource]).joined(separator: [HTTPByte.lineFeed]))
   }

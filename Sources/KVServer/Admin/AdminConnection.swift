@@ -60,7 +60,8 @@ struct AdminConnection: Sendable {
       let head = try parsed.get()
       keepAlive = try head.bodyFraming() == .none && head.keepAlive
       let refusal = await access.refusal(
-        ofAdmin: Self.requiredPermission(of: head), String(decoding: head.target.path, as: UTF8.self), Credential(head.fields),
+        ofAdmin: Self.requiredPermission(of: head), String(decoding: head.target.path, as: UTF8.self),
+        Credential(head.fields),
         over: stream, isOwnHost: isOwnHost, current.value)
       if let refusal { return (AdminPage(refusal), head.method != "HEAD") }
       if head.method == "POST" {
@@ -110,7 +111,8 @@ struct AdminConnection: Sendable {
   }
 
   private var problems: [Problem] {
-    notices.problems + nodeInfo.ownStatus.currentStatus(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
+    notices.problems
+      + nodeInfo.ownStatus.currentStatus(current.value).problems.filter { $0.disk != nil || $0.code == .diskUnused }
   }
 
   /// Returns whether the request also asks for problems that do not make the node unhealthy. They are omitted by

@@ -23,7 +23,9 @@ final class ClusterReach: Sendable {
   /// Returns the reason why the host does not have the requested reach, or nil if it does.
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
     if let reason = layouts.status.reasonNotServing { return reason }
-    guard let layout = layouts.knownLayout else { return reach == .writeAll ? health.verdict.reason : health.verdict.error }
+    guard let layout = layouts.knownLayout else {
+      return reach == .writeAll ? health.verdict.reason : health.verdict.error
+    }
     let reached = layouts.status.reachedMembers(of: layout)
     // With a single copy, values are served without a vote, so restored members still count.
     let restored = layout.isReplicated ? layouts.status.restoredMembers(of: layout) : []

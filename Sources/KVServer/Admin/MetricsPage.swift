@@ -107,7 +107,8 @@ struct MetricsPage: Sendable {
     writeLayout(cluster, to: &text)
     let ends = certificate.expiryTimes
     for case (let name, let end?) in [("certificate", ends.certificate), ("authority", ends.authority)] {
-      text.writeSingleSample("kvnode_\(name)_expiry_seconds", .gauge, "When the \(name) ends, in seconds since 1970.", Double(end))
+      text.writeSingleSample(
+        "kvnode_\(name)_expiry_seconds", .gauge, "When the \(name) ends, in seconds since 1970.", Double(end))
     }
     text.writeSingleSample(
       "kvnode_configuration_load_time_seconds", .gauge,
@@ -163,7 +164,8 @@ struct MetricsPage: Sendable {
   private func writeCache(to text: inout PrometheusText) {
     let cache = store.cache.counts
     text.writeSingleSample("kvnode_cache_bytes", .gauge, "Bytes of the values in the cache.", Double(cache.bytes))
-    text.writeSingleSample("kvnode_cache_hits_total", .counter, "GETs that the cache has spared a transfer.", Double(cache.hits))
+    text.writeSingleSample(
+      "kvnode_cache_hits_total", .counter, "GETs that the cache has spared a transfer.", Double(cache.hits))
     text.writeSingleSample("kvnode_cache_saved_bytes_total", .counter, "Bytes of these GETs.", Double(cache.savedBytes))
     text.writeSingleSample(
       "kvnode_cache_damaged_values_total", .counter, "Values that the cache has thrown away for a wrong checksum.",
@@ -174,7 +176,8 @@ struct MetricsPage: Sendable {
     // Omitted while the values are being counted, because a partial count would look like a loss.
     if !now.isCountingValues {
       text.writeSingleSample("kvnode_store_values", .gauge, "Values stored on this node.", Double(now.values))
-      text.writeSingleSample("kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
+      text.writeSingleSample(
+        "kvnode_store_bytes", .gauge, "Bytes of the values stored on this node.", Double(now.bytes))
       text.writeSingleSample(
         "kvnode_store_saved_bytes", .gauge, "Bytes of disk space that compression saves.", Double(now.savedBytes))
       text.writeSingleSample(

@@ -23,7 +23,9 @@ struct NodeInfo: Sendable {
     case .cluster: return .json(await clusterStatus.json(cluster).bytes)
     case .history(let name): return await history(of: name, cluster)
     case .layout(let isBinary):
-      guard let report = ownStatus.layout() else { return .failure(Failure(.unavailable, "LAYOUT: this node knows none")) }
+      guard let report = ownStatus.layout() else {
+        return .failure(Failure(.unavailable, "LAYOUT: this node knows none"))
+      }
       return isBinary ? .message(report.bytes) : .json(report.json.bytes)
     case .owners(let key): return .json(Self.owners(of: key, cluster.topology).bytes)
     case .pass(let key, _), .parts(let key):
@@ -63,7 +65,9 @@ struct NodeInfo: Sendable {
     let request = PeerTextRequest(
       subject: "HISTORY", head: StatusRequest.historyHead(to: peer, mark: cluster.topology.relayMark),
       answerBytesMax: RecentMetricsSeries.bytesMax)
-    do throws(ExchangeError) { return .json(try await clusterStatus.peers.ask(request, of: peer, cluster.limits)) } catch {
+    do throws(ExchangeError) {
+      return .json(try await clusterStatus.peers.ask(request, of: peer, cluster.limits))
+    } catch {
       switch error {
       case .refused(let failure), .staleLayout(let failure): return .failure(failure)
       case .broken(let reason): return .failure(Failure(.unavailable, "HISTORY: \(reason)"))

@@ -13,7 +13,9 @@ final class OwnShare: Sendable {
   /// used `recordedFreeBytes` of free space. Returns nil if this host receives no values. During a move, the new list
   /// of hosts is used.
   func valueBytes(filling roomBytes: Int, _ topology: Topology) -> Int? {
-    guard let layout = topology.layout else { return topology.peers.count <= 1 || topology.isStandalone ? roomBytes : nil }
+    guard let layout = topology.layout else {
+      return topology.peers.count <= 1 || topology.isStandalone ? roomBytes : nil
+    }
     guard let member = topology.ownMember else { return nil }
     let share = share(of: member, in: layout.next ?? layout.current)
     return share > 0 ? Int(min(Double(roomBytes) / share, 0x1p62)) : nil

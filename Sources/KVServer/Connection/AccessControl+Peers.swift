@@ -20,7 +20,8 @@ extension AccessControl {
       Self.certificateRefusalReason(mark, request, client.body.stream, cluster)
       ?? Self.secretRefusalReason(mark, signature, configuration)
     if let denial { return Failure(.forbidden, "\(request.subject): \(denial)", code: .peerDenied) }
-    let reason = Self.bodyDigestRefusalReason(mark, request, signature, configuration) ?? Self.reasonNoPeerIsTrusted(cluster)
+    let reason =
+      Self.bodyDigestRefusalReason(mark, request, signature, configuration) ?? Self.reasonNoPeerIsTrusted(cluster)
     return reason.map { Failure(.forbidden, "\(request.subject): \($0)") }
   }
 
@@ -44,7 +45,9 @@ extension AccessControl {
     var hosts = [PeerAddress.Host.name(mark.node.lowercased())]
     let peer = cluster.topology.peer(named: mark.node)
     if let host = peer?.address.host ?? stream.peer?.address.map(PeerAddress.Host.address) { hosts.append(host) }
-    guard stream.hasPeerCertificateFor(hosts) else { return "\(mark.node) shows no certificate of its own (Peers= in [TLS])" }
+    guard stream.hasPeerCertificateFor(hosts) else {
+      return "\(mark.node) shows no certificate of its own (Peers= in [TLS])"
+    }
     if cluster.mayBeNode(mark.node) { return nil }
     // A removed node may still ask about its own status, and `PeerRequestHandler` reveals nothing else to it.
     if case .message = request { return nil }

@@ -45,7 +45,9 @@ final class AccessControl: Sendable {
   }
 
   /// Issues a pass to the value for a client that may read it. An anonymous client needs no pass and receives none.
-  func issueReadPass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster) -> Response {
+  func issueReadPass(to key: Key, for caller: Caller, seconds: Int = ReadPass.lifetimeSeconds, _ cluster: Cluster)
+    -> Response
+  {
     var object = JSONObject()
     if case .holder(let token) = caller {
       let pass = ReadPass(to: key, for: token.name, now: .now, seconds: seconds) {
@@ -102,7 +104,8 @@ final class AccessControl: Sendable {
     guard let need = request.requiredPermission else {
       if case .settings = request { return try await check([], request.subject, from: caller, at: client, cluster) }
       let failure =
-        refusalOfAddress(request.subject, isPeer: false, client, cluster) ?? refusalOfUnknownHostName([], caller, client, cluster)
+        refusalOfAddress(request.subject, isPeer: false, client, cluster)
+        ?? refusalOfUnknownHostName([], caller, client, cluster)
       if let failure { throw .refused(failure) }
       return
     }
@@ -163,7 +166,8 @@ final class AccessControl: Sendable {
     }
     if case .holder(let token) = caller { settings?.copy.noteUse(of: token) }
     guard let settings, cluster.usesSettings, !settings.isConfirmed,
-      !StaleAccessPolicy(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(needs)
+      !StaleAccessPolicy(caller: caller, isOwnHost: client.isOnOwnHost, cluster: cluster, settings: settings).allows(
+        needs)
     else { return }
     let reason = "\(cluster.topology.hostName) reaches too few hosts to know whether access keys and rules have changed"
     throw .refused(Failure(.unavailable, "\(subject()): \(reason)", outcome: WriteOutcome.none))
@@ -172,7 +176,9 @@ final class AccessControl: Sendable {
   /// Returns the refusal for a request under an unknown host name, if any. A site that has pointed its own name at this
   /// node's address (DNS rebinding) has no access key, but has the rights of its visitor's machine. Under an unknown
   /// name, a client without an access key can therefore read only what is public.
-  func refusalOfUnknownHostName(_ needs: [RequiredPermission], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster)
+  func refusalOfUnknownHostName(
+    _ needs: [RequiredPermission], _ caller: Caller, _ client: borrowing Client, _ cluster: Cluster
+  )
     -> Failure?
   {
     guard let name = client.unknownName, caller.name == nil else { return nil }

@@ -20,12 +20,15 @@ struct StaleAccessPolicy {
   /// concern any key.
   func allows(_ needs: [RequiredPermission]) -> Bool {
     guard needs.isEmpty else { return needs.allSatisfy(allows) }
-    return caller.name == nil ? !configuredAccess.checksPermissions || cluster.access.publicGrants == .none : !usesStoredAccessKey
+    return caller.name == nil
+      ? !configuredAccess.checksPermissions || cluster.access.publicGrants == .none : !usesStoredAccessKey
   }
 
   private func allows(_ need: RequiredPermission) -> Bool {
     let anonymous = configuredAccess.anonymousGrants(isOwnHost: isOwnHost)
-    if !usesStoredAccessKey, AccessControl.refusal(of: need, "", caller, anonymous, configuredAccess) == nil { return true }
+    if !usesStoredAccessKey, AccessControl.refusal(of: need, "", caller, anonymous, configuredAccess) == nil {
+      return true
+    }
     guard ![.list, .manage].contains(need.permission), let key = try? Key(need.keyOrPrefix) else {
       return need.permission == .status
     }

@@ -94,7 +94,9 @@ private struct ConnectionTable {
 
   /// Assigns a connection the role that its request shows. Returns the connection's interrupter from now on, or nil if
   /// the limit for that role has been reached.
-  mutating func assignRole(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant) -> Interrupter? {
+  mutating func assignRole(_ number: Int, as role: Role, _ limits: Admission.Limits, _ now: () -> Instant)
+    -> Interrupter?
+  {
     guard resume(number) else { return nil }
     let entry = entries[number]
     if entry.pool == .peer || entry.role == .client && role == .client { return entry.interrupter }

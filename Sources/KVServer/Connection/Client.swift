@@ -133,7 +133,8 @@ struct Client: ~Copyable {
         isFirst ? .whole(limits.headerTimeout) : .fromFirstByte(limits.headerTimeout, pauseMax: pauseMax)
       _ = try await messages.head(from: &body.stream, within: patience) { stream in
         arrival = parseRequestHead(
-          &stream, &connectionState, &body.reader, cluster.configuration.s3, current.value.crossOrigin, &responseOptions,
+          &stream, &connectionState, &body.reader, cluster.configuration.s3, current.value.crossOrigin,
+          &responseOptions,
           &credentials)
         return arrival != nil
       }

@@ -16,7 +16,8 @@ extension Cluster {
     throws(ExchangeError)
   {
     guard
-      let failure = followedPrefixes.refusal(ofChanging: key.bytes, by: caller.name, isFollower: isFollower, about: subject())
+      let failure = followedPrefixes.refusal(
+        ofChanging: key.bytes, by: caller.name, isFollower: isFollower, about: subject())
     else { return }
     throw .refused(failure)
   }

@@ -149,7 +149,9 @@ struct RequestLabels: Sendable {
     var fields: Logger.Metadata = ["op": "\(operation)"]
     if case .value(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
     if case .upload(let request) = request { fields["key"] = "\(Token.masked(request.key.description))" }
-    if case .versions(let request) = request { fields["key"] = "\(Token.masked(PrintableText.escape(request.keyOrPrefix)))" }
+    if case .versions(let request) = request {
+      fields["key"] = "\(Token.masked(PrintableText.escape(request.keyOrPrefix)))"
+    }
     if let peer { fields["peer"] = "\(peer)" }
     if let token { fields["token"] = "\(token)" }
     if let mark = request.relayMark { fields["relayed_by"] = "\(mark.node)" }

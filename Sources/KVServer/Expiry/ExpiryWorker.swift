@@ -95,7 +95,8 @@ struct ExpiryWorker: Worker {
 
   var pace: Duration {
     if isBusy { return .zero }
-    return sweeps.isEmpty ? census.map { max($0.dueAt.since(.now), Self.feedPollInterval) } ?? .seconds(3600) : Self.feedPollInterval
+    return sweeps.isEmpty
+      ? census.map { max($0.dueAt.since(.now), Self.feedPollInterval) } ?? .seconds(3600) : Self.feedPollInterval
   }
 
   mutating func begin() async { followRules() }
@@ -151,7 +152,8 @@ struct ExpiryWorker: Worker {
     func sweep(_ rule: PrefixRule, _ schedule: ExpirySchedule?, among others: [PrefixRule], periodSeconds: Int) -> Sweep
     {
       let basis = Sweep.Basis(
-        rule: rule, schedule: schedule, others: (others + cluster.followedPrefixes.rules).filter { $0.overlaps(rule.prefix) },
+        rule: rule, schedule: schedule,
+        others: (others + cluster.followedPrefixes.rules).filter { $0.overlaps(rule.prefix) },
         released: released.filter(rule.overlaps))
       return earlier[rule.prefix]?.first { $0.basis == basis }
         ?? Sweep(basis: basis, agenda: ExpiryScanSchedule(periodSeconds: periodSeconds))
@@ -287,7 +289,9 @@ struct ExpiryWorker: Worker {
     // A key that has versions cannot be this long.
     guard prefix.count <= Key.bytesMax else { return ListPage(entries: [], next: nil) }
     var request = ListRequest(prefix: prefix)
-    (request.from, request.limit, request.listsLocalValuesOnly, request.isPartial) = (from, Self.pageValuesMax, true, true)
+    (request.from, request.limit, request.listsLocalValuesOnly, request.isPartial) = (
+      from, Self.pageValuesMax, true, true
+    )
     return try await values.list(request, values.current.value).withWholeValues
   }
 }

@@ -28,7 +28,9 @@ struct OldVersionExpiry: Sendable {
 
   /// Returns the keys of a page that may have versions due for removal. Owners other than the first wait one extra
   /// period.
-  private func candidates(in page: ListPage, _ agenda: ExpiryScanSchedule, _ visit: inout ExpiryScanSchedule.Visit) async -> [Key] {
+  private func candidates(in page: ListPage, _ agenda: ExpiryScanSchedule, _ visit: inout ExpiryScanSchedule.Visit)
+    async -> [Key]
+  {
     var histories: [(key: Key, marker: VersionRecord?, olds: [ListedValue])] = []
     for case .value(let value) in page.entries {
       guard let (key, number) = (try? Key(value.key))?.clientKeyAndVersion else { continue }
@@ -57,7 +59,9 @@ struct OldVersionExpiry: Sendable {
   func versionsWithoutRule(in page: ListPage) async -> [Key] {
     var keys: [Key] = []
     for case .value(let value) in page.entries {
-      guard case (let key, _?)? = (try? Key(value.key))?.clientKeyAndVersion, let record = value.versionRecord else { continue }
+      guard case (let key, _?)? = (try? Key(value.key))?.clientKeyAndVersion, let record = value.versionRecord else {
+        continue
+      }
       let expiry = VersionExpiry(of: key.bytes, settings)
       guard expiry.lacksRule(record, current: nil) else { continue }
       if expiry.needsCurrent(for: record) {

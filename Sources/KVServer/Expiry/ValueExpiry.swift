@@ -28,7 +28,9 @@ struct ValueExpiry: Sendable {
         let own = moment(topology.isFirstOwner(of: key))
       else { continue }
       outcome.visit.recordDueTimes([own], after: seconds)
-      if own <= seconds, agenda.needsEvaluation(value.key, in: key.slot, [own], at: seconds) { due.append((key, value)) }
+      if own <= seconds, agenda.needsEvaluation(value.key, in: key.slot, [own], at: seconds) {
+        due.append((key, value))
+      }
     }
     let results = await due.requestEach { found throws(ExchangeError) in
       ExpiredPage.Progress(deletedCount: try await expire(found.key, listedAs: found.listed) ? 1 : 0)

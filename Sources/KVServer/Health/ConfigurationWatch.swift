@@ -43,7 +43,9 @@ struct ConfigurationWatch: Worker {
     hasHadPeers = hasHadPeers || Self.hasPeers(cluster)
     let observation = Observation(files: files.statuses(for: cluster.configuration), generation: generation)
     // A file that is still being written could be valid and yet lack hosts.
-    guard exchange(&lastObservation, with: observation) == observation, observation != lastComparedObservation else { return }
+    guard exchange(&lastObservation, with: observation) == observation, observation != lastComparedObservation else {
+      return
+    }
     lastComparedObservation = observation
     record.recordChange(compare(with: cluster.configuration), since: generation)
   }

@@ -62,7 +62,9 @@ struct Notices: Sendable {
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,
-      (isHealthy() ? store.index.persistentFailure : nil).map { Problem(.indexFailed, "the index cannot be made: \($0)") },
+      (isHealthy() ? store.index.persistentFailure : nil).map {
+        Problem(.indexFailed, "the index cannot be made: \($0)")
+      },
       store.vanishedValues.problem,
       Self.problemIfNonzero(.quarantined, store.quarantinedCount),
       (store.index.unreadable.text ?? store.files.readFailures.text).map { Problem(.unreadableFiles, $0) },

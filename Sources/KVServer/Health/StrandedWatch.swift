@@ -37,7 +37,8 @@ struct StrandedWatch: Worker {
       (countedFor, stranded.last) = (nil, nil)
       return
     }
-    let version = topology.layout.map { "layout \($0.version)" } ?? (topology.isStandalone ? "alone" : topology.fingerprint)
+    let version =
+      topology.layout.map { "layout \($0.version)" } ?? (topology.isStandalone ? "alone" : topology.fingerprint)
     let list = "\(topology.nodeName) \(version) \(stranded.generation)"
     guard list != countedFor else { return }
     // A standalone node owns every key.

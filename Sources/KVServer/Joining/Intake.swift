@@ -206,7 +206,8 @@ struct Intake: Sendable {
   }
 
   /// Returns the piece that starts at `offset`, or nil if it cannot be read.
-  private static func piece(of value: borrowing StoredValue, by reader: DecompressingReader, at offset: Int) -> [UInt8]? {
+  private static func piece(of value: borrowing StoredValue, by reader: DecompressingReader, at offset: Int) -> [UInt8]?
+  {
     try? reader.bytes(value.file, offset..<min(offset + pieceBytes, value.head.byteCount))
   }
 }

@@ -68,7 +68,9 @@ struct JoiningWorker: Worker {
   /// Imports the key's value immediately if one is waiting. Returns false if the value may still be waiting afterwards.
   func importNow(_ key: Key) async -> Bool {
     do throws(SystemError) {
-      guard isReady, let found = try await store.holdingDirectories.place(of: key, in: StoreName.joining) else { return true }
+      guard isReady, let found = try await store.holdingDirectories.place(of: key, in: StoreName.joining) else {
+        return true
+      }
       return await store.runIncomingTransfer(from: .cluster) { await importValues(key, found.name, in: found.place) }
     } catch {
       // A value may still be waiting.
@@ -132,7 +134,9 @@ struct JoiningWorker: Worker {
     switch entry {
     case .value(let key, let place, let name): return (key, place, name)
     case .stray(let place, let name):
-      do throws(SystemError) { try store.holdingDirectories.putAside(name, in: place) } catch { record.lastImportFailure = "\(error)" }
+      do throws(SystemError) { try store.holdingDirectories.putAside(name, in: place) } catch {
+        record.lastImportFailure = "\(error)"
+      }
     case .unreadable(let path, let error):
       record.lastImportFailure = "\(PrintableText.escape(Array(path.joined(separator: "/").utf8))): \(error)"
     }

@@ -101,7 +101,9 @@ struct UploadCollector: Worker {
   }
 
   private func isAbortedByRule(_ name: S3UploadName) -> Bool {
-    guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.clusterTimeLowerBound else { return false }
+    guard exchange.allowsExpiry, let begunAt = name.begunAt, let now = exchange.clusterTimeLowerBound else {
+      return false
+    }
     return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
   }
 
@@ -125,7 +127,8 @@ struct UploadCollector: Worker {
         case .none: true
         case .retained: PartName(key: key.bytes).map { unneeded.isDue($0, at: .now, after: retention) } ?? false
         // An S3 upload is older than its parts, so it has expired too, whichever rule applies to its key.
-        case .unfinished: group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestRuleUploadLifetime
+        case .unfinished:
+          group.key == nil && isExpired(listed.modifiedAt) && listed.modifiedAt.age > longestRuleUploadLifetime
         case .needed, .kept: false
         }
       if isDue, (try? await values.singleFiles.delete(key)) == true { removedCount += 1 }

@@ -29,12 +29,15 @@ struct Listing: Sendable {
       if let failure = cluster.topology.listingDisagreement(with: mark) { throw .refused(failure) }
       return try await part(request, cluster)
     }
-    if request.listsOneDiskOnly || request.listsLocalValuesOnly && cluster.topology.layout?.lists.contains(where: \.hasDisks) != true {
+    if request.listsOneDiskOnly
+      || request.listsLocalValuesOnly && cluster.topology.layout?.lists.contains(where: \.hasDisks) != true
+    {
       return try await ownPage(request, cluster)
     }
     let list = cluster.topology.layout?.current
     let share = request.perHostRequest(
-      copies: list?.copies ?? 1, hostCount: request.listsLocalValuesOnly ? 1 : list?.members.count(where: \.storesValues) ?? 1)
+      copies: list?.copies ?? 1,
+      hostCount: request.listsLocalValuesOnly ? 1 : list?.members.count(where: \.storesValues) ?? 1)
     let page = try await page(request, askingEachFor: share, cluster)
     guard share.limit < request.limit, let rest = request.rest(after: page) else { return page }
     return page.followed(by: try await self.page(rest, askingEachFor: rest, cluster), limit: request.limit)
@@ -44,7 +47,9 @@ struct Listing: Sendable {
   private func page(
     _ request: ListRequest, askingEachFor share: ListRequest, _ cluster: Cluster
   ) async throws(ExchangeError) -> ListPage {
-    if let layout = cluster.topology.layout, layout.isReplicated, !request.listsStrandedValues, !request.listsLocalValuesOnly {
+    if let layout = cluster.topology.layout, layout.isReplicated, !request.listsStrandedValues,
+      !request.listsLocalValuesOnly
+    {
       return try await ReplicatedListing(listing: self, cluster: cluster, layout: layout, slot: request.slot).page(
         request, askingEachFor: share)
     }
@@ -72,7 +77,10 @@ struct Listing: Sendable {
     // A host that serves on its own stores all the values that it is responsible for.
     let others =
       cluster.topology.isStandalone
-      ? [] : cluster.topology.otherStoringHostsAndDisks.filter { !request.listsLocalValuesOnly || $0.host == cluster.topology.hostName }
+      ? []
+      : cluster.topology.otherStoringHostsAndDisks.filter {
+        !request.listsLocalValuesOnly || $0.host == cluster.topology.hostName
+      }
     var asked: [Peer?] = [nil] + others
     if let slot = request.slot, cluster.topology.layout != nil, let owner = cluster.topology.owner(of: slot) {
       asked.removeAll { $0?.name ?? cluster.configuration.nodeName != owner.name }
@@ -80,7 +88,8 @@ struct Listing: Sendable {
     return await asked.concurrentMap(on: network) { peer in
       let part = await Result(of: { () async throws(ExchangeError) in
         guard let peer else {
-          return request.listsLocalValuesOnly ? try await ownPage(request, cluster) : try await self.part(request, cluster)
+          return request.listsLocalValuesOnly
+            ? try await ownPage(request, cluster) : try await self.part(request, cluster)
         }
         return try await page(request, of: peer, cluster)
       })

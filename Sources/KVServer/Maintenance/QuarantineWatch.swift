@@ -50,7 +50,9 @@ struct QuarantineWatch: Worker {
   mutating func begin() async {
     knownFiles = scan(knowing: [:])
     lastCheck.refresh()
-    if let knownFiles, !knownFiles.isEmpty { logger.warning("\(Problem(.quarantined, figures: ["count": knownFiles.count]).line)") }
+    if let knownFiles, !knownFiles.isEmpty {
+      logger.warning("\(Problem(.quarantined, figures: ["count": knownFiles.count]).line)")
+    }
     for name in (knownFiles ?? [:]).keys { _ = markForRepair(name) }
     await countValues()
   }

@@ -168,7 +168,9 @@ package final class Node: Sendable {
   }
 
   private func addReload(to events: inout TaskGroup<Event>, _ reload: @escaping @Sendable () -> Reload) {
-    events.addTask(executorPreference: executors.externalCalls) { [parts] in .reloaded(parts.certificate.adopt(reload())) }
+    events.addTask(executorPreference: executors.externalCalls) { [parts] in
+      .reloaded(parts.certificate.adopt(reload()))
+    }
   }
 
   /// The store of the node's data directory.
@@ -229,7 +231,8 @@ package final class Node: Sendable {
   /// Serves a connection that was accepted elsewhere, to its end.
   package func serve(_ socket: consuming Socket) async {
     let cluster = current.value
-    guard let place = parts.admission.acquirePermit(parts.budget.limits(connectionsMax: cluster.limits.connectionsMax)) else {
+    guard let place = parts.admission.acquirePermit(parts.budget.limits(connectionsMax: cluster.limits.connectionsMax))
+    else {
       return
     }
     await server.connection(Stream(socket, idleTimeout: cluster.limits.idleTimeout), place)

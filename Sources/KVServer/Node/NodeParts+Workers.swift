@@ -103,7 +103,9 @@ extension NodeParts {
 
   private func storeWorkers(_ joiningWorker: JoiningWorker, _ values: LargeValues) -> [PlacedWorker] {
     let (disk, network, pace) = (executors.disk, executors.network, SelfCheck.interval)
-    let (missed, status, layoutChanges) = (replica.coordinator.repairQueue, replica.layouts.status, replica.layouts.changes)
+    let (missed, status, layoutChanges) = (
+      replica.coordinator.repairQueue, replica.layouts.status, replica.layouts.changes
+    )
     return [
       (
         disk,

@@ -191,7 +191,8 @@ struct NodeParts: Sendable {
     status.disks = { [disks] in disks.reports }
     status.outage = { [peers] in peers.watch.outage(of: $0) }
     return NodeInfo(
-      ownStatus: status, clusterStatus: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
+      ownStatus: status,
+      clusterStatus: ClusterStatus(own: status, peers: peers, network: executors.network, host: current),
       reach: ClusterReach(replica.layouts, health), history: history,
       page: Page(digest: SHA256.digest), configurationExecutor: executors.externalCalls)
   }

@@ -69,7 +69,8 @@ extension LargeValues {
 
   /// Replaces the fields of a value in parts by storing the same part list again. Returns nil if the key does not hold
   /// the value in parts that `whole` describes.
-  private func replaceFields(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer? {
+  private func replaceFields(_ whole: Composition.Part, _ request: ValueRequest) async throws(ExchangeError) -> Answer?
+  {
     // Only the response to a HEAD always includes the blob ID.
     guard let head = try await singleFiles.head(request.key, consistency: .majority), let present = head.wholeValueHead,
       let (list, listHead) = try await partList(of: request.key), listHead.checksum == head.checksum,

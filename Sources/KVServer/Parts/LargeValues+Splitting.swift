@@ -31,7 +31,9 @@ extension LargeValues {
     }
     if neededBytes <= PartSize.splitBytesMin { request.options.requiredFreeBytes = nil }
     do throws(ExchangeError) { return try await singleFiles.write(request, &body) } catch let refusal {
-      guard refusal.kind == .diskFull, !body.isBodyRequested, neededBytes > PartSize.splitBytesMin else { throw refusal }
+      guard refusal.kind == .diskFull, !body.isBodyRequested, neededBytes > PartSize.splitBytesMin else {
+        throw refusal
+      }
       do throws(ExchangeError) { return try await putInParts(request, cluster, &body) } catch {
         throw body.isBodyRequested ? error : refusal
       }
@@ -81,7 +83,8 @@ extension LargeValues {
     func put(_ request: ValueRequest, _ body: inout RequestBody) async throws(ExchangeError) -> FileOutcome {
       try await singleFiles.putFirstFile(request, splitAboveBytes: cluster.configuration.cluster.splitAboveBytes, &body)
     }
-    switch request.relayMark == nil ? try await singleFiles.write(request, &body, by: put) : try await put(request, &body)
+    switch request.relayMark == nil
+      ? try await singleFiles.write(request, &body, by: put) : try await put(request, &body)
     {
     case .done(let answer): return answer
     case .outgrown(let first): return try await putRest(of: request, after: first, &body)

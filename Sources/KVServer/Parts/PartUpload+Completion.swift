@@ -43,7 +43,8 @@ extension ValueService {
     do throws(ExchangeError) {
       let head = try await head(key, consistency: .majority)
       return CurrentValue(
-        value: head?.wholeValueHead ?? head, damage: nil, listChecksum: head?.wholeValueHead == nil ? nil : head?.checksum)
+        value: head?.wholeValueHead ?? head, damage: nil,
+        listChecksum: head?.wholeValueHead == nil ? nil : head?.checksum)
     } catch {
       guard case .refused(let failure) = error else { throw error }
       if failure.kind == .storeFailed { return CurrentValue(value: nil, damage: failure) }

@@ -97,7 +97,8 @@ final class ResumableUploads: Sendable {
   ) async throws(ExchangeError) -> PartUpload {
     try put.checkType()
     guard put.options.versionTerms.expectedVersion == nil else {
-      throw .refused(Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersioningOptions.expectedField)"))
+      throw .refused(
+        Failure(.badRequest, "\(put.subject): a resumable upload takes no \(VersioningOptions.expectedField)"))
     }
     try await values.singleFiles.checkPreconditionsEarly(put)
     // The whole value must fit into the quota now. Its bytes are claimed again as they arrive.
@@ -108,7 +109,9 @@ final class ResumableUploads: Sendable {
       .random(), of: put.key, partBytes: values.partBytes(of: put, cluster), byteCount: put.valueBytes)
     record.creationHeaderLines = put.creationHeaderLines
     if let tokenName { record.bind(toToken: tokenName) }
-    _ = try mappingFailures { () throws(Failure) in try ValueRequest(put.key, creationHeaderLines: record.creationHeaderLines, now: .now) }
+    _ = try mappingFailures { () throws(Failure) in
+      try ValueRequest(put.key, creationHeaderLines: record.creationHeaderLines, now: .now)
+    }
     if put.valueBytes ?? 0 > cluster.configuration.cluster.splitAboveBytes { try put.checkListFields() }
     return try await PartUpload(beginning: record, values)
   }
@@ -164,7 +167,9 @@ final class ResumableUploads: Sendable {
   /// Returns the PUT that stores the upload's value.
   func putRequest(of upload: PartUpload, _ request: ResumableRequest) throws(ExchangeError) -> ValueRequest {
     let record = upload.record
-    var put = try mappingFailures { () throws(Failure) in try ValueRequest(record.key, creationHeaderLines: record.creationHeaderLines, now: .now) }
+    var put = try mappingFailures { () throws(Failure) in
+      try ValueRequest(record.key, creationHeaderLines: record.creationHeaderLines, now: .now)
+    }
     put.valueBytes = record.byteCount ?? request.valueBytes
     guard request.valueBytes ?? put.valueBytes == put.valueBytes, put.valueBytes ?? .max >= record.offset else {
       throw .refused(Failure(.badRequest, "\(put.subject): the request says another length than the upload has"))

@@ -24,8 +24,11 @@ struct QuotaCounter: Worker {
   /// The cached result of `gaps`. Computing the gaps examines every slot, and a host may be down for days.
   private var lastGaps: (layoutVersion: UInt64, absent: Set<Member>, gaps: Set<Member>)?
 
-  init(_ ledger: QuotaLedger, localSums: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor) {
-    (self.ledger, self.localSums, self.settings, self.peers, self.network) = (ledger, localSums, settings, peers, network)
+  init(_ ledger: QuotaLedger, localSums: PrefixSums, _ settings: SettingsCopy, _ peers: PeerClient, network: IOExecutor)
+  {
+    (self.ledger, self.localSums, self.settings, self.peers, self.network) = (
+      ledger, localSums, settings, peers, network
+    )
   }
 
   var events: [Event] { [settings.changes, ledger.countRequested] }

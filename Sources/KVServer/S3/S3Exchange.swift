@@ -79,7 +79,9 @@ final class S3Exchange: Sendable {
   }
 
   /// Whether a follower sent the request. Through S3, a follower changes only tags and locks.
-  private var isFromFollower: Bool { request.profile.has(.usedByFollower) && head.fields.contains(SourceMetadata.field) }
+  private var isFromFollower: Bool {
+    request.profile.has(.usedByFollower) && head.fields.contains(SourceMetadata.field)
+  }
 
   /// Refuses a change of an object that follows another store.
   func checkFollowerFence() throws(ExchangeError) {

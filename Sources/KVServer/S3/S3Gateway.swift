@@ -200,7 +200,8 @@ final class S3Gateway: Sendable {
     case .deleteBucketSetting(let setting): try await buckets.deleteSetting(setting, exchange, at: client)
     case .getBucketTagging, .putBucketTagging, .deleteBucketTagging:
       try await buckets.changeBucketTags(exchange, document)
-    case .listObjects(let listing) where exchange.mayAccessOldVersions: try await catalog.listVersions(listing, exchange)
+    case .listObjects(let listing) where exchange.mayAccessOldVersions:
+      try await catalog.listVersions(listing, exchange)
     case .listObjects(let listing): try await catalog.listObjects(listing, exchange)
     case .listSlots(let request): try await catalog.listSlots(request, exchange)
     case .deleteObjects: try await objects.deleteObjects(exchange, document, at: client)

@@ -25,7 +25,8 @@ struct SettingsService: Sendable {
     case .listTokens: return await tokens()
     case .addToken:
       let token = try await receiveToken(cluster, &body)
-      return Self.successResponse(try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
+      return Self.successResponse(
+        try await record.change(subject) { settings throws(Failure) in try settings.add(token) })
     case .revokeToken(let name): return try await revoke(name, cluster)
     case .listRules: return await rules(allowed, cluster)
     case .readReport(let prefix):

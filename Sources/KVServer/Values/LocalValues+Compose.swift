@@ -119,7 +119,9 @@ extension LocalValues {
       var source = try await source(of: part, request, find)
       while !source.isComplete {
         let count: Int
-        do throws(StoreError) { count = try source.copyNextPiece(into: &value, of: byteCount) { digests.update($0) } } catch {
+        do throws(StoreError) {
+          count = try source.copyNextPiece(into: &value, of: byteCount) { digests.update($0) }
+        } catch {
           throw .refused(Failure(composing: request, error))
         }
         await turn.moved(count)

@@ -44,7 +44,8 @@ struct LocalValues: Sendable {
     case .get, .head:
       do throws(ExchangeError) { return .done(try await get(request)) } catch {
         // The value may have moved to another node meanwhile.
-        guard case .refused(let failure) = error, failure.kind == .notFound, !store.isSoleOwner(request.key, since: epoch)
+        guard case .refused(let failure) = error, failure.kind == .notFound,
+          !store.isSoleOwner(request.key, since: epoch)
         else { throw error }
         throw .staleLayout(about: request.subject)
       }

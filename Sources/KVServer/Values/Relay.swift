@@ -97,7 +97,8 @@ struct Relay: Sendable {
     _ link: PeerLink, _ meter: WaitMeter?
   ) async throws(ExchangeError) -> Int? {
     var pump = Pump(
-      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, watchesSinkResponse: true, sizeCheck: size)
+      pipes: pipes, framesChunks: PeerProtocol.bodyFraming(request) == .chunked, watchesSinkResponse: true,
+      sizeCheck: size)
     pump.sinkMeter = meter
     do throws(PumpError) {
       let end = try await lanes.runTransfer(request.valueBytes) { () async throws(PumpError) in

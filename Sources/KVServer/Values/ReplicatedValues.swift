@@ -260,7 +260,8 @@ struct ReplicatedValues: Sendable {
     case .done(let existed): return WriteResult(existed: existed)
     case .versioned(let record, let isNew):
       return WriteResult(
-        existed: isNew ? terms.updatesMetadataOnly || record.isMarker || !record.isCreation : nil, isNew: isNew, record: record)
+        existed: isNew ? terms.updatesMetadataOnly || record.isMarker || !record.isCreation : nil, isNew: isNew,
+        record: record)
     case .declined(.absent): throw .refused(Failure(.badRequest, "\(request.subject): old versions cannot be written"))
     case .declined(let refusal): throw .refused(Failure(refusal, about: request.subject))
     case .doneBefore: return WriteResult(existed: nil, isNew: false)

@@ -67,8 +67,9 @@ extension ValueService {
       return parts
     }
     let isWhole = { layout.hasMajorities(without: storing.subtracting(byMember($0).keys)) }
-    let gathering = PartsGathering(peers: listing.peers, network: listing.network, stragglerTimeout: Self.slowDiskTimeout)
-    {
+    let gathering = PartsGathering(
+      peers: listing.peers, network: listing.network, stragglerTimeout: Self.slowDiskTimeout
+    ) {
       name in
       await Result(of: { () async throws(ExchangeError) in try await self.part(request, of: name, cluster) })
     }

@@ -197,7 +197,9 @@ final class ValueService: Sendable {
       try request.checkFitsVersions(in: local.store)
       guard cluster.topology.layout != nil else {
         // Before the first layout no version has an id.
-        if request.options.versionTerms.expectedVersion != nil { throw .refused(Failure(.outdated, about: request.subject)) }
+        if request.options.versionTerms.expectedVersion != nil {
+          throw .refused(Failure(.outdated, about: request.subject))
+        }
         throw .staleLayout(.firstLayoutPending(request.subject))
       }
       return try await replicated.serve(request, cluster, &body)

@@ -53,7 +53,9 @@ extension VersionedValues {
   private static func start(of request: VersionListRequest) -> VersionCursor? {
     let from = request.from
     if from.key.lexicographicallyPrecedes(request.prefix) { return .start(of: request.prefix) }
-    guard request.listsExactKeyOnly ? from.key == request.prefix : from.key.starts(with: request.prefix) else { return nil }
+    guard request.listsExactKeyOnly ? from.key == request.prefix : from.key.starts(with: request.prefix) else {
+      return nil
+    }
     guard from.after != .highest, let group = request.ofValues.group(of: from.key) else { return from }
     return ListPageBuilder.firstName(behind: group).map(VersionCursor.start)
   }
@@ -195,7 +197,8 @@ extension VersionedValues {
       } catch {
         guard error.kind == .storeFailed else { throw error }
       }
-      guard values.current.value.topology.layout != nil, let chosen = try await singleFiles.chosenValue(key, about: subject)
+      guard values.current.value.topology.layout != nil,
+        let chosen = try await singleFiles.chosenValue(key, about: subject)
       else { return nil }
       if let record = chosen.versionRecord, record.isMarker { return ListedValue(marker: record, named: key.bytes) }
       // The register has no ETag or Content-Type, so it is used only for a damaged value. A value that was written

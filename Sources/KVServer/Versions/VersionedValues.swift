@@ -86,7 +86,8 @@ struct VersionedValues: Sendable {
   }
 
   /// Returns whether `version` was still the key's current version when it was read.
-  private func wasCurrentWhenRead(_ version: FoundVersion, _ outcome: Result<Answer?, ExchangeError>) async throws(ExchangeError)
+  private func wasCurrentWhenRead(_ version: FoundVersion, _ outcome: Result<Answer?, ExchangeError>)
+    async throws(ExchangeError)
     -> Bool
   {
     switch (try? outcome.get())?.response {

@@ -58,7 +58,9 @@ package final class StoreReplacement {
 
   /// Durably erases the store. `kvctl reset` calls this instead of `finish`.
   package func erase() throws(SystemError) {
-    for name in try Self.storeEntryNames(in: root) where name != StoreName.format { try Snapshot.remove(name, in: root) }
+    for name in try Self.storeEntryNames(in: root) where name != StoreName.format {
+      try Snapshot.remove(name, in: root)
+    }
     try root.syncFileSystem()
     _ = try root.removeFile(StoreName.format)
     try root.sync()

@@ -91,8 +91,9 @@ package final class ValueCache: Sendable {
 
   /// Returns the cached value for the given version, with a duty if this caller must fetch or verify it. Returns nil if
   /// the version is absent and `mayFetch` is false, or if the duty would exceed `fillsMax`.
-  package func claim(_ registerValue: RegisterValue, of key: Key, mayFetch: Bool) -> (value: CachedValue, duty: RequiredWork?)?
-  {
+  package func claim(_ registerValue: RegisterValue, of key: Key, mayFetch: Bool) -> (
+    value: CachedValue, duty: RequiredWork?
+  )? {
     let now = Instant.now
     return state.withLock { state in
       let present = state.entries[key].flatMap { $0.value.registerValue == registerValue ? $0 : nil }

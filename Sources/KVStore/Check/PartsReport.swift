@@ -79,7 +79,9 @@ extension PartsReport {
     do throws(SystemError) {
       let root = try Directory(path: path)
       // A concurrent check creates its request again if this removes it.
-      defer { for name in [requestName, name] { _ = try? root.requireSubdirectory(StoreName.staging).removeFile(name) } }
+      defer {
+        for name in [requestName, name] { _ = try? root.requireSubdirectory(StoreName.staging).removeFile(name) }
+      }
       // A node holds an exclusive lock on its data directory.
       while try root.withSharedLock(waiting: false, {}) == nil {
         let staging = try root.requireSubdirectory(StoreName.staging)
@@ -90,7 +92,8 @@ extension PartsReport {
             guard try staging.status(of: requestName) != nil else { throw error }
           }
         }
-        guard Instant.now.since(start) < patience, await IOExecutor.current.wait(until: .after(pollInterval)) == .timedOut
+        guard Instant.now.since(start) < patience,
+          await IOExecutor.current.wait(until: .after(pollInterval)) == .timedOut
         else { throw .busy(call: "waiting for the node") }
       }
     } catch {

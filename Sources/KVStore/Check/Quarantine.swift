@@ -19,7 +19,8 @@ package struct Quarantine: ~Copyable, Sendable {
   package let directory: Directory
 
   /// Returns the quarantine name that a mark records, or nil if the file is not a mark.
-  package static func quarantinedFileName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]? {
+  package static func quarantinedFileName(_ file: borrowing File, _ status: File.Status) throws(SystemError) -> [UInt8]?
+  {
     guard status.byteCount == 0 else { return nil }
     return try file.attribute(StoreName.quarantineMarkAttribute, bytesMax: nameBytesMax)
   }

@@ -25,12 +25,16 @@ package struct Scrub: ~Copyable, Sendable {
   package init(dataDirectory path: String, repairs: Bool, bytesPerSecondMax: Int? = nil) throws(StoreOpenError) {
     let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
     try DataDirectory.checkFormat(of: root, path)
-    let values = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.requireSubdirectory(StoreName.values) }
-    let directory = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.requireSubdirectory(StoreName.quarantine)
+    let values = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in
+      try root.requireSubdirectory(StoreName.values)
+    }
+    let directory = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in
+      try root.requireSubdirectory(StoreName.quarantine)
     }
     let quarantine = Quarantine(directory: directory)
     if repairs {
-      let isClaimed = try StoreOpenError.wrappingErrors("\(path)/quarantine") { () throws(SystemError) in try quarantine.claim()
+      let isClaimed = try StoreOpenError.wrappingErrors("\(path)/quarantine") { () throws(SystemError) in
+        try quarantine.claim()
       }
       guard isClaimed else { throw .beingRepaired(path: path) }
       // A failure can be ignored here, because the node itself reports an index that cannot be written.
@@ -214,7 +218,9 @@ package struct Scrub: ~Copyable, Sendable {
   private borrowing func quarantineTwin(_ fault: ScrubFinding.Fault, _ key: Key, _ file: borrowing File, inode: UInt)
     throws(SystemError)
   {
-    guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.alternateStorageKey) else { return }
+    guard let twin = try ValueAttribute.read(file, of: key)?.versionRecord.flatMap(key.alternateStorageKey) else {
+      return
+    }
     let path = ValuePath(key: twin, slot: twin.slot)
     var directory = try values.requireSubdirectory(path.directories[0])
     for name in path.directories.dropFirst() { directory = try directory.requireSubdirectory(name) }

@@ -85,7 +85,9 @@ extension StoredValue {
   fileprivate func isIntact(_ attribute: ValueAttribute) async throws(StoreError) -> Bool {
     // The corruption may be only in the page cache, so read from the disk.
     file.dropCached()
-    do throws(StoreError) { return try await DecompressingReader(compressionLabel).checksum(of: file) == attribute.checksum } catch {
+    do throws(StoreError) {
+      return try await DecompressingReader(compressionLabel).checksum(of: file) == attribute.checksum
+    } catch {
       guard case .damaged = error else { throw error }
       return false
     }

@@ -33,11 +33,15 @@ package struct ComposedPart: ~Copyable {
   package mutating func copyNextPiece(
     into value: inout StagedValue, of byteCount: Int, _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
-    if offset == part.offsets.lowerBound { sharedBlocksEnd = try value.appendSharedBlocks(source, part.offsets, of: byteCount) }
+    if offset == part.offsets.lowerBound {
+      sharedBlocksEnd = try value.appendSharedBlocks(source, part.offsets, of: byteCount)
+    }
     readAhead.advance(in: source.file, to: offset..<source.head.byteCount)
     let count: Int
     if part.offsets.contains(offset) {
-      count = try value.copyPiece(from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedBlocksEnd) {
+      count = try value.copyPiece(
+        from: source.file, by: reader, offset..<part.offsets.upperBound, sharedTo: sharedBlocksEnd
+      ) {
         checksum.update($0)
         look($0)
       }

@@ -62,7 +62,8 @@ final class KeyChanges: Sendable {
   private let lockedShards = Mutex<Set<Int>>([])
 
   init(
-    _ indexer: Indexer, _ votes: BallotStore, _ gates: OwnershipFence, _ freeSpace: FreeSpace, _ shelves: HoldingDirectories,
+    _ indexer: Indexer, _ votes: BallotStore, _ gates: OwnershipFence, _ freeSpace: FreeSpace,
+    _ shelves: HoldingDirectories,
     keptOpenBytesMin: Int
   ) {
     (self.indexer, self.votes, self.ownershipFence) = (indexer, votes, gates)
@@ -101,7 +102,8 @@ final class KeyChanges: Sendable {
       defer {
         if made == nil, let pending { files.pendingSyncs.cancel(pending) }
         // A failed edit may also have changed the file.
-        index.note(key, made.flatMap { edit.isVisibleToReaders ? .set($0.listingEntry) : nil } ?? .unchanged, entry: entry)
+        index.note(
+          key, made.flatMap { edit.isVisibleToReaders ? .set($0.listingEntry) : nil } ?? .unchanged, entry: entry)
         let (old, newBytes) = (made?.oldSize, made?.newBytes(after: edit))
         if made == nil ? edit.removesValue : old == nil && newBytes != nil { indexer.keyLogWriter.logLater(key) }
         usage.endChange(
@@ -194,7 +196,9 @@ final class KeyChanges: Sendable {
 
 extension KeyChange {
   /// Returns the size of the value that the edit has installed, or nil if it installed none.
-  fileprivate func newBytes(after edit: KeyEdit) -> Int? { if case .replace = edit { listingEntry?.byteCount } else { nil } }
+  fileprivate func newBytes(after edit: KeyEdit) -> Int? {
+    if case .replace = edit { listingEntry?.byteCount } else { nil }
+  }
 }
 
 extension StoreError {

@@ -34,7 +34,9 @@ package final class OwnershipFence: Sendable {
 
 extension Store {
   /// Returns whether this node has been the key's sole owner ever since the epoch, and its writes are not suspended.
-  package func isSoleOwner(_ key: Key, since epoch: UInt64) -> Bool { ownershipFence.isSoleOwner(key.slot.group, since: epoch) }
+  package func isSoleOwner(_ key: Key, since epoch: UInt64) -> Bool {
+    ownershipFence.isSoleOwner(key.slot.group, since: epoch)
+  }
 
   /// Sets the ownership of each group. When this returns, no change that passed the old fence is still in progress.
   package func set(_ gates: [GroupOwnership]) {

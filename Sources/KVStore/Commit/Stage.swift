@@ -60,7 +60,8 @@ package struct StagedValue: ~Copyable {
     _ source: borrowing StoredValue, _ offsets: Range<Int>, of valueBytes: Int
   ) throws(StoreError) -> Int {
     let sharedTo =
-      source.compressionLabel == nil ? sharedFile.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
+      source.compressionLabel == nil
+      ? sharedFile.file.shareBlocks(of: source.file, offsets, at: byteCount) : offsets.lowerBound
     if sharedTo == offsets.lowerBound, !isPreallocated, valueBytes > SmallContent.bytesMax {
       try writer.freeSpace.awaitSpace(for: valueBytes - byteCount)
       try reserve(byteCount: valueBytes)
@@ -71,7 +72,8 @@ package struct StagedValue: ~Copyable {
   /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
   /// `sharedBlocksEnd` are only hashed, because `appendSharedBlocks` has already added their blocks.
   package mutating func copyPiece(
-    from file: borrowing File, by reader: DecompressingReader, _ offsets: Range<Int>, sharedTo: Int, _ look: (RawSpan) -> Void
+    from file: borrowing File, by reader: DecompressingReader, _ offsets: Range<Int>, sharedTo: Int,
+    _ look: (RawSpan) -> Void
   ) throws(StoreError) -> Int {
     let isShared = offsets.lowerBound < sharedTo
     return try reader.read(file, isShared ? offsets.lowerBound..<sharedTo : offsets) { piece throws(StoreError) in
@@ -84,7 +86,9 @@ package struct StagedValue: ~Copyable {
   mutating func reserve(byteCount: Int) throws(StoreError) {
     guard byteCount > 0 else { return }
     // On tmpfs, preallocating takes as long as writing, so it is only worthwhile if space is scarce.
-    if sharedFile.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil { return }
+    if sharedFile.file.isInMemory, (try? writer.freeSpace.reserve.checkSpace(for: byteCount + (2 << 30))) != nil {
+      return
+    }
     isPreallocated = try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in
       try sharedFile.file.preallocate(byteCount: byteCount)
     }
@@ -107,7 +111,8 @@ package struct StagedValue: ~Copyable {
   }
 
   private func write(_ bytes: RawSpan) throws(StoreError) {
-    try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in try sharedFile.file.write(bytes, at: byteCount) }
+    try writer.freeSpace.retryingIfDiskFull { () throws(SystemError) in try sharedFile.file.write(bytes, at: byteCount)
+    }
   }
 
   /// Assigns a new ballot, writes the value's attribute and fields to the file, and returns the attribute.

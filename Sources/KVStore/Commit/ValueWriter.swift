@@ -109,7 +109,8 @@ package final class ValueWriter: Sendable {
         let attribute = try ValueAttribute.read(file), attribute.requestToken == request, !attribute.isDeletion
       else { return nil }
       let status = try file.status()
-      guard try Quarantine.quarantinedFileName(file, status) == nil, try attribute.matchesFileLength(file, status) else { return nil }
+      guard try Quarantine.quarantinedFileName(file, status) == nil, try attribute.matchesFileLength(file, status)
+      else { return nil }
       return attribute
     } catch {
       throw .failed(error)

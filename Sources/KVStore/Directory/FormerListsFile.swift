@@ -39,6 +39,7 @@ package struct FormerListsFile: Equatable, Sendable {
     writer.write(version)
     writer.write(lists) { $1.write(to: &$0) }
     try root.replaceFile(
-      StoreName.formerMemberLists, by: StoreName.newFormerMemberLists, LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
+      StoreName.formerMemberLists, by: StoreName.newFormerMemberLists,
+      LayoutFile.framed(writer.bytes, after: Self.heading), spareBytes: 4096)
   }
 }

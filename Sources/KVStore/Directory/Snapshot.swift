@@ -79,7 +79,8 @@ package struct Snapshot: ~Copyable, Sendable {
       let target = try make(unfinishedName, in: root)
       // Copy these files first, so that the snapshot's recorded progress is never ahead of its values.
       for name in [
-        StoreName.identifier, StoreName.node, StoreName.layout, StoreName.standaloneMarker, StoreName.growth, StoreName.label,
+        StoreName.identifier, StoreName.node, StoreName.layout, StoreName.standaloneMarker, StoreName.growth,
+        StoreName.label,
         StoreName.disks, StoreName.settings,
       ] {
         try copy(name, to: target)
@@ -167,7 +168,8 @@ package struct Snapshot: ~Copyable, Sendable {
     }
   }
 
-  private borrowing func wrappingErrors<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure) -> Result
+  private borrowing func wrappingErrors<Result: ~Copyable>(_ calls: () throws(SystemError) -> Result) throws(Failure)
+    -> Result
   {
     try translatingError(
       { Failure(description: "data directory \(path): \($0)", isPermissionDenied: $0.isPermissionDenied) }, calls)

@@ -89,7 +89,9 @@ final class CleanMark: Sendable {
     return lines
   }
 
-  private static func statusFingerprint(of name: String, in directory: borrowing Directory) throws(SystemError) -> String {
+  private static func statusFingerprint(of name: String, in directory: borrowing Directory) throws(SystemError)
+    -> String
+  {
     guard let status = try directory.status(of: name) else { return "none" }
     return "\(status.inode) \(status.changedAtNanoseconds)"
   }

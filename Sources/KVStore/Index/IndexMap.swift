@@ -57,7 +57,8 @@ final class IndexMap: Sendable {
     return indexed
   }
 
-  private func listingEntry(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError) -> ListedValue?
+  private func listingEntry(_ key: [UInt8], _ look: borrowing OrderedMap.ReadTransaction) throws(SystemError)
+    -> ListedValue?
   {
     let name = IndexEntry.name(key)
     return try Self.listingEntry(look.value(of: name, in: listing), name)
@@ -101,7 +102,9 @@ final class IndexMap: Sendable {
     let (slot, record) = (key.slot, indexed.record)
     let name = KeyRecord.name(key, slot)
     let old: KeyRecord? = try Self.decode(change.value(of: name, in: keys), name)
-    if indexed.deleteMarkerEntry != nil || old?.isMarker == true { try setEntry(indexed.deleteMarkerEntry, of: key.oldVersionsStem, change) }
+    if indexed.deleteMarkerEntry != nil || old?.isMarker == true {
+      try setEntry(indexed.deleteMarkerEntry, of: key.oldVersionsStem, change)
+    }
     guard old != record else { return }
     try put(record, name, in: keys, change)
     let isTombstone = record?.isTombstone == true
@@ -112,7 +115,9 @@ final class IndexMap: Sendable {
     try put(sums == SlotRecord() ? nil : sums, slot.indexName, in: slots, change)
   }
 
-  func setListingEntry(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.WriteTransaction) throws(SystemError) {
+  func setListingEntry(_ value: ListedValue?, of key: Key, _ change: borrowing OrderedMap.WriteTransaction)
+    throws(SystemError)
+  {
     let name = IndexEntry.name(key.bytes)
     _ = try change.remove(name, from: partLists)
     guard let entry = try setEntry(value, of: key.bytes, change), let value else { return }
@@ -146,7 +151,8 @@ final class IndexMap: Sendable {
   }
 
   func put(
-    _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table, _ change: borrowing OrderedMap.WriteTransaction
+    _ record: (some IndexRecord)?, _ name: [UInt8], in table: OrderedMap.Table,
+    _ change: borrowing OrderedMap.WriteTransaction
   ) throws(SystemError) {
     guard let record else { return _ = try change.remove(name, from: table) }
     var writer = ByteWriter()

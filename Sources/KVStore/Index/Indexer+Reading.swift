@@ -45,7 +45,8 @@ extension Indexer {
         let listed = ListedValue(key, ValueAttribute(held), try ValueFields.read(file) ?? ValueFields())
         return FileReadResult(indexed: IndexedKey(record: record, listingEntry: listed))
       }
-      return FileReadResult(indexed: IndexedKey(record: record, listingEntry: try listingEntry(key, file, status, version)))
+      return FileReadResult(
+        indexed: IndexedKey(record: record, listingEntry: try listingEntry(key, file, status, version)))
     } catch {
       guard let status = try? directory.status(of: name) else { return FileReadResult(failure: error) }
       guard status.isRegular else { return FileReadResult(failure: error, isNotRegularFile: true) }

@@ -118,7 +118,9 @@ package final class Indexer: Sendable {
           // Keep the existing entries of an unreadable file. Add a record if there is none, or no comparison would
           // notice if the file disappeared.
           if try !map.contains(key, change) {
-            try map.set(IndexedKey(record: KeyRecord(unreadable: key), listingEntry: reading.indexed.listingEntry), of: key, change)
+            try map.set(
+              IndexedKey(record: KeyRecord(unreadable: key), listingEntry: reading.indexed.listingEntry), of: key,
+              change)
           }
           if case .set(let listed) = listing { try map.setListingEntry(listed, of: key, change) }
         }

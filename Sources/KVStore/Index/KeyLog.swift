@@ -115,7 +115,8 @@ final class KeyLog: Sendable {
   /// Encodes a log entry. The line has a newline at both ends, so that a torn write of a neighbouring line does not
   /// corrupt it.
   private static func line(_ entry: Entry, _ key: Key) -> [UInt8] {
-    [PercentLines.newline] + PercentLines.encode([IndexEntryChecksum.appendingChecksum([entry.rawValue] + key.bytes, name: [])])
+    [PercentLines.newline]
+      + PercentLines.encode([IndexEntryChecksum.appendingChecksum([entry.rawValue] + key.bytes, name: [])])
   }
 
   private func replay(_ group: Int) throws(SystemError) -> Set<Key> {
@@ -123,7 +124,8 @@ final class KeyLog: Sendable {
     guard bytes.count < Self.bytesMax else { throw IndexEntryChecksum.mismatchError }
     var keys: Set<Key> = []
     for line in PercentLines.decode(bytes) {
-      guard let entry = try? IndexEntryChecksum.verifiedContent(line, name: []), let key = try? Key(entry.dropFirst()) else { continue }
+      guard let entry = try? IndexEntryChecksum.verifiedContent(line, name: []), let key = try? Key(entry.dropFirst())
+      else { continue }
       if entry[0] == Entry.added.rawValue { keys.insert(key) } else { keys.remove(key) }
     }
     return keys

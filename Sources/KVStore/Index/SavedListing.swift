@@ -27,7 +27,9 @@ struct SavedListing {
       bytes.starts(with: Self.header)
     else { return }
     var reader = ByteReader(Array(bytes.dropFirst(Self.header.count)))
-    while let sealed = try? reader.bytes(max: Self.entryBytesMax), let entry = try? IndexEntryChecksum.verifiedContent(sealed, name: []) {
+    while let sealed = try? reader.bytes(max: Self.entryBytesMax),
+      let entry = try? IndexEntryChecksum.verifiedContent(sealed, name: [])
+    {
       var fields = ByteReader(entry)
       guard let key = try? Key(fields.bytes(max: Key.bytesMax)), let ballot = try? fields.ballot(),
         let listed = try? fields.bytes(max: Self.entryBytesMax)
@@ -94,7 +96,9 @@ extension Indexer {
         for key in keys {
           let indexed = try map.indexedKey(key, look)
           // A file without a checksum was added by hand, and its ballot does not distinguish its versions.
-          guard let state = indexed.record?.state, let listed = indexed.listingEntry, listed.checksum != nil else { continue }
+          guard let state = indexed.record?.state, let listed = indexed.listingEntry, listed.checksum != nil else {
+            continue
+          }
           if state.ballot.counter < now - min(now, Self.savedAgeMicrosecondsMin) {
             SavedListing.write(listed, at: state.ballot, to: &writer)
           } else {

@@ -68,7 +68,9 @@ package final class SlotFiles: Sendable {
       // Read the state after the fields: if it is unchanged, the fields belong to that state too.
       let reading = store.groupFiles.indexer.readFile(of: state.key, saved: SavedListing())
       guard reading.indexed.record?.state == state else { return nil }
-      guard var value = (reading.indexed.deleteMarkerEntry ?? reading.indexed.listingEntry)?.wholeValueEntry else { continue }
+      guard var value = (reading.indexed.deleteMarkerEntry ?? reading.indexed.listingEntry)?.wholeValueEntry else {
+        continue
+      }
       value.key = key.bytes
       if let number = state.key.clientKeyAndVersion?.number { value.addVersionRecordIfMissing(number) }
       let details = head.map { ($0.wholeValueHead ?? $0).fields.detailsHash }

@@ -92,7 +92,8 @@ package struct Packer: ~Copyable {
   }
 
   /// Writes the compressed file and returns its label. Returns nil if compression saves too little.
-  private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError) -> CompressedFileHeader?
+  private func pack(_ value: borrowing StoredValue, into file: borrowing File) async throws(StoreError)
+    -> CompressedFileHeader?
   {
     let (expectedBytes, readBytes) = try sampler.estimate(value)
     await progress.read(readBytes)

@@ -15,7 +15,9 @@ struct PackingDirectory: ~Copyable {
   /// Locks `packing/`, and removes any file that a killed packer has left there.
   init(path: String, reserve: DiskAmount) throws(StoreOpenError) {
     let root = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try Directory(path: path) }
-    let packing = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in try root.makeAndOpen(StoreName.packing) }
+    let packing = try StoreOpenError.wrappingErrors(path) { () throws(SystemError) in
+      try root.makeAndOpen(StoreName.packing)
+    }
     let isClaimed = try StoreOpenError.wrappingErrors("\(path)/\(StoreName.packing)") { () throws(SystemError) in
       try packing.give(toOwnerOf: root)
       try packing.checkWritable()

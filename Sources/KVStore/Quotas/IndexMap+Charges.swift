@@ -21,7 +21,9 @@ extension IndexMap {
 
   /// Records the charge of an upload's file. Call this after updating its listing entry. If the file could not be read,
   /// its previous charge is kept.
-  func updateQuotaCharge(upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.WriteTransaction)
+  func updateQuotaCharge(
+    upload key: Key, to read: Result<Charge?, StoreError>, _ change: borrowing OrderedMap.WriteTransaction
+  )
     throws(SystemError)
   {
     let name = IndexEntry.name(key.bytes)

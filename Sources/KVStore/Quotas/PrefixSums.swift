@@ -67,7 +67,9 @@ package struct PrefixSums: Sendable {
     if let known = try map.charge(ofUpload: key) { return known }
     let read = indexer.files.charge(ofUpload: key)
     index.change { map throws(SystemError) in
-      try map.map.withWriteTransaction { change throws(SystemError) in try map.updateQuotaCharge(upload: key, to: read, change) }
+      try map.map.withWriteTransaction { change throws(SystemError) in
+        try map.updateQuotaCharge(upload: key, to: read, change)
+      }
     }
     return try map.charge(ofUpload: key)
   }

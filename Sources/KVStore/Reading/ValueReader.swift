@@ -73,7 +73,9 @@ package struct StoredValue: ~Copyable, Sendable {
 
   /// Returns a range of the value without disk I/O. Returns nil if the file is compressed or the range is not in the
   /// page cache.
-  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? { compressionLabel == nil ? file.cachedBytes(offsets) : nil }
+  package func cachedBytes(_ offsets: Range<Int>) -> [UInt8]? {
+    compressionLabel == nil ? file.cachedBytes(offsets) : nil
+  }
 
   private static func readMetadata(
     _ file: borrowing File, _ status: File.Status, _ key: Key?

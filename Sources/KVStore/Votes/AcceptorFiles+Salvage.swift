@@ -22,7 +22,9 @@ extension AcceptorFiles {
     }
     guard version.hasBytes else {
       let attribute = try raisingFormatIfNeeded(ValueAttribute(version))
-      let name = try freeSpace.retryingIfDiskFull { () throws(SystemError) in try quarantinePlaceholder(attribute, of: key) }
+      let name = try freeSpace.retryingIfDiskFull { () throws(SystemError) in
+        try quarantinePlaceholder(attribute, of: key)
+      }
       return try await putMark(attribute, of: key, naming: Array(name.utf8), over: own?.ballot, for: reason)
     }
     guard try blobs.isStaged(version.registerValue, key, trustingTwin: false) else { return false }

@@ -185,7 +185,9 @@ package final class BallotStore: Sendable {
   }
 
   /// Returns the response to a read or a PREPARE, or nil if something must be written first.
-  func respondWithoutIO(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?) -> RegisterResponse? {
+  func respondWithoutIO(_ request: RegisterRequest, _ key: Key, group: UInt8, _ held: AcceptedValue?)
+    -> RegisterResponse?
+  {
     state.withLock { state in
       if case .prepare(let ballot) = request {
         guard state.acceptor.canPromiseAtOnce(ballot) else { return nil }

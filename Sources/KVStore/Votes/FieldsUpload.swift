@@ -77,7 +77,8 @@ extension StagedBlobs {
     let sealed = try StoreError.reading { () throws(SystemError) in
       try FieldsUpload.read(FieldsUpload.name(blob, of: key), in: dataDirectory.staging)
     }
-    guard let sealed, var value = try openValueMatching(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key) else {
+    guard let sealed, var value = try openValueMatching(sealed.attribute.checksum, sealed.attribute.valueBytes, of: key)
+    else {
       return nil
     }
     value.overrideMetadata(as: sealed.attribute, sealed.fields)
@@ -85,7 +86,9 @@ extension StagedBlobs {
   }
 
   /// Opens the key's value if it has the given checksum and length and is not known to be damaged.
-  private func openValueMatching(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError) -> StoredValue? {
+  private func openValueMatching(_ checksum: ValueChecksum, _ byteCount: Int, of key: Key) throws(StoreError)
+    -> StoredValue?
+  {
     do throws(StoreError) {
       guard let value = try files.open(key), value.attribute?.checksum == checksum, value.head.byteCount == byteCount
       else {

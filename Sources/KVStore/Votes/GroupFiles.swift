@@ -12,7 +12,10 @@ package final class GroupFiles: Sendable {
   /// A cache of the group summaries that had to be computed from the files.
   let summaries = GroupSummaries()
 
-  init(_ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: HoldingDirectories, _ keyLog: KeyLog?) {
+  init(
+    _ indexer: Indexer, _ acceptor: AcceptorFiles, _ changes: KeyChanges, _ shelves: HoldingDirectories,
+    _ keyLog: KeyLog?
+  ) {
     (self.indexer, self.acceptor, self.changes) = (indexer, acceptor, changes)
     (self.holdingDirectories, self.keyLog) = (shelves, keyLog)
   }

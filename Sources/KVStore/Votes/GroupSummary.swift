@@ -32,7 +32,8 @@ final class GroupSummaries: Sendable {
   private let entriesByGroup = Mutex<[Int: CacheEntry]>([:])
 
   func summary(of group: Int, _ usage: StoreUsage) -> GroupSummary? {
-    guard let kept = entriesByGroup.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.changeStamp) else {
+    guard let kept = entriesByGroup.withLock({ $0[group] }), usage.isUnchanged(shard: group, since: kept.changeStamp)
+    else {
       return nil
     }
     return kept.summary

@@ -72,7 +72,8 @@ package final class KeyRecords: Sendable {
   /// Returns whether the disk votes as if a key's bytes were lost, because its only copy is unreadable but still in
   /// place. A move then transfers a mark instead of the bytes.
   private func treatsBytesAsLost(of key: Key) -> Bool {
-    guard !features.isReplicated, files.readFailures.isPersistentlyUnreadable(key), ownershipFence.isShared(key.slot.group)
+    guard !features.isReplicated, files.readFailures.isPersistentlyUnreadable(key),
+      ownershipFence.isShared(key.slot.group)
     else {
       return false
     }
@@ -85,7 +86,9 @@ package final class KeyRecords: Sendable {
     let changeStamp = files.valueFileCache.changeStamp(of: key)
     guard let file = try openFile(of: key) else { return .held(nil) }
     let recorded = try StoreError.reading { () throws(SystemError) in
-      try self.recordedState(file, file.status(), of: key) { files.valueFileCache.keep($0, of: key, since: changeStamp) }
+      try self.recordedState(file, file.status(), of: key) {
+        files.valueFileCache.keep($0, of: key, since: changeStamp)
+      }
     }
     // The file may have been truncated by something other than this node. Update the index, so that comparisons show
     // it.
@@ -105,7 +108,9 @@ package final class KeyRecords: Sendable {
       return .held(nil)
     case .found(let file):
       // Reading the attribute may need disk I/O, so use only a cached record.
-      guard let status = try? file.status(), let record = files.valueFileCache.record(of: key, status) else { return nil }
+      guard let status = try? file.status(), let record = files.valueFileCache.record(of: key, status) else {
+        return nil
+      }
       return record.attribute.map { .held(AcceptedValue($0, status, record.label)) }
     }
   }

@@ -58,7 +58,8 @@ package enum LayoutFile {
   /// removing it. Returns false without a layout, or if the layout knows the disk under another name, which suggests a
   /// mistyped node name.
   package static func allowsAbsence(of name: String, inDataDirectory path: String) -> Bool {
-    guard let found = (try? readWithDiskID(inDataDirectory: path)) ?? nil, let layout = found.contents.record.known else {
+    guard let found = (try? readWithDiskID(inDataDirectory: path)) ?? nil, let layout = found.contents.record.known
+    else {
       return false
     }
     return layout.members.allSatisfy { $0.disk != found.disk || $0.name == name }
@@ -66,7 +67,9 @@ package enum LayoutFile {
 
   /// Reads the file and the disk's id from a data directory that another process may be serving. Returns nil if the
   /// directory has no store id.
-  package static func readWithDiskID(inDataDirectory path: String) throws(Unusable) -> (contents: Contents, disk: DiskID)? {
+  package static func readWithDiskID(inDataDirectory path: String) throws(Unusable) -> (
+    contents: Contents, disk: DiskID
+  )? {
     guard let root = try? Directory(path: path), let identifier = (try? StoreIdentifier.read(in: root, path)) ?? nil
     else { return nil }
     let record = (try? NodeRecord.read(in: root, path)) ?? nil

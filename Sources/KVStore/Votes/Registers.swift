@@ -96,7 +96,9 @@ package final class Registers: Sendable {
 
   /// Answers reads of several keys, as the single-key overload does. Uses only a few threads, because other requests
   /// need the disk too. `isCurrent` receives a key's index in `keys`.
-  package func readIfUncontended(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async -> [RegisterResponse?] {
+  package func readIfUncontended(_ keys: [Key], isCurrent: @escaping @Sendable (Int) -> Bool) async
+    -> [RegisterResponse?]
+  {
     await withTaskGroup(of: [(Int, RegisterResponse?)].self) { group in
       for first in 0..<min(Self.readThreadsMax, keys.count) {
         group.addTask(executorPreference: files.threads?.disk) {
@@ -129,7 +131,9 @@ package final class Registers: Sendable {
           guard let held = try await acceptedValueUnderLock(key) else { continue }
           page.append(HeldKey(key: key, ballot: held.ballot, registerValue: held.registerValue))
         } catch {
-          guard namesUnreadable, error.isDiskFault, files.readFailures.isPersistentlyUnreadable(key) else { throw error }
+          guard namesUnreadable, error.isDiskFault, files.readFailures.isPersistentlyUnreadable(key) else {
+            throw error
+          }
           page.append(HeldKey(unreadable: key))
         }
       }

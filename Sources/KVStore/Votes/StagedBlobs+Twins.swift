@@ -46,7 +46,8 @@ extension StagedBlobs {
     for key in [key, twin] {
       guard let place = try? files.openPlace(of: key), let file = try? place.directory.openFile(place.path.fileName),
         let status = try? file.status(), let name = try? Quarantine.quarantinedFileName(file, status),
-        (try? records.quarantinedAcceptedValue(name, file, status, of: key))?.registerValue.hasBytes(of: registerValue) == true
+        (try? records.quarantinedAcceptedValue(name, file, status, of: key))?.registerValue.hasBytes(of: registerValue)
+          == true
       else { continue }
       return name
     }

@@ -28,8 +28,9 @@ package final class StagedBlobs: Sendable {
   let freeSpace: FreeSpace
   let clock: TimestampClock
 
-  init(_ staging: StagingArea, _ records: KeyRecords, _ verifier: Verifier, _ freeSpace: FreeSpace, _ clock: TimestampClock)
-  {
+  init(
+    _ staging: StagingArea, _ records: KeyRecords, _ verifier: Verifier, _ freeSpace: FreeSpace, _ clock: TimestampClock
+  ) {
     (self.staging, self.records, self.verifier) = (staging, records, verifier)
     (self.freeSpace, self.clock) = (freeSpace, clock)
   }
@@ -165,7 +166,8 @@ package final class StagedBlobs: Sendable {
     guard let value = try files.open(key) else { return nil }
     // A read-only disk cannot write a missing attribute, so derive the upload id from the file's status.
     let found =
-      value.attribute?.blob ?? (dataDirectory.isReadOnly ? records.derivedBlobAndBallot(ofUnrecorded: value.status).0 : nil)
+      value.attribute?.blob
+      ?? (dataDirectory.isReadOnly ? records.derivedBlobAndBallot(ofUnrecorded: value.status).0 : nil)
     guard found == blob else { return nil }
     return value
   }

@@ -113,7 +113,8 @@ extension BackupStep {
       kind: kind, host: host, place: try BackupPlace(parsing: object.string("place") ?? ""), name: backup("name"),
       beganAtSeconds: began,
       retention: Retention(
-        lastCount: lastCount, dayCount: count("days"), weekCount: count("weeks"), keepsOnlyLastCount: object.integer("last") == nil
+        lastCount: lastCount, dayCount: count("days"), weekCount: count("weeks"),
+        keepsOnlyLastCount: object.integer("last") == nil
       ),
       hasAllHosts: object.integer("all_hosts") != 0, backupToHold: backup("held"), backupToRelease: backup("released"),
       addresses: try (object.string("addresses") ?? "").split(separator: ",").map(String.init).map(

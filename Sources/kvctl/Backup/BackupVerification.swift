@@ -44,9 +44,13 @@ struct BackupVerification {
       }
       guard let fault = contents.fault(of: file, status) else { return }
       damagedCount += 1
-      if damagedCount <= Self.listedDamagedFilesMax { faults.append("\(place)\(path.joined(separator: "/")): \(fault)") }
+      if damagedCount <= Self.listedDamagedFilesMax {
+        faults.append("\(place)\(path.joined(separator: "/")): \(fault)")
+      }
     }
-    if damagedCount > Self.listedDamagedFilesMax { faults.append("\(place) has \(Counted(damagedCount, "damaged file"))") }
+    if damagedCount > Self.listedDamagedFilesMax {
+      faults.append("\(place) has \(Counted(damagedCount, "damaged file"))")
+    }
     do throws(CommandError) { try census.verify(against: store, recorded, in: place) } catch {
       faults.append(error.message)
     }

@@ -68,7 +68,8 @@ struct HostBackup {
     let archive = try BackupArchive(of: step.host, in: step.place)
     try archive.remove(archive.unfinished.dropLast(Self.unfinishedMax))
     let settings = try SavedSettings(directory, dataPath: configuration.dataDirectory)
-    var manifest = BackupManifest(origins: try origins(), peers: configuration.peers, settings: settings.manifestEntries)
+    var manifest = BackupManifest(
+      origins: try origins(), peers: configuration.peers, settings: settings.manifestEntries)
     var snapshots: [StoreCensus] = []
     // Copy the disks that the host had when the snapshot was taken.
     for var store in try stores(listedIn: try snapshotPath(in: configuration.dataDirectory)) {
@@ -101,7 +102,9 @@ struct HostBackup {
     throws(CommandError)
   {
     let target = archive.place[name][store.name]
-    let ends = [Rsync.nanosecondTimesOption(at: target), "--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)"]
+    let ends = [
+      Rsync.nanosecondTimesOption(at: target), "--fsync", "\(try snapshotPath(in: store.directory))/", "\(target)",
+    ]
     let earlier = archive.complete.suffix(1) + archive.unfinished.suffix(Self.unfinishedMax)
     func copy(linkingBelow base: String) throws(CommandError) -> Set<String> {
       try Rsync.copyStore(earlier.map { "--link-dest=\(base)\($0)/\(store.name)" } + ends, onProgress: onProgress)

@@ -55,7 +55,9 @@ struct HostRestore {
     for (store, path) in targets.filled { lines += try plan(store, into: path) }
     report(.chosen(name))
     report(
-      .text("would restore the backup \(name), with \(Counted(manifest.settings.count, "file")) of \(directory.keysDirectory)*"))
+      .text(
+        "would restore the backup \(name), with \(Counted(manifest.settings.count, "file")) of \(directory.keysDirectory)*"
+      ))
     for line in lines { report(.text(line)) }
     for path in targets.emptied { report(.text("would empty \(path), which is not in the backup")) }
   }

@@ -28,10 +28,13 @@ struct SavedSettings {
       try CommandError.wrappingFileError(path) { () throws(SystemError) in try Directory(path: path).names() }
     }
     let node = try Self.status(of: dataPath)
-    var (pending, count, byteCount) = (try names("\(parent)/").filter(isConfigurationFile).map { ($0, HostFile.Readers.all) }, 0, 0)
+    var (pending, count, byteCount) = (
+      try names("\(parent)/").filter(isConfigurationFile).map { ($0, HostFile.Readers.all) }, 0, 0
+    )
     while let (name, limit) = pending.popLast() {
       let path = "\(parent)/\(name)"
-      guard path != "\(directory.keysDirectory)/\(UnfinishedCommand.name)", let status = try Self.status(of: path) else {
+      guard path != "\(directory.keysDirectory)/\(UnfinishedCommand.name)", let status = try Self.status(of: path)
+      else {
         continue
       }
       (count, byteCount) = (count + 1, byteCount + status.byteCount)
@@ -110,7 +113,8 @@ struct SavedSettings {
   private func isConfigurationFile(_ name: String) -> Bool {
     let top = "\(parent)/\(name.prefix { $0 != "/" })"
     return directory.isStandard
-      ? top.hasPrefix(directory.keysDirectory) : [directory.mainFilePath, directory.dropIns, directory.keysDirectory].contains(top)
+      ? top.hasPrefix(directory.keysDirectory)
+      : [directory.mainFilePath, directory.dropIns, directory.keysDirectory].contains(top)
   }
 
   /// Returns the paths that `configuration` refers to but that are not among the saved files.
@@ -163,7 +167,9 @@ struct SavedSettings {
   func install() throws(CommandError) {
     for (name, file) in files {
       let path = "\(parent)/\(name)"
-      if (try? Self.contents(of: path)) != file.contents { try Self.write(file, at: path, owner: directory.keysDirectory) }
+      if (try? Self.contents(of: path)) != file.contents {
+        try Self.write(file, at: path, owner: directory.keysDirectory)
+      }
     }
     try CommandError.wrappingFileError(directory.dropIns) { () throws(SystemError) in
       let dropIns = try Directory(path: directory.dropIns)
@@ -193,7 +199,9 @@ struct SavedSettings {
   }
 
   private static func contents(of path: String) throws(CommandError) -> [UInt8] {
-    try CommandError.wrappingFileError(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: bytesMax) }
+    try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try File(path: path).contents(bytesMax: bytesMax)
+    }
   }
 }
 

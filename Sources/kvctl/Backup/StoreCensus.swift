@@ -57,7 +57,9 @@ struct StoreCensus {
     tally.byteCount &+= status.byteCount
     // A value and its version, which may be one file, are in the same group's directory.
     if !seenHardLinks.directory.elementsEqual(path.prefix(2)) { seenHardLinks = (Array(path.prefix(2)), []) }
-    if status.linkCount == 1 || seenHardLinks.inodes.insert(status.inode).inserted { distinctBytes &+= status.byteCount }
+    if status.linkCount == 1 || seenHardLinks.inodes.insert(status.inode).inserted {
+      distinctBytes &+= status.byteCount
+    }
   }
 
   /// Returns the key that is stored at a path such as `values/3f/photo`.

@@ -51,7 +51,8 @@ struct BenchWorker: Sendable {
       do throws(CommandError) {
         try await connections.withConnection(nodes.candidates(for: key), subject: "DEL \(key)") {
           (connection) async throws(CommandError) in
-          let answer = try await connection.sendRequest(HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes)))
+          let answer = try await connection.sendRequest(
+            HTTPRequestHead(method: "DELETE", target: HTTPTarget(key: key.bytes)))
           guard answer.status == 204 || answer.status == 404 else {
             throw try await connection.failure(answer, method: "DELETE")
           }

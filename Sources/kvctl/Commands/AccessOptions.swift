@@ -35,7 +35,9 @@ struct TokenOption: ParsableArguments {
 
   private static func read(_ path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "access key")
-    return try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax + 1) }
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try file.contents(bytesMax: fileBytesMax + 1)
+    }
   }
 
   private static func validatedAccessKey(_ contents: [UInt8], _ source: String) throws(CommandError) -> String {

@@ -77,7 +77,8 @@ struct BackupCommand: ParsableCommand {
         throw CommandError(
           error.status, "\(error.message)\nthe backup failed; earlier backups are unchanged", cause: error.cause)
       }
-      try StandardOutput().write(lines: [outcome(of: name, hosts, step)] + heldBackupLines(hosts.findings, except: step.backupToRelease))
+      try StandardOutput().write(
+        lines: [outcome(of: name, hosts, step)] + heldBackupLines(hosts.findings, except: step.backupToRelease))
       try hosts.run(.prune)
     }
   }
@@ -92,7 +93,8 @@ struct BackupCommand: ParsableCommand {
       }
       for kind in [BackupStep.Kind.finish, .copy] { try hosts.run(kind) }
       // All hosts hold the same backup, including hosts that have lost fewer values.
-      let chosen = held.filter { $0 != released }.min() ?? (retention.keepsOnlyLastCount ? nil : hosts.findings.depleted.max())
+      let chosen =
+        held.filter { $0 != released }.min() ?? (retention.keepsOnlyLastCount ? nil : hosts.findings.depleted.max())
       try hosts.run(.commit) { $0.backupToHold = chosen }
     } catch {
       // If the discard fails, the next run removes the remains, and the status reports them until then.

@@ -30,7 +30,9 @@ struct Cat: ParsableCommand {
     try exitingOnError { () throws(CommandError) in
       var parsed: [Key] = []
       for text in keys { parsed.append(try KeyText.key(text, isEncoded: isEncoded)) }
-      let (version, nodes, retries) = (try versionOption.parse(), try nodeOptions.load(), retryOptions.singleValueRetries)
+      let (version, nodes, retries) = (
+        try versionOption.parse(), try nodeOptions.load(), retryOptions.singleValueRetries
+      )
       try Runtime.run { [parsed] () async throws(CommandError) in
         for key in parsed { try await Get.get(key, version, nil, nodes, retries, showsProgress: false) }
       }

@@ -30,7 +30,8 @@ struct CertificateCommand: ParsableCommand {
           throw CommandError(.configuration, "there are no [Peers] to make certificates for")
         }
         let further = try names.names(among: peers)
-        try making.issueMissingCertificates(by: CertificateFiles.authority, peers.map { ($0.name, HostCertificate.hosts(of: $0, further)) })
+        try making.issueMissingCertificates(
+          by: CertificateFiles.authority, peers.map { ($0.name, HostCertificate.hosts(of: $0, further)) })
       }
     }
   }
@@ -149,7 +150,9 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup(visibility: .private) var progress: ProgressOption
 
     func run() throws {
-      try exitingOnError { () throws(CommandError) in try making.issueMissingCertificates(by: CertificateFiles.clients, names.map { ($0, []) }) }
+      try exitingOnError { () throws(CommandError) in
+        try making.issueMissingCertificates(by: CertificateFiles.clients, names.map { ($0, []) })
+      }
     }
 
     private static func parse(_ text: String) throws -> String {
@@ -167,7 +170,9 @@ struct CertificateCommand: ParsableCommand {
     @OptionGroup var validity: DaysOption
 
     /// Creates the authority and the certificates that do not exist yet.
-    func issueMissingCertificates(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])]) throws(CommandError) {
+    func issueMissingCertificates(by authorityName: String, _ owners: [(name: String, hosts: [PeerAddress.Host])])
+      throws(CommandError)
+    {
       let taken = [CertificateFiles.authority, CertificateFiles.clients]
       if let owner = owners.first(where: { taken.contains($0.name) }) {
         throw CommandError(.failure, "\(owner.name): this name is taken, by an authority's files")

@@ -64,7 +64,9 @@ struct Check: ParsableCommand {
       do throws(CommandError) { found.append(try result.get()) } catch { errors.append(error) }
     }
     guard !found.isEmpty else { return try HostStores.fail(with: errors) }
-    let (summary, stranded) = (ScrubSummary(sumOf: found.map(\.summary)), StrandedValueCounts(sumOf: found.compactMap(\.stranded)))
+    let (summary, stranded) = (
+      ScrubSummary(sumOf: found.map(\.summary)), StrandedValueCounts(sumOf: found.compactMap(\.stranded))
+    )
     let text =
       isJSON
       ? CheckText.json(summary, found.flatMap(\.events), stranded)
@@ -129,7 +131,8 @@ struct Check: ParsableCommand {
     let layout = found?.contents.record.known
     let name = configuration?.nodeName ?? ""
     let peers = configuration?.peers ?? []
-    guard layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedStandalone(dataDirectory: path),
+    guard
+      layout != nil || peers.contains(where: { $0.name == name }) && !Joining.isMarkedStandalone(dataDirectory: path),
       // During a move, values are stored on hosts that do not own them yet.
       layout?.next == nil
     else { return nil }

@@ -108,7 +108,8 @@ extension CompletionKind {
       let isAllowed = { (text: String) in text.utf8.first != UInt8(ascii: "-") || options.count < index }
       let typed = Array(word.utf8)
       guard isAllowed(word), let prefix = isEncoded ? try? PercentCoding.decode(typed.span) : typed else { return [] }
-      let keys = CompleteKeys.candidates(prefix, (try? NodeOptions.parse(Self.connectionArguments(in: words))) ?? NodeOptions())
+      let keys = CompleteKeys.candidates(
+        prefix, (try? NodeOptions.parse(Self.connectionArguments(in: words))) ?? NodeOptions())
       let texts = keys.compactMap { KeyCompletion.literal(isEncoded ? PercentCoding.encode($0) : $0) }.filter(isAllowed)
       // A completion script saved from an earlier release evaluates the completions, so it gets only inert ones.
       return unquoted == nil ? texts.filter(KeyCompletion.isShellSafe) : texts

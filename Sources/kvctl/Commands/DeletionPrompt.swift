@@ -16,7 +16,8 @@ struct DeletionPrompt: Sendable {
     progress.end()
     guard sum.values > 0 else { throw .noKeys("DEL", below: prefix) }
     try Confirmation.ask(
-      "delete \(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes))) \(scopeText)?", orElse: "nothing was deleted")
+      "delete \(Quantity.values(sum.values)) (\(Quantity.bytes(sum.bytes))) \(scopeText)?",
+      orElse: "nothing was deleted")
   }
 
   private var scopeText: String { prefix.isEmpty ? "in the whole cluster" : "below \(PrintableText.escape(prefix))" }

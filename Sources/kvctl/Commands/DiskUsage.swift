@@ -72,8 +72,9 @@ struct DiskUsage: ParsableCommand {
   private static func oldVersions(below prefix: [UInt8], _ nodes: Nodes) async -> (count: Int, bytes: Int)? {
     guard let rules = try? await PrefixRules.read(nodes) else { return nil }
     do throws(CommandError) {
-      let sum = try await VersionListing(rules.versionedSubrequests(of: VersionListRequest(prefix: prefix)), nodes).total(
-        where: \.isOldValue)
+      let sum = try await VersionListing(rules.versionedSubrequests(of: VersionListRequest(prefix: prefix)), nodes)
+        .total(
+          where: \.isOldValue)
       return sum.count > 0 ? sum : nil
     } catch {
       Process.writeError("kvctl: old versions are not counted: \(error.message)\n")

@@ -101,7 +101,8 @@ struct Follow: ParsableCommand {
           .usage, "FOLLOW: standard input is not a terminal, so add --yes or --dry-run; nothing was changed")
       }
       let run = ImportRun(
-        nodes: order.nodes, asksForConfirmation: !yes, isDryRun: dryRun, verifies: verify, site: once ? nil : try secondSiteSetup(order.nodes))
+        nodes: order.nodes, asksForConfirmation: !yes, isDryRun: dryRun, verifies: verify,
+        site: once ? nil : try secondSiteSetup(order.nodes))
       try Runtime.run(threadCount: order.threadCount) { [all] () async throws(CommandError) in
         guard all else { return try await run.run([order]) }
         let buckets = try await order.source.buckets(ConnectionCache(order.nodes))
@@ -134,7 +135,8 @@ struct Follow: ParsableCommand {
 
   private func secondSiteSetup(_ nodes: Nodes) throws(CommandError) -> SiteSetup {
     let isOwnCluster =
-      !nodes.hasExplicitEndpoints && !nodeOptions.transportOptions.hasCredentials && nodeOptions.configurationOption.name == nil
+      !nodes.hasExplicitEndpoints && !nodeOptions.transportOptions.hasCredentials
+      && nodeOptions.configurationOption.name == nil
     guard directory != nil || dryRun || isOwnCluster else {
       let remedy =
         """

@@ -75,7 +75,9 @@ struct InitCommand: ParsableCommand {
     try checkNotManuallyConfigured(options, directory)
     let founding = try Founding(options, in: directory)
     let rollout = Rollout(directory: directory, ownName: founding.own.name, shell: sshOptions.shell)
-    if !rollout.usesSSH, !founding.changesList { rollout.alreadyJoinedHosts = try Membership(directory).report().joinedHosts }
+    if !rollout.usesSSH, !founding.changesList {
+      rollout.alreadyJoinedHosts = try Membership(directory).report().joinedHosts
+    }
     let steps = try rollout.check(founding.deliveries, showsContents: true)
     let output = try StandardOutput()
     try output.write(lines: summary(options, copies: founding.copies))
@@ -90,7 +92,8 @@ struct InitCommand: ParsableCommand {
 
   /// Throws if this host already has these peers in a hand-written configuration. The error shows the `--take-over`
   /// command to run instead.
-  private func checkNotManuallyConfigured(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
+  private func checkNotManuallyConfigured(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError)
+  {
     guard try directory.read()[.identifier] == nil, try directory.configuration().peers == options.peers, !requiresTLS,
       !takesBack
     else { return }
@@ -102,7 +105,8 @@ struct InitCommand: ParsableCommand {
   }
 
   private func takeOver(_ options: Founding.Options, _ directory: HostDirectory) throws(CommandError) {
-    let pair = try authority.map { path throws(CommandError) in try CertificateFiles(directory: path).read(CertificateFiles.authority)
+    let pair = try authority.map { path throws(CommandError) in
+      try CertificateFiles(directory: path).read(CertificateFiles.authority)
     }
     if let pair {
       _ = try HostCertificate.translatingTLSError { () throws(TLSError) in try CertificateAuthority(pair) }

@@ -19,7 +19,9 @@ struct KeepRulePrompt: Sendable {
     let text: String
     do throws(CommandError) { text = try await lossDescription(by: rules, nodes) } catch {
       // An access key that may set rules need not be allowed to list.
-      if asksForConfirmation { throw CommandError(error.status, "\(error.message); add --yes to change the rule without a count") }
+      if asksForConfirmation {
+        throw CommandError(error.status, "\(error.message); add --yes to change the rule without a count")
+      }
       text = "the old versions that would be destroyed cannot be counted: \(error.message)"
     }
     try Confirmation.announce(

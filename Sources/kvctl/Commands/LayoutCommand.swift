@@ -74,7 +74,9 @@ struct LayoutCommand: ParsableCommand {
     /// Returns the free space of each planned host that reports its status.
     private static func freeBytes(_ nodes: Nodes) async -> [String: Int] {
       let limits = nodes.configuration.limits
-      let answers = await nodes.mapConcurrently { ($0.name ?? "", await ClusterStatusClient.requestStatus(of: $0, limits)) }
+      let answers = await nodes.mapConcurrently {
+        ($0.name ?? "", await ClusterStatusClient.requestStatus(of: $0, limits))
+      }
       return Dictionary(
         answers.compactMap { name, answer in if case .up(let status) = answer { (name, status.freeBytes) } else { nil }
         },

@@ -134,7 +134,9 @@ struct NewToken: ParsableCommand {
     let token = Token(
       name: try CommandError.parsingArgument("the name", name, NodeName.parse), digest: SHA256.digest(Array(text.utf8)),
       grants: try CommandError.parsingArgument("--allow and --prefix", try grantsText(), Grants.init(parsing:)),
-      until: try until.map { day throws(CommandError) in try CommandError.parsingArgument("--until", day, Day.init(parsing:)) },
+      until: try until.map { day throws(CommandError) in
+        try CommandError.parsingArgument("--until", day, Day.init(parsing:))
+      },
       signingSecret: signsS3 || !buckets.isEmpty || secretFile != nil ? text : nil)
     guard token.grants != .none else {
       throw CommandError(.usage, "--allow: an access key that allows nothing is of no use")

@@ -66,7 +66,9 @@ struct NodeOptions: ParsableArguments {
     let configuration = isRead ? try ConfigurationOption.read(config) : Configuration(nodeName: "")
     // Root's access key also applies if the hosts of this host's cluster are named explicitly.
     let own = isRead ? configuration : transportOptions.hasCredentials ? nil : try? configurationOption.load()
-    if let own, let listed = RootToken.configuredAddresses(nodes, in: own), try transportOptions.rootToken(own, listed) != nil {
+    if let own, let listed = RootToken.configuredAddresses(nodes, in: own),
+      try transportOptions.rootToken(own, listed) != nil
+    {
       return Nodes(configuration, named: listed, connectionOptions: try transportOptions.load(own, listed))
     }
     return Nodes(configuration, named: nodes, connectionOptions: try transportOptions.load(configuration, nodes))

@@ -56,7 +56,8 @@ struct Put: ParsableCommand {
       let terms = try writeOptions()
       let nodes = try nodeOptions.load()
       let (showsProgress, isJSON, retries) = (!progress.isOff, json.isOn, manyOptions.singleValueRetries)
-      let firstBytes = file == nil ? try ImplicitStandardInput(argument: keyArgument.key, key: values[0].key).firstBytes() : []
+      let firstBytes =
+        file == nil ? try ImplicitStandardInput(argument: keyArgument.key, key: values[0].key).firstBytes() : []
       if file == "-", Terminal.isStandardInput {
         Process.writeError("kvctl: type the value; Ctrl-D on a line of its own ends it\n")
       }
@@ -112,7 +113,8 @@ struct Put: ParsableCommand {
 
   /// Uploads one file. `firstBytes` are the bytes that have already been read from it.
   private static func put(
-    _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.WriteOptions, _ nodes: Nodes, showsProgress: Bool,
+    _ key: Key, _ path: String, _ firstBytes: [UInt8], _ terms: Upload.WriteOptions, _ nodes: Nodes,
+    showsProgress: Bool,
     isJSON: Bool
   ) async throws(CommandError) {
     let name = path == "-" ? "standard input" : path
@@ -128,7 +130,9 @@ struct Put: ParsableCommand {
     defer { progress.end() }
     var resumed: ValueChecksum?
     if byteCount == status.byteCount, status.byteCount >= ResumableUpload.bytesMin {
-      resumed = try await ResumableUpload(file, status, name: name, to: key, terms, nodes, onBytesSent: progress.addTransferredBytes).run()
+      resumed = try await ResumableUpload(
+        file, status, name: name, to: key, terms, nodes, onBytesSent: progress.addTransferredBytes
+      ).run()
     }
     let checksum: ValueChecksum
     if let resumed {

@@ -48,7 +48,9 @@ struct PutArguments {
       if let other = pathsByName.updateValue(path, forKey: Self.name(path)) {
         throw CommandError(.usage, "PUT: \(other) and \(path) would get the same key: use put -r, or two prefixes")
       }
-      guard let status = try CommandError.wrappingFileError(path, { () throws(SystemError) in try File.status(ofPath: path) })
+      guard
+        let status = try CommandError.wrappingFileError(
+          path, { () throws(SystemError) in try File.status(ofPath: path) })
       else {
         throw CommandError(.failure, "\(path): No such file or directory")
       }

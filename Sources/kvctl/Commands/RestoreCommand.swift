@@ -62,7 +62,8 @@ struct RestoreCommand: ParsableCommand {
       } catch {
         throw CommandError(error.status, "\(error.message)\nnothing was changed", cause: error.cause)
       }
-      try StandardOutput().write(lines: nonLocalAddressWarnings(of: own, among: peers) + restoreWarnings(hosts, isWhole: isWhole, later))
+      try StandardOutput().write(
+        lines: nonLocalAddressWarnings(of: own, among: peers) + restoreWarnings(hosts, isWhole: isWhole, later))
       guard !ownHost.isDryRun else { return }
       if !yes { try Confirmation.askAboutPlan() }
       try restore(hosts, stopping: later, .current(on: own))

@@ -54,7 +54,11 @@ struct DisksOption: ParsableArguments {
   var patterns: [String]? { texts.isEmpty ? nil : texts.flatMap { $0.split(separator: " ").map(String.init) } }
 
   func validate() throws {
-    guard (patterns ?? []).allSatisfy({ $0.hasPrefix("/") && !$0.hasSuffix("/") && DiskSettings.hasOnlyAllowedCharacters($0) }) else {
+    guard
+      (patterns ?? []).allSatisfy({
+        $0.hasPrefix("/") && !$0.hasSuffix("/") && DiskSettings.hasOnlyAllowedCharacters($0)
+      })
+    else {
       throw ValidationError(
         "--disks: expected mount points such as /mnt/disk1 or '/mnt/disk*', without a slash at the end")
     }

@@ -82,7 +82,9 @@ struct SourceOptions: ParsableArguments {
 
   private static func secret(in path: String) throws(CommandError) -> [UInt8] {
     let file = try SecretFile.open(path, with: "access key")
-    return try CommandError.wrappingFileError(path) { () throws(SystemError) in try file.contents(bytesMax: fileBytesMax) }
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try file.contents(bytesMax: fileBytesMax)
+    }
   }
 
   private func credentials(in path: String) throws(CommandError) -> S3Credentials {

@@ -59,7 +59,8 @@ struct Undo: ParsableCommand {
     try exitingOnError { () throws(CommandError) in
       let prefix = try KeyText.bytes(prefix, isEncoded: isEncoded, what: "the prefix")
       let since = try CommandError.parsingArgument("--since", since, PastTime.init(parsing:))
-      let token = try token.map { name throws(CommandError) in try CommandError.parsingArgument("--token", name, NodeName.parse)
+      let token = try token.map { name throws(CommandError) in
+        try CommandError.parsingArgument("--token", name, NodeName.parse)
       }
       guard yes || dryRun || Terminal.isStandardInput else {
         throw CommandError(
@@ -107,7 +108,9 @@ struct Undo: ParsableCommand {
     let folder = TreePrefix.bytes(prefix)
     // An access key for the folder may not list the key of the same name, so that key is included only if a rule covers
     // it.
-    let named = folder == prefix ? [] : rules.versionedSubrequests(of: VersionListRequest(prefix: prefix, listsExactKeyOnly: true))
+    let named =
+      folder == prefix
+      ? [] : rules.versionedSubrequests(of: VersionListRequest(prefix: prefix, listsExactKeyOnly: true))
     let all = named + (folder.count <= Key.bytesMax ? [VersionListRequest(prefix: folder)] : [])
     let kept = all.flatMap(rules.versionedSubrequests)
     guard !kept.isEmpty else {

@@ -29,7 +29,9 @@ struct ImplicitStandardInput {
 
   private func refusal(_ state: String, dash purpose: String) -> CommandError {
     CommandError(
-      .usage, "PUT \(key): standard input \(state): name a file, or write - \(purpose)\(suggestedCommand.map { "; \($0)" } ?? "")")
+      .usage,
+      "PUT \(key): standard input \(state): name a file, or write - \(purpose)\(suggestedCommand.map { "; \($0)" } ?? "")"
+    )
   }
 
   /// A suggestion for the intended command, if the only argument names a file.

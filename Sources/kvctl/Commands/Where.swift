@@ -81,7 +81,9 @@ struct Where: ParsableCommand {
     var unknownBecause: String?
   }
 
-  private static func findStrandedCopy(of key: Key, at endpoint: Endpoint, _ limits: Limits) async -> StrandedSearchResult {
+  private static func findStrandedCopy(of key: Key, at endpoint: Endpoint, _ limits: Limits) async
+    -> StrandedSearchResult
+  {
     var place = StrandedSearchResult(endpoint: endpoint)
     var request = ListRequest(prefix: key.bytes)
     (request.listsStrandedValues, request.listsLocalValuesOnly, request.limit, request.format) = (true, true, 1, .lines)

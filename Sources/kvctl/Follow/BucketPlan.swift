@@ -76,7 +76,9 @@ struct BucketPlan: Sendable {
       lines.append("to delete: \(Quantity.values(survey.deletedCount)) that the source no longer has")
     }
     lines += changes.differing.flatMap(effects).map { "not set, as the bucket here is in use: \($0)" }
-    if survey.skippedKeyCount > 0 { lines.append("not kept: \(Counted(survey.skippedKeyCount, "key")), as named above") }
+    if survey.skippedKeyCount > 0 {
+      lines.append("not kept: \(Counted(survey.skippedKeyCount, "key")), as named above")
+    }
     if context.listing.listsVersions, survey.hasChanges {
       lines.append("not kept: the ids of versions: they get new ones")
     }

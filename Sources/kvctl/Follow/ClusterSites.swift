@@ -60,7 +60,8 @@ struct ClusterSites: SlotSites {
   var nowMilliseconds: Int64 { Moment.now.milliseconds }
 
   func missingSince(_ versions: [VersionName], of key: [UInt8]) -> [Int64]? {
-    context.listing.listsVersions ? context.missingVersions?.missingSince(versions, of: key, atMilliseconds: nowMilliseconds) : nil
+    context.listing.listsVersions
+      ? context.missingVersions?.missingSince(versions, of: key, atMilliseconds: nowMilliseconds) : nil
   }
 
   func sourceSlots(_ request: SlotsRequest) async throws(CommandError) -> SlotsResponse {
@@ -130,7 +131,8 @@ struct ClusterSites: SlotSites {
     return try await ObjectCopy(key: try Self.key(version.key), download: download, sites: self).run(over: present)
   }
 
-  func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState? {
+  func delete(as marker: SourceVersion, over present: ExpectedKeyState) async throws(CommandError) -> ExpectedKeyState?
+  {
     let key = try Self.key(marker.key)
     try context.deletionGuard?.recordDeletion()
     let head = HTTPRequestHead(

@@ -61,7 +61,9 @@ final class Follower {
     }
     // Remove all files, so that no access key is left behind.
     for name in FollowerDirectory.Name.allCases { try directory.write(name, nil) }
-    try CommandError.wrappingFileError(directory.missingVersions.path) { () throws(SystemError) in try directory.missingVersions.forgetAll() }
+    try CommandError.wrappingFileError(directory.missingVersions.path) { () throws(SystemError) in
+      try directory.missingVersions.forgetAll()
+    }
     Process.writeOutput("\(context.name) follows \(context.source.address) no more (kvctl history)\n")
   }
 
@@ -86,7 +88,8 @@ final class Follower {
     let proven = min(start, rules.now)
     completeUpTo = proven
     reporter.update { $0.completeUpToMilliseconds = proven.milliseconds }
-    return hasDigests ? Self.pause : min(max(Instant.now.since(began), Self.listingPauseBounds.min), Self.listingPauseBounds.max)
+    return hasDigests
+      ? Self.pause : min(max(Instant.now.since(began), Self.listingPauseBounds.min), Self.listingPauseBounds.max)
   }
 
   private func reload() throws(CommandError) {
@@ -109,7 +112,9 @@ final class Follower {
       throw CommandError(.failure, "FOLLOW \(context.name): no rule would keep what the source replaces; \(remedy)")
     }
     var policy = SitePolicy(keepSeconds: seconds, nowMilliseconds: min(rules.now, .now).milliseconds)
-    (policy.completeUntilMilliseconds, policy.isRemovalPaused) = (completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused)
+    (policy.completeUntilMilliseconds, policy.isRemovalPaused) = (
+      completeUpTo?.milliseconds, isHolding || rules.isExpiryPaused
+    )
     return policy
   }
 
@@ -174,7 +179,8 @@ final class Follower {
     if let error = counts.fatalFailure ?? counts.lastFailure { throw error }
     guard tally.skippedKeyCount > 0 else { return }
     throw CommandError(
-      .failure, "FOLLOW \(context.name): \(Counted(tally.skippedKeyCount, "key")) cannot be copied; the journal names them")
+      .failure,
+      "FOLLOW \(context.name): \(Counted(tally.skippedKeyCount, "key")) cannot be copied; the journal names them")
   }
 
   private func record(failure text: String?) {

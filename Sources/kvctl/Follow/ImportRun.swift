@@ -58,7 +58,8 @@ struct ImportRun: Sendable {
     }
     throw CommandError(
       comparison.unimportableKeyCount == 0 ? .preconditionFailed : .failure,
-      "\(order.name): all is there but \(Counted(comparison.skippedKeyCount, "key")), named above; clients can write there")
+      "\(order.name): all is there but \(Counted(comparison.skippedKeyCount, "key")), named above; clients can write there"
+    )
   }
 
   /// Warns if the import may exceed a quota. This is not an error, because a copy may replace a value and so need no

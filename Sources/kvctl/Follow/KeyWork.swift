@@ -68,7 +68,9 @@ final class KeyWork: Sendable {
     if mode == .copy { return try count(try await key.run(listed: listed), of: key.key) }
     let histories = if let listed { listed } else { try await key.histories() }
     if mode == .survey { return try count(try await key.decide(histories), of: key.key) }
-    if case .reached(let plan) = try await key.decide(histories), plan.writes { tally.update { $0.changedDuringVerificationCount += 1 } }
+    if case .reached(let plan) = try await key.decide(histories), plan.writes {
+      tally.update { $0.changedDuringVerificationCount += 1 }
+    }
     for (source, target) in histories.pairs {
       try await VersionCheck(source: source, target: target, sites: key.sites).verify()
     }

@@ -71,7 +71,8 @@ struct ObjectCopy {
     return partSizes.isEmpty ? .none : .parts(PartsDigest(of: key, sizes: partSizes))
   }
 
-  private func head(_ tags: S3Tags, partSizes: [Int], _ proof: VerificationMethod, over present: ExpectedKeyState) throws(CommandError)
+  private func head(_ tags: S3Tags, partSizes: [Int], _ proof: VerificationMethod, over present: ExpectedKeyState)
+    throws(CommandError)
     -> HTTPRequestHead
   {
     guard !download.fields.contains("x-amz-missing-meta") else {
@@ -124,7 +125,9 @@ struct ObjectCopy {
   }
 
   /// Adds bytes to the checksum and the proof. Throws if these are the last bytes and they do not match the ETag.
-  private func verify(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: VerificationMethod) throws(CommandError) {
+  private func verify(_ bytes: [UInt8], _ checksum: borrowing Checksum, _ proof: VerificationMethod)
+    throws(CommandError)
+  {
     bytes.withBytes { checksum.update($0) }
     switch proof {
     case .parts(let digest):

@@ -108,7 +108,8 @@ final class SourceDownload {
   /// Fetches the version's tags. Returns nil if the version no longer exists.
   func tags() async throws(CommandError) -> S3Tags? {
     guard fields["x-amz-tagging-count"] ?? "0" != "0" else { return try? S3Tags() }
-    let reply = try await source.sendRequest("GET", version.target(["tagging": []]), connections, subject: version.subject)
+    let reply = try await source.sendRequest(
+      "GET", version.target(["tagging": []]), connections, subject: version.subject)
     switch reply.head.status {
     case 404: return nil
     case 403 where source.skipsDenied: return try? S3Tags()

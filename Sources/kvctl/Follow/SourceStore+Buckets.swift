@@ -70,7 +70,9 @@ extension SourceStore {
   func settings(of bucket: String, _ connections: ConnectionCache) async throws(CommandError) -> BucketSettings {
     var settings = try await settings(of: bucket, kinds: BucketSettings.Kind.allCases, connections)
     let (path, subject) = (Array(bucket.utf8), "BUCKET \(bucket)")
-    if settings.settings[.policy] != nil { try await dropPolicyIfPublicAccessBlocked(at: path, &settings, subject, connections) }
+    if settings.settings[.policy] != nil {
+      try await dropPolicyIfPublicAccessBlocked(at: path, &settings, subject, connections)
+    }
     // These settings are never copied, so an error only omits a line from the plan.
     for name in ["encryption", "replication", "notification", "website", "acl"] {
       let reply = try? await sendRequest("GET", HTTPTarget(s3: path, [name: []]), connections, subject: subject)

@@ -88,7 +88,8 @@ struct TargetBucket: Sendable {
     try await retries.run { () async throws(CommandError) in try await SettingsClient(context.nodes).change(request) }
   }
 
-  private func sendRequest(_ method: String, _ query: [String: [UInt8]], _ document: [UInt8] = []) async throws(CommandError)
+  private func sendRequest(_ method: String, _ query: [String: [UInt8]], _ document: [UInt8] = [])
+    async throws(CommandError)
     -> [UInt8]
   {
     let (client, target) = (BucketClient(nodes: context.nodes), HTTPTarget(s3: Array(name.utf8), query))

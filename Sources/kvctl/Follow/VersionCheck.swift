@@ -28,7 +28,8 @@ struct VersionCheck {
   /// be checked again.
   func amend() async throws(CommandError) {
     guard let download = try await SourceDownload(source, sites.context.source, sites.connections, .headers),
-      try await amend(like: download) == false, source.isCurrent, target.isCurrent, let present = ExpectedKeyState(target)
+      try await amend(like: download) == false, source.isCurrent, target.isCurrent,
+      let present = ExpectedKeyState(target)
     else { return }
     _ = try await sites.copy(source, over: present)
   }

@@ -94,7 +94,8 @@ enum AdoptionWork: Sendable {
       for key in keys { take(key) }
       return
     }
-    for group in try CommandError.wrappingFileError(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    for group in try CommandError.wrappingFileError(
+      StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
     {
       for value in try refusedKeys(group, adoption) { take(value.key) }
     }
@@ -103,7 +104,9 @@ enum AdoptionWork: Sendable {
   private static func refusedKeys(
     _ group: Int, _ adoption: borrowing Adoption
   ) throws(CommandError) -> [Adoption.Refused] {
-    try CommandError.wrappingFileError(StoreName.refused) { () throws(SystemError) in try adoption.refusedValues(of: group) }
+    try CommandError.wrappingFileError(StoreName.refused) { () throws(SystemError) in
+      try adoption.refusedValues(of: group)
+    }
   }
 
   private static func list(_ adoption: borrowing Adoption, isJSON: Bool) throws(CommandError) {
@@ -113,7 +116,8 @@ enum AdoptionWork: Sendable {
     }
     var isFirst = true
     if isJSON { try output.write("{\"joining\":\(waitingCount),\"refused\":[") }
-    for group in try CommandError.wrappingFileError(StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
+    for group in try CommandError.wrappingFileError(
+      StoreName.refused, { () throws(SystemError) in try adoption.refusedGroups() })
     {
       for value in try refusedKeys(group, adoption) {
         let time = HTTPDate(nanosecondsSince1970: value.storedAtNanoseconds).timestamp
@@ -212,7 +216,9 @@ struct PendingAdoptions {
       let before = keys.count
       var left: [Key] = []
       for key in keys {
-        switch try CommandError.wrappingFileError("'\(key)'", { () throws(SystemError) in try adoption.importStatus(of: key) }) {
+        switch try CommandError.wrappingFileError(
+          "'\(key)'", { () throws(SystemError) in try adoption.importStatus(of: key) })
+        {
         case .waiting: left.append(key)
         case .taken: report.add(.stored)
         case .refused(let reason): report.fail(CommandError(.preconditionFailed, "'\(key)': \(reason)"))

@@ -24,7 +24,9 @@ struct TreeWalk {
 
   init(_ root: TreeRoot) throws(CommandError) {
     self.root = root
-    levels = [try CommandError.wrappingFileError(root.path) { () throws(SystemError) in try Self.level(root, TreePath([])) }]
+    levels = [
+      try CommandError.wrappingFileError(root.path) { () throws(SystemError) in try Self.level(root, TreePath([])) }
+    ]
   }
 
   /// Returns the next item, or nil after the last.
@@ -70,7 +72,9 @@ final class TreeRoot: Sendable {
 
   init(_ path: String, making: Bool) throws(CommandError) {
     self.path = path
-    directory = try CommandError.wrappingFileError(path) { () throws(SystemError) in try Directory(path: path, making: making) }
+    directory = try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try Directory(path: path, making: making)
+    }
   }
 
   /// Returns `path` joined to the root's path, for messages.

@@ -49,7 +49,9 @@ struct TreeWorker: Sendable {
       let status = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.status() }
       guard status.isRegular else { throw CommandError(.failure, "\(name): it is not a file any more") }
       if status.byteCount >= ResumableUpload.bytesMin,
-        try await ResumableUpload(file, status, name: name, to: key, terms, nodes, onBytesSent: report.addTransferredBytes).run() != nil
+        try await ResumableUpload(
+          file, status, name: name, to: key, terms, nodes, onBytesSent: report.addTransferredBytes
+        ).run() != nil
       {
         return
       }
@@ -59,7 +61,9 @@ struct TreeWorker: Sendable {
         let upload = Upload(key: key, writeOptions: terms, connection: connection, progress: .none)
         _ = try await upload.run(byteCount: status.byteCount) { bytes, bytesMax throws(CommandError) in
           var part = bytes._mutatingExtracting(first: min(bytes.byteCount, bytesMax))
-          let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in try file.read(into: &part, at: offset) }
+          let count = try CommandError.wrappingFileError(name) { () throws(SystemError) in
+            try file.read(into: &part, at: offset)
+          }
           offset += count
           report.addTransferredBytes(count)
           return count
@@ -87,8 +91,10 @@ struct TreeWorker: Sendable {
       do throws(CommandError) {
         verdict = try await connections.withConnection(nodes.candidates(for: key), subject: "GET \(key)") {
           (connection) async throws(CommandError) -> Download.Verdict in
-          try await Download(key: key, connection: connection, progress: .none, onBytesReceived: { report.addTransferredBytes($0) })
-            .run(into: &partial)
+          try await Download(
+            key: key, connection: connection, progress: .none, onBytesReceived: { report.addTransferredBytes($0) }
+          )
+          .run(into: &partial)
         }
       } catch {
         if error.status == .checksumMismatch { partial.markNotResumable() } else { partial.abandon() }

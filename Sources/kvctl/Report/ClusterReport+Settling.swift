@@ -32,7 +32,9 @@ extension ClusterReport {
       if let disk = status.disks.first(where: { ![.ok, .slow, .removed, .givenUp].contains($0.state) }) {
         return "\(MemberName.of(entry.name, disk: disk.number)): \(disk.state.words)"
       }
-      if status.joiningValueCount > 0 { return "\(entry.name): \(Quantity.values(status.joiningValueCount)) to be taken into the cluster" }
+      if status.joiningValueCount > 0 {
+        return "\(entry.name): \(Quantity.values(status.joiningValueCount)) to be taken into the cluster"
+      }
     }
     if let link = Problem.brokenLinks(between: entries.compactMap(\.status)).first { return link.line }
     let versions = Set(entries.compactMap { $0.status?.layout })

@@ -51,7 +51,8 @@ struct ClusterReport: Equatable, Sendable {
 
   /// The problems, prepared for display to the user.
   var alarms: [Alarm] {
-    let problems = [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(addingLocalCause) + disagreements
+    let problems =
+      [unfinishedCommand].compactMap(\.self) + entries.flatMap(\.problems).map(addingLocalCause) + disagreements
     return Alarm.all(problems, entries.compactMap(\.status), availability)
   }
 
@@ -77,7 +78,10 @@ struct ClusterReport: Equatable, Sendable {
       entry.problems.filter {
         $0.code == .diskNearlyFull || $0.isAboutSpeed || $0.code == .fileSystemUnfit && !$0.appearsInAttentionField
       }
-      .map { "\($0.subject ?? entry.name) \($0.wording.singularPhrase)" + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)") }
+      .map {
+        "\($0.subject ?? entry.name) \($0.wording.singularPhrase)"
+          + ($0.code == .diskNearlyFull ? "" : ": \($0.detail)")
+      }
     }
     return attentionMessages(isOnlyNoted: true) + warnings + disagreements.filter(Self.isInformational).map(\.line)
       + [unfinishedCommand.map { "\($0.host ?? ""): \($0.line)" }].compactMap(\.self)
@@ -181,7 +185,8 @@ struct ClusterReport: Equatable, Sendable {
 
   private var disagreements: [Problem] {
     let hosts = entries.compactMap { entry in entry.status.map { (name: entry.name, status: $0) } }
-    return nameMismatchMessages.map { Problem(.wrongName, $0) } + Problem.clusterWideProblems(of: hosts, fingerprint: fingerprint)
+    return nameMismatchMessages.map { Problem(.wrongName, $0) }
+      + Problem.clusterWideProblems(of: hosts, fingerprint: fingerprint)
   }
 
   private var nameMismatchMessages: [String] {

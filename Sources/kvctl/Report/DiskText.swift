@@ -9,7 +9,9 @@ enum DiskText {
     let notes = report.entries.flatMap { entry in
       entry.problems.filter { $0.disk != nil || $0.code == .diskUnused }.map { "\(entry.name): \($0.line)\n" }
     }
-    guard !rows.isEmpty else { return notes.isEmpty && report.allNodesResponded ? "no host uses Disks=\n" : notes.joined() }
+    guard !rows.isEmpty else {
+      return notes.isEmpty && report.allNodesResponded ? "no host uses Disks=\n" : notes.joined()
+    }
     return TableText.text([header] + rows) + (notes.isEmpty ? "" : "\n") + notes.joined()
   }
 

@@ -37,7 +37,8 @@ struct ListingText: Sendable {
 
   /// The text that follows the last key.
   var closing: String {
-    let total = "\(Quantity.values(count)), \(isHumanReadable ? Quantity.bytes(byteCount) : Quantity.exactBytes(byteCount))"
+    let total =
+      "\(Quantity.values(count)), \(isHumanReadable ? Quantity.bytes(byteCount) : Quantity.exactBytes(byteCount))"
     return switch (style, hasTotal) {
     case (.json, false): "]}\n"
     case (.json, true): "],\"values\":\(count),\"bytes\":\(byteCount)}\n"

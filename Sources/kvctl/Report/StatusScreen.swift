@@ -38,7 +38,8 @@ struct StatusScreen {
       return Self.wrapped(alarm.sentence + (effect ?? ""), width) + below.map { "  \($0)" }
     }
     let isWell = alarms.allSatisfy { $0.problem.severity == .note }
-    let survival = isWell && report.reasonNotSettled == nil ? report.layout?.layout?.current.faultToleranceDescription : nil
+    let survival =
+      isWell && report.reasonNotSettled == nil ? report.layout?.layout?.current.faultToleranceDescription : nil
     let figures = StatusText.savings(report) + StatusText.backup(report) + StatusText.secondSite(report)
     let moves = ([survival ?? ""] + report.progress + figures + [report.freeSpaceText ?? ""]).flatMap {
       Self.wrapped($0, width)

@@ -65,7 +65,9 @@ enum StatusText {
         $0.completeUpToMilliseconds ?? 0 < $1.completeUpToMilliseconds ?? 0
       })
     else { return [] }
-    return ["second site of \(latest.followedPrefixesText ?? ""): \(FollowerReport.text(ofComplete: latest.completeUpToMilliseconds))"]
+    return [
+      "second site of \(latest.followedPrefixesText ?? ""): \(FollowerReport.text(ofComplete: latest.completeUpToMilliseconds))"
+    ]
   }
 
   private static func row(_ entry: ClusterReport.Entry) -> [String] {

@@ -24,7 +24,9 @@ struct ExpiryForecast {
     // A version gets the time of its creation, not the file's time.
     let storedAt = VersionPolicy(of: key, rules).isOff ? HTTPDate(nanosecondsSince1970: storedAtNanoseconds) : now
     let expiries = rules.filter { key.starts(with: $0.prefix) }.compactMap(\.expiry).filter(\.tags.isEmpty)
-    guard let end = expiries.compactMap({ $0.expirationDate(ofBytes: byteCount, storedAt: storedAt) }).min() else { return }
+    guard let end = expiries.compactMap({ $0.expirationDate(ofBytes: byteCount, storedAt: storedAt) }).min() else {
+      return
+    }
     coveredCount += 1
     if end <= now { overdueCount += 1 }
   }

@@ -39,7 +39,9 @@ struct PrefixCoverage: Sendable {
     request.delimiter = [HTTPByte.slash]
     let listing = KeyListing(request, nodes, valuesMax: Self.countedValuesMax)
     var folders = Set(await buckets().filter { $0.starts(with: prefix) })
-    while folders.count <= Self.listedBucketsMax + 1, let part = try await listing.next() { folders.formUnion(part.prefixes) }
+    while folders.count <= Self.listedBucketsMax + 1, let part = try await listing.next() {
+      folders.formUnion(part.prefixes)
+    }
     return folders.subtracting([prefix + [HTTPByte.slash]]).map { PrintableText.escape($0) }.sorted()
   }
 

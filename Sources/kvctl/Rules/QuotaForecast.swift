@@ -7,8 +7,10 @@ struct QuotaForecast {
   init(_ uses: [QuotaUsage]) { requiredBytesPerQuota = uses.map { ($0, 0) } }
 
   mutating func add(_ charge: Charge) {
-    for index in requiredBytesPerQuota.indices where charge.key.starts(with: requiredBytesPerQuota[index].use.quota.prefix) {
-      requiredBytesPerQuota[index].bytes = min(requiredBytesPerQuota[index].bytes + charge.bytes, PrefixQuota.byteCounts.upperBound)
+    for index in requiredBytesPerQuota.indices
+    where charge.key.starts(with: requiredBytesPerQuota[index].use.quota.prefix) {
+      requiredBytesPerQuota[index].bytes = min(
+        requiredBytesPerQuota[index].bytes + charge.bytes, PrefixQuota.byteCounts.upperBound)
     }
   }
 
@@ -34,7 +36,9 @@ extension UndoWork.Context {
       let versions = try await listing.next()
       for step in plan.add(versions, now: now) {
         if step.action == .delete { forecast.add(Charge(key: step.key.bytes, bytes: 0)) }
-        guard case .restore(let version) = step.action, step.current?.hasSameTagSizeAndType(version) != true else { continue }
+        guard case .restore(let version) = step.action, step.current?.hasSameTagSizeAndType(version) != true else {
+          continue
+        }
         forecast.add(Charge(key: step.key.bytes, bytes: version.byteCount))
         restores = true
       }

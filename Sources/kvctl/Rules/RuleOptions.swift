@@ -42,8 +42,12 @@ struct RuleOptions: ParsableArguments {
   func effects() throws(CommandError) -> [PrefixRule.Effect] {
     guard quota == nil || size == nil else { throw .bothQuotaSpellings }
     var effects: [PrefixRule.Effect] = []
-    if let expire { effects.append(.expiry(try CommandError.parsingArgument("--expire", expire, Expiry.init(parsingSpan:)))) }
-    if let keep { effects.append(.keep(seconds: try CommandError.parsingArgument("--keep", keep, Expiry.seconds(withUnit:)))) }
+    if let expire {
+      effects.append(.expiry(try CommandError.parsingArgument("--expire", expire, Expiry.init(parsingSpan:))))
+    }
+    if let keep {
+      effects.append(.keep(seconds: try CommandError.parsingArgument("--keep", keep, Expiry.seconds(withUnit:))))
+    }
     if let text = quota ?? size {
       let option = quota == nil ? "--size" : "--quota"
       effects.append(.size(bytes: try CommandError.parsingArgument(option, text, QuotaRule.bytes(in:))))

@@ -70,7 +70,8 @@ struct Bundle: Equatable, Sendable {
     ]
     // These lines are written only when needed, because earlier releases reject unknown lines.
     let further = [
-      layoutClusterID.map { "layout=\($0)" }, mayReuseOldDisks ? "take-back=yes" : nil, step.map { "step=\($0.rawValue)" },
+      layoutClusterID.map { "layout=\($0)" }, mayReuseOldDisks ? "take-back=yes" : nil,
+      step.map { "step=\($0.rawValue)" },
     ]
     let lines =
       head + further.compactMap(\.self)
@@ -105,7 +106,8 @@ extension Bundle {
     guard let purpose = take("purpose").flatMap(Purpose.init), let cluster = take("cluster"),
       cluster.utf8.count == Self.identifierDigits, cluster.allSatisfy({ $0.isASCII && $0.isHexDigit }),
       let host = try? NodeName.parse(take("host") ?? ""), let settings = take("settings"),
-      let disks = take("disks")?.split(separator: " ").map(String.init), disks.allSatisfy(DiskSettings.hasOnlyAllowedCharacters),
+      let disks = take("disks")?.split(separator: " ").map(String.init),
+      disks.allSatisfy(DiskSettings.hasOnlyAllowedCharacters),
       let days = take("days").flatMap({ Int($0) }), (1...HostCertificate.authorityDays).contains(days)
     else { throw unknown }
     self.init(

@@ -81,7 +81,8 @@ struct DiskChecks {
     let name = layout?.members.first { $0.disk == found?.disk }?.name ?? label.name
     let erasing = "erase it there with kvctl reset --disks \(ShellWord(path))"
     let isOfCluster =
-      bundle.purpose == .enter && (bundle.layoutClusterID == nil || bundle.layoutClusterID == layout?.cluster.description)
+      bundle.purpose == .enter
+      && (bundle.layoutClusterID == nil || bundle.layoutClusterID == layout?.cluster.description)
     guard isOfCluster || bundle.mayReuseOldDisks else {
       let hosts = layout.map { " of \($0.current.desired.names.listed)" } ?? ""
       let taking = bundle.purpose == .found ? "take its values and keys back with --take-back, or " : ""

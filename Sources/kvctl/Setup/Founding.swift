@@ -39,7 +39,8 @@ struct Founding {
     var files = options.isOpen ? [:] : try SetupSettings.secrets(completing: present, cluster: cluster)
     if !options.isOpen { files[.names] = try CertificateName.file(present[.names], adding: options.names) }
     files[.accessSettings] =
-      present[.accessSettings] ?? SetupSettings.accessFileContents(isOpen: options.isOpen, requiresTLS: options.requiresTLS)
+      present[.accessSettings]
+      ?? SetupSettings.accessFileContents(isOpen: options.isOpen, requiresTLS: options.requiresTLS)
     let earlier = present[.list].map(ClusterList.init)
     let isSame = current.peers == options.peers && earlier != nil
     copies =

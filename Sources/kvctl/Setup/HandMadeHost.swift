@@ -36,7 +36,9 @@ struct ManuallyConfiguredHost {
 
   private init(_ bundle: Bundle, _ directory: HostDirectory, isDryRun: Bool) throws(CommandError) {
     (self.bundle, self.directory, self.isDryRun) = (bundle, directory, isDryRun)
-    (currentFiles, currentConfigurationFiles) = (try directory.read().filter { !$0.key.isDropIn }, try directory.readConfigurationFiles())
+    (currentFiles, currentConfigurationFiles) = (
+      try directory.read().filter { !$0.key.isDropIn }, try directory.readConfigurationFiles()
+    )
     (files, plannedConfigurationFiles) = (currentFiles, currentConfigurationFiles)
     try check(try directory.configuration(of: plannedConfigurationFiles))
   }
@@ -52,7 +54,9 @@ struct ManuallyConfiguredHost {
       identifier == [bundle.cluster], "another host has begun to take this one over, or has made it; run this there")
     try require(current.nodeName == bundle.host, "this host is \(current.nodeName), not \(bundle.host)")
     // The last step raises the number of copies with a later revision of the list.
-    let isLater = currentFiles[.identifier] != nil && list.revision > plannedConfigurationFiles[directory.path(of: .list)]?.revision ?? .max
+    let isLater =
+      currentFiles[.identifier] != nil
+      && list.revision > plannedConfigurationFiles[directory.path(of: .list)]?.revision ?? .max
     try require(
       (current.peers == listed || current.peers.isEmpty && listed.count == 1)
         && (isLater || list.agrees(with: current.cluster)),
@@ -96,9 +100,13 @@ struct ManuallyConfiguredHost {
   private mutating func trustClusterAuthority(_ current: Configuration) throws(CommandError) {
     files[.identifier] = [UInt8](lines: [bundle.cluster])
     let listPath = directory.path(of: .list)
-    if let own = plannedConfigurationFiles[listPath], own.revision == 0 { plannedConfigurationFiles["\(directory.dropIns)/cluster-by-hand.conf"] = own }
+    if let own = plannedConfigurationFiles[listPath], own.revision == 0 {
+      plannedConfigurationFiles["\(directory.dropIns)/cluster-by-hand.conf"] = own
+    }
     for (key, section) in [(nil, "Peers"), ("Replicas", "Cluster"), ("Placement", "Cluster")] {
-      plannedConfigurationFiles = plannedConfigurationFiles.mapValues { SettingsEdit.commentingOut(key, in: section, $0, mark: Self.takeOverCommentPrefix) }
+      plannedConfigurationFiles = plannedConfigurationFiles.mapValues {
+        SettingsEdit.commentingOut(key, in: section, $0, mark: Self.takeOverCommentPrefix)
+      }
     }
     plannedConfigurationFiles[listPath] = bundle.files[.list]
     assign("Name", in: "Node", [bundle.host], .hostSettings)
@@ -134,11 +142,13 @@ struct ManuallyConfiguredHost {
     }
     if !sites.certificates.isEmpty { files[.sites] = sites.bytes }
     assign("SiteCertificates", in: "TLS", [], .hostSettings)
-    plannedConfigurationFiles[directory.path(of: .nameSettings)] = try SetupSettings.namesFileContents(of: bundle.host, files, directory)
+    plannedConfigurationFiles[directory.path(of: .nameSettings)] = try SetupSettings.namesFileContents(
+      of: bundle.host, files, directory)
     guard current.tls.privateKeyFile != path || old?.isIssued(by: bundle.files[.authority]) != true else { return }
     let hosts = try HostCertificate.requiredHosts(current, files[.names]) + (isOfHosts ? old?.hosts ?? [] : [])
     // A dry run on another host does not have the authority's private key.
-    files[.certificate] = isDryRun ? [] : try HostCertificate.issue(for: current, hosts, days: bundle.certificateValidityDays, by: files)
+    files[.certificate] =
+      isDryRun ? [] : try HostCertificate.issue(for: current, hosts, days: bundle.certificateValidityDays, by: files)
     for key in ["Certificate", "PrivateKey"] { assign(key, in: "TLS", [path], .hostSettings) }
   }
 
@@ -181,10 +191,12 @@ struct ManuallyConfiguredHost {
     let target = directory.path(of: file)
     let isSo = SettingsEdit.values(of: key, in: section, plannedConfigurationFiles[target] ?? []) == values
     for (path, contents) in plannedConfigurationFiles where path != target || !isSo {
-      plannedConfigurationFiles[path] = SettingsEdit.commentingOut(key, in: section, contents, mark: Self.takeOverCommentPrefix)
+      plannedConfigurationFiles[path] = SettingsEdit.commentingOut(
+        key, in: section, contents, mark: Self.takeOverCommentPrefix)
     }
     guard !isSo, !values.isEmpty else { return }
-    plannedConfigurationFiles[target] = SettingsEdit.appending(values.map { "\(key)=\($0)" }, in: section, to: plannedConfigurationFiles[target] ?? [])
+    plannedConfigurationFiles[target] = SettingsEdit.appending(
+      values.map { "\(key)=\($0)" }, in: section, to: plannedConfigurationFiles[target] ?? [])
   }
 
   private func read(_ path: String) throws(CommandError) -> [UInt8] {
@@ -194,7 +206,9 @@ struct ManuallyConfiguredHost {
     if let file = HostFile.allCases.first(where: { directory.path(of: $0) == path }), let contents = files[file] {
       return contents
     }
-    return try CommandError.wrappingFileError(path) { () throws(SystemError) in try File(path: path).contents(bytesMax: 1 << 20) }
+    return try CommandError.wrappingFileError(path) { () throws(SystemError) in
+      try File(path: path).contents(bytesMax: 1 << 20)
+    }
   }
 
   private var changedFiles: [HostFile] { HostFile.allCases.filter { files[$0] != currentFiles[$0] } }
@@ -205,7 +219,9 @@ struct ManuallyConfiguredHost {
   private var changedConfigurationPaths: [String] {
     let ours = [HostFile.list, .nameSettings, .accessSettings, .hostSettings].map(directory.path)
     let others = plannedConfigurationFiles.keys.filter { !ours.contains($0) }.sorted()
-    return (others.filter { currentConfigurationFiles[$0] == nil } + ours + others.filter { currentConfigurationFiles[$0] != nil })
+    return
+      (others.filter { currentConfigurationFiles[$0] == nil } + ours
+      + others.filter { currentConfigurationFiles[$0] != nil })
       .filter { plannedConfigurationFiles[$0] != currentConfigurationFiles[$0] }
   }
 
@@ -215,7 +231,8 @@ struct ManuallyConfiguredHost {
     }
     for file in changedFiles { try directory.write(file, files[file] ?? []) }
     if let transitionalSecret {
-      try HostDirectory.write(transitionalSecret, as: Self.transitionalSecretName, in: directory.keysDirectory, for: .node)
+      try HostDirectory.write(
+        transitionalSecret, as: Self.transitionalSecretName, in: directory.keysDirectory, for: .node)
     }
     for path in changedConfigurationPaths { try directory.write(plannedConfigurationFiles[path] ?? [], at: path) }
     try Service.reload.run()

@@ -57,7 +57,8 @@ struct HostDirectory: Sendable {
 
   /// Returns the configuration that this host would have after writing `files`, by default its current one.
   func configuration(with files: [HostFile: [UInt8]] = [:]) throws(CommandError) -> Configuration {
-    try configuration(of: try readConfigurationFiles().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
+    try configuration(
+      of: try readConfigurationFiles().merging(files.filter(\.key.isDropIn).map { (path(of: $0), $1) }) { $1 })
   }
 
   /// Parses the given configuration files, which are keyed by path.
@@ -72,7 +73,9 @@ struct HostDirectory: Sendable {
   /// Takes the lock that prevents other commands from changing the files. The lock is held until the returned file is
   /// closed.
   func lock() throws(CommandError) -> File {
-    let file = try CommandError.wrappingFileError(keysDirectory) { () throws(SystemError) in try File(path: keysDirectory) }
+    let file = try CommandError.wrappingFileError(keysDirectory) { () throws(SystemError) in
+      try File(path: keysDirectory)
+    }
     guard try CommandError.wrappingFileError(keysDirectory, { () throws(SystemError) in try file.lock() }) else {
       throw CommandError(.failure, "another kvctl is changing \(keysDirectory); try again when it has ended")
     }

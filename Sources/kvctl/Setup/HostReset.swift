@@ -50,7 +50,9 @@ struct HostReset {
     let replacements = try stores.map(HostStores.replacement)
     // Mark all stores before emptying any, so that a node never finds some intact and others empty.
     for step in [StoreReplacement.begin, StoreReplacement.erase] {
-      for (path, replacement) in zip(stores, replacements) { try CommandError.wrappingFileError(path, step(replacement)) }
+      for (path, replacement) in zip(stores, replacements) {
+        try CommandError.wrappingFileError(path, step(replacement))
+      }
     }
     for path in stores where path != configuration.dataDirectory {
       _ = try? Directory(path: String(path.dropLast(DiskFiles.storeName.count))).removeDirectory(DiskFiles.storeName)

@@ -46,7 +46,8 @@ struct Installation {
     } else {
       let installation = try Installation(bundle, directory)
       if !isDryRun { try bundle.purpose == .leave ? installation.leaveCluster() : installation.install() }
-      lines = installation.summaryLines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
+      lines =
+        installation.summaryLines(isDryRun: isDryRun) + (isDryRun ? try installation.closedPorts().map(\.line) : [])
     }
     _ = consume lock
     return lines
@@ -64,7 +65,9 @@ struct Installation {
       let isKey = isRekeyed && [.authority, .authorityKey, .rootToken].contains(file)
       if currentFiles[file] == nil || follows || isUnfinished || isKey { filesToWrite[file] = contents }
     }
-    if let sites = bundle.files[.sites] { filesToWrite[.sites] = SiteCertificateList(currentFiles[.sites]).merging(SiteCertificateList(sites)).bytes }
+    if let sites = bundle.files[.sites] {
+      filesToWrite[.sites] = SiteCertificateList(currentFiles[.sites]).merging(SiteCertificateList(sites)).bytes
+    }
     if isRekeyed, let token = bundle.files[.rootToken], let tokens = currentFiles[.tokens] {
       filesToWrite[.tokens] = SetupSettings.tokens(tokens, withRoot: token.settingLines.first ?? "")
     }

@@ -35,7 +35,8 @@ struct Login: Equatable, Sendable {
     let (launcher, address) = (SudoCaller.launcher, "\(peer.address.host)")
     let entry = SSHSettings(of: peer.name, launcher)
     let alias = entry.values["hostname"].flatMap { $0 == peer.name.lowercased() ? nil : $0 }
-    let hasEntry = alias != nil || entry.connectionSettings != SSHSettings(of: "kvctl.invalid", launcher).connectionSettings
+    let hasEntry =
+      alias != nil || entry.connectionSettings != SSHSettings(of: "kvctl.invalid", launcher).connectionSettings
     let usual = (hasEntry ? entry : SSHSettings(of: address, launcher)).values["user"]
     let configured = (user.map { [$0] } ?? [usual, "root"].compactMap(\.self)).map {
       Login(launcher: launcher, user: $0, host: hasEntry ? peer.name : address, address: alias ?? address)
@@ -49,7 +50,9 @@ struct Login: Equatable, Sendable {
 private struct SSHSettings {
   private(set) var values: [String: String] = [:]
 
-  var connectionSettings: [String?] { ["user", "port", "identityfile", "proxyjump", "proxycommand"].map { values[$0] } }
+  var connectionSettings: [String?] {
+    ["user", "port", "identityfile", "proxyjump", "proxycommand"].map { values[$0] }
+  }
 
   init(of host: String, _ launcher: [String]) {
     guard let child = try? ChildProcess(running: launcher + ["ssh", "-G", "--", host], within: .seconds(60)),

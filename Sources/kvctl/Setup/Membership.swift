@@ -37,7 +37,11 @@ struct Membership: Sendable {
   }
 
   func isRunning(_ peer: Peer) throws(CommandError) -> Bool {
-    if case .down(_, let code, _) = try requestStatus(of: peer) { ![.hostDown, .hostSilent].contains(code) } else { true }
+    if case .down(_, let code, _) = try requestStatus(of: peer) {
+      ![.hostDown, .hostSilent].contains(code)
+    } else {
+      true
+    }
   }
 
   /// Returns a delivery for `peer` whose bundle contains `files`.

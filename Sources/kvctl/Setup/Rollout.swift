@@ -64,7 +64,9 @@ final class Rollout {
       }
     }
     UnfinishedCommand.forget(in: directory)
-    let written = deliveries.filter { $0.peer.name != ownName && !usesSSH && !alreadyJoinedHosts.contains($0.peer.name) }
+    let written = deliveries.filter {
+      $0.peer.name != ownName && !usesSSH && !alreadyJoinedHosts.contains($0.peer.name)
+    }
     guard !written.isEmpty else { return }
     let hasSecrets = written.contains { $0.bundle != $0.bundle.withoutSecrets }
     let caution =

@@ -32,7 +32,8 @@ enum SetupSettings {
 
   /// Returns the contents of `names.conf` for a host with `files`, or nil if the host needs no such file. A host that
   /// serves the web page accepts clients without an access key only under the names that it knows.
-  static func namesFileContents(of host: String, _ files: [HostFile: [UInt8]], _ directory: HostDirectory) throws(CommandError)
+  static func namesFileContents(of host: String, _ files: [HostFile: [UInt8]], _ directory: HostDirectory)
+    throws(CommandError)
     -> [UInt8]?
   {
     let names = try CertificateName.list(in: files[.names]).compactMap { $0.allowedHost(of: host) }
@@ -78,7 +79,9 @@ enum SetupSettings {
     contents.settingLines.first(where: isRootKeyLine).map { $0 == rootLine(token?.settingLines.first ?? "") }
   }
 
-  private static func isRootKeyLine(_ line: String) -> Bool { line.filter { !$0.isWhitespace }.hasPrefix("\(rootName)=") }
+  private static func isRootKeyLine(_ line: String) -> Bool {
+    line.filter { !$0.isWhitespace }.hasPrefix("\(rootName)=")
+  }
 
   private static func rootLine(_ text: String) -> String {
     Token(name: rootName, digest: SHA256.digest(Array(text.utf8)), grants: .all).line

@@ -37,7 +37,9 @@ struct SiteCertificateList: Equatable {
   }
 
   var bytes: [UInt8] {
-    let all = entries.sorted { $0.key < $1.key }.flatMap { ["\(Self.entryHeaderPrefix)\($0) \($1.changedAtSeconds)"] + $1.lines }
+    let all = entries.sorted { $0.key < $1.key }.flatMap {
+      ["\(Self.entryHeaderPrefix)\($0) \($1.changedAtSeconds)"] + $1.lines
+    }
     return [UInt8](lines: ["# kvctl cert add and kvctl cert remove write this."] + all)
   }
 

@@ -34,7 +34,9 @@ struct BucketClient: Sendable {
 
   /// Returns true only if the bucket is known not to exist. Any other failure yields false.
   func isKnownAbsent(_ name: String) async -> Bool {
-    do throws(CommandError) { _ = try await sendRequest("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name) } catch {
+    do throws(CommandError) {
+      _ = try await sendRequest("HEAD", HTTPTarget(key: Array(name.utf8)), subject: name)
+    } catch {
       return error.status == .noSuchKey
     }
     return false
@@ -60,7 +62,9 @@ struct BucketClient: Sendable {
   }
 
   /// Sends an S3 request whose body and response are small documents, and returns the response body.
-  func sendRequest(_ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String)
+  func sendRequest(
+    _ method: String, _ target: HTTPTarget, _ fields: HTTPFields = [:], _ body: [UInt8] = [], subject: String
+  )
     async throws(CommandError) -> [UInt8]
   {
     var head = HTTPRequestHead(method: method, target: target, fields: Self.s3Fields)

@@ -23,13 +23,17 @@ struct ClusterStatusClient: Sendable {
     report.unfinishedCommand = directory.flatMap {
       UnfinishedCommand.problem(in: $0, dataDirectory: nodes.configuration.dataDirectory)
     }
-    if directory != nil, nodes.configuration.isManaged { report.movedOwnHost = OwnHost.entryWithNewAddress(in: nodes.configuration) }
+    if directory != nil, nodes.configuration.isManaged {
+      report.movedOwnHost = OwnHost.entryWithNewAddress(in: nodes.configuration)
+    }
     return report
   }
 
   private func collectStatuses() async -> ClusterReport {
     let limits = nodes.configuration.limits
-    let asked = await nodes.mapConcurrently { ClusterReport.Entry(endpoint: $0, answer: await Self.requestStatus(of: $0, limits)) }
+    let asked = await nodes.mapConcurrently {
+      ClusterReport.Entry(endpoint: $0, answer: await Self.requestStatus(of: $0, limits))
+    }
     guard let spokesman = asked.first(where: { $0.status != nil })?.endpoint else {
       return ClusterReport(entries: asked, fingerprint: nodes.fingerprint)
     }
@@ -68,7 +72,8 @@ struct ClusterStatusClient: Sendable {
     do {
       let connection = try await NodeConnection.open([spokesman], limits, subject: "STATUS")
       let head = HTTPRequestHead(method: "GET", target: HTTPTarget(key: [], query: Array("cluster".utf8)))
-      return try ClusterStatusResponse(parsing: try await connection.fetchBody(head, bytesMax: Self.responseBytesMax)).hosts
+      return try ClusterStatusResponse(parsing: try await connection.fetchBody(head, bytesMax: Self.responseBytesMax))
+        .hosts
     } catch {
       // Earlier releases do not support this request.
       return []

@@ -41,7 +41,8 @@ final class ConnectionCache {
   func sendRequest(_ candidates: [Endpoint], subject: String, _ head: HTTPRequestHead, _ body: [UInt8] = [])
     async throws(CommandError) -> (NodeConnection, HTTPResponseHead)
   {
-    let (connection, answer) = try await withConnection(candidates, subject: subject) { connection async throws(CommandError) in
+    let (connection, answer) = try await withConnection(candidates, subject: subject) {
+      connection async throws(CommandError) in
       (connection, try await connection.sendRequest(head, body))
     }
     idle[connection.endpoint.address] = nil

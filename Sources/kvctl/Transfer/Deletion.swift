@@ -22,13 +22,15 @@ struct Deletion {
   func run(_ nodes: Nodes, _ connections: ConnectionCache) async throws(CommandError) -> Bool {
     let (candidates, subject) = (nodes.candidates(for: key), "DEL \(key)")
     do throws(CommandError) {
-      return try await connections.withConnection(candidates, subject: subject) { connection async throws(CommandError) in
+      return try await connections.withConnection(candidates, subject: subject) {
+        connection async throws(CommandError) in
         try await run(over: connection)
       }
     } catch {
       // The condition also fails if the key has no value, so check for that case.
       guard error.status == .preconditionFailed else { throw error }
-      let status = try await connections.withConnection(candidates, subject: subject) { connection async throws(CommandError) in
+      let status = try await connections.withConnection(candidates, subject: subject) {
+        connection async throws(CommandError) in
         try await connection.sendRequest(HTTPRequestHead(method: "HEAD", target: head.target)).status
       }
       guard status == 404 else { throw error }

@@ -68,7 +68,8 @@ final class NodeConnection {
     } catch {
       (reason, advice) = ("\(error)", endpoint.advice(after: error))
       if case .tls(let error)? = error as? StreamError {
-        cause = error.isOutsideValidityPeriod ? .certificateOutOfDate : error.isPeerUnencrypted ? .serverUnencrypted : nil
+        cause =
+          error.isOutsideValidityPeriod ? .certificateOutOfDate : error.isPeerUnencrypted ? .serverUnencrypted : nil
       }
     }
     let ending = advice.map { "; \($0)" } ?? ""

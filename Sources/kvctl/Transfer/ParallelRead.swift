@@ -126,7 +126,8 @@ extension NodeConnection {
     let fields: HTTPFields = [
       "Range": "bytes=\(offsets.lowerBound)-\(offsets.upperBound - 1)", "If-Match": entityTag.field,
     ]
-    let answer = try await sendRequest(HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
+    let answer = try await sendRequest(
+      HTTPRequestHead(method: "GET", target: HTTPTarget(key: key.bytes), fields: fields))
     if answer.status >= 400 { throw try await failure(answer, method: "GET") }
     guard answer.status == 206, ValueDescription(answer).entityTag == entityTag,
       answer.fields["Content-Range"].flatMap(ContentRange.parse)?.range.lowerBound == offsets.lowerBound,

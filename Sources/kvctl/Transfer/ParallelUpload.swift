@@ -18,7 +18,9 @@ final class ParallelUpload<Part: Sendable>: Sendable {
   private let work: Work
 
   /// Creates a transfer. `isEligibleHost` returns whether a part may be transferred to or from the named host.
-  init(_ parts: [Part], isEligibleHost: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work) {
+  init(
+    _ parts: [Part], isEligibleHost: @escaping @Sendable (Part, String) -> Bool = { _, _ in true }, work: @escaping Work
+  ) {
     (self.isEligibleHost, self.work) = (isEligibleHost, work)
     waiting = Mutex(parts)
   }

@@ -26,7 +26,9 @@ struct PartialFile: ~Copyable {
     guard let finalName = FileName(last), let name = FileName(last + Array(".part".utf8)) else {
       throw CommandError(.failure, "\(finalPath).part: File name too long")
     }
-    let directory = try CommandError.wrappingFileError(finalPath) { () throws(SystemError) in try Directory(path: directoryPath) }
+    let directory = try CommandError.wrappingFileError(finalPath) { () throws(SystemError) in
+      try Directory(path: directoryPath)
+    }
     return try open(name, for: finalName, in: directory, path: finalPath + ".part", finalPath: finalPath)
   }
 
@@ -164,7 +166,9 @@ enum Destination: Equatable {
       self = .stream(path)
       return
     }
-    guard let status = try CommandError.wrappingFileError(path, { () throws(SystemError) in try File.status(ofPath: path) }) else {
+    guard
+      let status = try CommandError.wrappingFileError(path, { () throws(SystemError) in try File.status(ofPath: path) })
+    else {
       self = .file(path)
       return
     }

@@ -37,7 +37,8 @@ final class ResumableUpload {
   private var isResumableUploadDeclined = false
 
   init(
-    _ file: borrowing File, _ status: File.Status, name: String, to key: Key, _ terms: Upload.WriteOptions, _ nodes: Nodes,
+    _ file: borrowing File, _ status: File.Status, name: String, to key: Key, _ terms: Upload.WriteOptions,
+    _ nodes: Nodes,
     onBytesSent: @escaping (Int) -> Void
   ) throws(CommandError) {
     source = try SharedFile(sharing: file, name: name)
@@ -68,7 +69,8 @@ final class ResumableUpload {
           (failureCount, deadline) = (0, .after(Self.retryTimeout))
         }
         guard Instant.now < deadline else {
-          throw CommandError(.unreachable, error.message + (resumeFile == nil ? "" : "; the same command goes on from there"))
+          throw CommandError(
+            .unreachable, error.message + (resumeFile == nil ? "" : "; the same command goes on from there"))
         }
         _ = await IOExecutor.current.wait(
           until: .after(Retries.pause(afterFailure: min(failureCount, 4), chance: .random(in: 0...1))))

@@ -37,7 +37,9 @@ struct Upload {
   func run(
     byteCount: Int?, from read: (inout MutableRawSpan, Int) throws(CommandError) -> Int
   ) async throws(CommandError) -> ValueChecksum {
-    if let byteCount, byteCount <= Self.bufferBytes { return try await runWithInlineBody(byteCount: byteCount, from: read) }
+    if let byteCount, byteCount <= Self.bufferBytes {
+      return try await runWithInlineBody(byteCount: byteCount, from: read)
+    }
     let checksum = Checksum()
     var answer = try await connection.sendRequest(head(byteCount: byteCount))
     var isWhole = byteCount == 0

@@ -82,7 +82,9 @@ struct UndoPlanner: Sendable {
       newer.time = version.replacedAt ?? newer.time
       addDated(newer, now: now)
     }
-    guard version.writer != VersionWriter.followerWithUnreliableTime.description else { return versionWithUnreliableTime = version }
+    guard version.writer != VersionWriter.followerWithUnreliableTime.description else {
+      return versionWithUnreliableTime = version
+    }
     addDated(version, now: now)
   }
 
@@ -152,7 +154,8 @@ struct UndoPlanner: Sendable {
   /// Returns the key's state at a time before all its listed versions. A creation proves that the key had no value only
   /// if a deletion between that time and the creation would still be listed.
   private func stateBeforeListedVersions(after time: Moment) -> Target {
-    guard let first = oldestUndone, first.isCreation, first.writer != VersionWriter.followerWithUnreliableTime.description
+    guard let first = oldestUndone, first.isCreation,
+      first.writer != VersionWriter.followerWithUnreliableTime.description
     else { return .unknown }
     guard let seconds = rules.knownRetentionSeconds(of: key.bytes) else { return .noValue }
     let isProven = rules.now.earlier(bySeconds: seconds) <= first.time && first.time.earlier(bySeconds: seconds) <= time

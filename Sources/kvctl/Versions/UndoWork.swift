@@ -41,7 +41,9 @@ final class UndoWork: Sendable {
     _ order: Context, isDryRun: Bool, remembersPlan: Bool = false, confirming plan: UndoWork? = nil,
     linesMax: Int = .max
   ) {
-    (self.context, self.isDryRun, confirmedStepFingerprints) = (order, isDryRun, plan?.plannedStepFingerprints.withLock { $0 })
+    (self.context, self.isDryRun, confirmedStepFingerprints) = (
+      order, isDryRun, plan?.plannedStepFingerprints.withLock { $0 }
+    )
     self.remembersPlan = remembersPlan
     report = BulkReport(isDryRun: isDryRun)
     linesLeft = Atomic(linesMax)
@@ -165,7 +167,8 @@ final class UndoWork: Sendable {
     about key: Key, _ connections: ConnectionCache, _ client: (NodeConnection) async throws(CommandError) -> Answer
   ) async throws(CommandError) -> Answer {
     try await context.retries.run { () async throws(CommandError) -> Answer in
-      try await connections.withConnection(context.nodes.candidates(for: key), subject: "\(context.label) \(key)", client)
+      try await connections.withConnection(
+        context.nodes.candidates(for: key), subject: "\(context.label) \(key)", client)
     }
   }
 

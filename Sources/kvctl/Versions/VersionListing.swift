@@ -23,7 +23,8 @@ final class VersionListing {
   func next() async throws(CommandError) -> [KeyVersion]? {
     guard var request = requests.popFirst() else { return nil }
     let page = try await retries.run { () async throws(CommandError) -> KeyVersionPage in
-      try await connections.withConnection(nodes.candidates, subject: "VERSIONS") { (connection) async throws(CommandError) in
+      try await connections.withConnection(nodes.candidates, subject: "VERSIONS") {
+        (connection) async throws(CommandError) in
         try await Self.page(request, over: connection)
       }
     }

@@ -79,7 +79,9 @@ extension Maintenance {
       try await store.indexer.build()
       try await check.expectSafe("a write") { try await put(keys[1], in: store) }
       try write(place(of: keys[0]).name, in: place(of: keys[0]).directory)
-      try await check.expectSafe("the description of a plain file") { _ = try await store.records.acceptedValue(keys[0]) }
+      try await check.expectSafe("the description of a plain file") {
+        _ = try await store.records.acceptedValue(keys[0])
+      }
       try await check.expectSafe("a stop", marker: cleanMark, discards: true) {
         try await put(keys[0], in: store)
         try store.close()

@@ -32,7 +32,9 @@ extension Maintenance {
     }
     for key in keys { try await put(key, in: store) }
     try await check.expectSafe("a return to taken names") { try store.joining.moveValuesBackFromJoining() }
-    try await check.expectSafe("the joining of whole groups") { _ = try store.joining.moveValuesToJoining { _ in false } }
+    try await check.expectSafe("the joining of whole groups") {
+      _ = try store.joining.moveValuesToJoining { _ in false }
+    }
     try await check.expectSafe("a return from joining") { try store.joining.moveValuesBackFromJoining() }
     try await check.expectSafe("a repeated joining") {
       try check.retrying(after: .rename) { _ = try store.joining.moveValuesToJoining { _ in false } }
@@ -60,7 +62,9 @@ extension Maintenance {
         try adoption.importFile(File(path: "\(check.disk.path)/source"), as: key, leaving: .bytes(0))
       }
       let (place, name) = try await required(store.holdingDirectories.place(of: key, in: StoreName.joining))
-      try await check.expectSafe("a refusal") { try store.holdingDirectories.refuse(key, name, in: place, because: "it differs") }
+      try await check.expectSafe("a refusal") {
+        try store.holdingDirectories.refuse(key, name, in: place, because: "it differs")
+      }
       try await check.expectSafe("the retry of a refused value") {
         _ = try adoption.retry(key, as: key, replacing: true)
       }

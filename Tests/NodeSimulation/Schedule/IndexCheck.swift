@@ -49,7 +49,8 @@ struct IndexCheck {
       let ballot = try required(own ?? marked).ballot
       let status = try file.status()
       let isWhole =
-        try !readsLabels || (CompressedFileHeader.read(file, status, own)?.valueBytes ?? status.byteCount) == own?.valueBytes
+        try !readsLabels
+        || (CompressedFileHeader.read(file, status, own)?.valueBytes ?? status.byteCount) == own?.valueBytes
       digest.add(KeyState(key: key, ballot: ballot, hasBytes: own != nil && isWhole), key.slot)
     }
     return digest

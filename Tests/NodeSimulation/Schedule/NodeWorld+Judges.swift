@@ -17,7 +17,8 @@ extension NodeWorld {
         problems.append(Problem(.hostDown))
       }
     }
-    problems += statuses.flatMap { status in status.problems.filter { $0.appearsInAttentionField || !status.isHealthy } }
+    problems += statuses.flatMap { status in status.problems.filter { $0.appearsInAttentionField || !status.isHealthy }
+    }
     return (problems + Problem.brokenLinks(between: statuses)).filter { $0.severity != .note }
   }
 

@@ -41,7 +41,8 @@ extension NodeWorld {
         return sum
           + (record.isUnfinished && record.key.bytes.starts(with: prefix.utf8) ? 4096 + length(record.parts) : 0)
       }
-      let name = (key.clientKeyAndVersion?.key ?? content.fields.valueKey ?? key).bytes.trimmingPrefix(Key.multipartPrefix)
+      let name = (key.clientKeyAndVersion?.key ?? content.fields.valueKey ?? key).bytes.trimmingPrefix(
+        Key.multipartPrefix)
       return sum + (name.starts(with: prefix.utf8) ? max(content.parts.map(length) ?? content.bytes.count, 4096) : 0)
     }
   }

@@ -118,7 +118,9 @@ extension NodeWorld {
     try expectTaken("a write after a deletion", await write("2", bytes: 10_000))
     try await setSize(4096)
     try expectTaken("a replacement beyond the size", await write("0", bytes: 9000, chunked))
-    try reach("the status names the prefix", if: await client.status(of: 0)?.nearlyFullQuotasText?.contains(Self.prefix) == true)
+    try reach(
+      "the status names the prefix", if: await client.status(of: 0)?.nearlyFullQuotasText?.contains(Self.prefix) == true
+    )
   }
 
   /// The room of a value that is replaced cannot be used again and again.

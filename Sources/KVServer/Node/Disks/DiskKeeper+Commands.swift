@@ -11,7 +11,8 @@ extension DiskKeeper {
     switch order {
     case .add(let path):
       if let number = await failedDisk(replacedAt: path) { return try await replace(number, by: path) }
-      return "\(Self.printableExcerpt(path)) is \(name(try await add(path))), and gets its share of the values; \(Self.waitHint)"
+      return
+        "\(Self.printableExcerpt(path)) is \(name(try await add(path))), and gets its share of the values; \(Self.waitHint)"
     case .remove(let disk): return try await remove(try number(of: disk))
     case .replace(let disk, let path): return try await replace(try number(of: disk), by: path)
     }
@@ -64,7 +65,8 @@ extension DiskKeeper {
     try checkCopies(of: number)
     let found = try await open(path, .replace(number))
     guard found == number else { throw Self.refusal("\(Self.printableExcerpt(path)) is \(name(found)) already") }
-    return "\(Self.printableExcerpt(path)) is the new \(name(number)), and gets its share of the values; \(Self.waitHint)"
+    return
+      "\(Self.printableExcerpt(path)) is the new \(name(number)), and gets its share of the values; \(Self.waitHint)"
   }
 
   /// Reopens a failed disk if its values are needed. Returns true if the disk is open read-only.
@@ -100,7 +102,8 @@ extension DiskKeeper {
     let names = table.numbers(at: disk).map(name)
     guard names.count <= 1 else {
       throw Self.refusal(
-        "\(Self.printableExcerpt(disk)) stands for \(names.listed): give the disk's name instead, as kvctl disk list shows it")
+        "\(Self.printableExcerpt(disk)) stands for \(names.listed): give the disk's name instead, as kvctl disk list shows it"
+      )
     }
     guard let number = table.number(of: disk, host: configuration.nodeName) else {
       throw Self.refusal(

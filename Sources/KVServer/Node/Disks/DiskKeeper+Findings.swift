@@ -37,7 +37,8 @@ extension DiskKeeper {
         continue
       }
       var status = DiskStatus(
-        number: number, state: state, path: Self.printableExcerpt(entry.path), device: Self.printableExcerpt(entry.device),
+        number: number, state: state, path: Self.printableExcerpt(entry.path),
+        device: Self.printableExcerpt(entry.device),
         serialNumber: Self.printableExcerpt(entry.serialNumber))
       status.errorCount = outageCounts[number] ?? 0
       let store = runs[number]?.node.map { ($0.status, $0.parts.current) }
@@ -47,12 +48,16 @@ extension DiskKeeper {
       reports.disks.append(disk)
     }
     let own = table.entries[0]?.role == .storing ? mounts.mount(holding: configuration.dataDirectory) : nil
-    reports.unusedFileSystemProblems = all.filter { $0 != own && !spares.values.contains($0.path) }.compactMap { mount in
-      let targets = unusedFileSystems[mount.device]?.canBeAdded == true && conflict(of: mount, among: all) == nil ? [mount.path] : []
+    reports.unusedFileSystemProblems = all.filter { $0 != own && !spares.values.contains($0.path) }.compactMap {
+      mount in
+      let targets =
+        unusedFileSystems[mount.device]?.canBeAdded == true && conflict(of: mount, among: all) == nil
+        ? [mount.path] : []
       return problemDescription(about: mount, among: all).map { Problem(.diskUnused, $0, targets: targets) }
     }
     let pools = all.filter { mount in runs.values.contains { $0.device == mount.device } }.compactMap(mounts.pool)
-    reports.sharedPools = Set(pools.filter { pool in pools.count { $0 == pool } > 1 }).sorted().map(Self.printableExcerpt)
+    reports.sharedPools = Set(pools.filter { pool in pools.count { $0 == pool } > 1 }).sorted().map(
+      Self.printableExcerpt)
     for pattern in configuration.diskPatterns {
       let paths = all.map(\.path) + reports.disks.map(\.status.path)
       if !paths.contains(where: { MountTable.matches($0, [pattern]) }) {
@@ -66,7 +71,8 @@ extension DiskKeeper {
   /// the disk that was at its path, or else to a disk that is out of service: adding it alongside that disk would start
   /// a layout change that cannot finish.
   private func replacementPaths(among all: [Mount]) -> [Int: String] {
-    let empty = all.filter { unusedFileSystems[$0.device]?.isEmpty == true && conflict(of: $0, among: all) == nil }.map(\.path)
+    let empty = all.filter { unusedFileSystems[$0.device]?.isEmpty == true && conflict(of: $0, among: all) == nil }.map(
+      \.path)
     var spares: [Int: String] = [:]
     for path in empty {
       if let number = table.numbers(at: path).first { spares[number] = path }
@@ -81,7 +87,9 @@ extension DiskKeeper {
   }
 
   func problemDescription(about mount: Mount, among all: [Mount]) -> String? {
-    (conflict(of: mount, among: all) ?? unusedFileSystems[mount.device]?.complaint).map { "\(Self.printableExcerpt(mount.path)) \($0)" }
+    (conflict(of: mount, among: all) ?? unusedFileSystems[mount.device]?.complaint).map {
+      "\(Self.printableExcerpt(mount.path)) \($0)"
+    }
   }
 
   /// Escapes and truncates a text for the status, which has a limited size.

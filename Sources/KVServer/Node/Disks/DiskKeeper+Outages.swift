@@ -16,7 +16,8 @@ extension DiskKeeper {
   mutating func updateOutages() {
     for (number, entry) in table.entries.sorted(by: { $0.key < $1.key }) where number > 0 {
       guard let run = runs[number] else {
-        let isSeen = outages[number] != nil && configuredMounts.contains { $0.path == entry.path && $0.source == entry.device }
+        let isSeen =
+          outages[number] != nil && configuredMounts.contains { $0.path == entry.path && $0.source == entry.device }
         if entry.role != .removed, !isSeen { note(Outage(state: .missing, reason: Self.notMountedReason), of: number) }
         continue
       }
@@ -59,7 +60,8 @@ extension DiskKeeper {
     guard mounts.has(device: run.device), !health.isOverdue else {
       note(
         mounts.has(device: run.device)
-          ? Outage(state: .hanging, reason: "\(DiskThreads.DiskTimeoutError())") : Outage(state: .missing, reason: Self.notMountedReason),
+          ? Outage(state: .hanging, reason: "\(DiskThreads.DiskTimeoutError())")
+          : Outage(state: .missing, reason: Self.notMountedReason),
         of: number)
       return run.stop()
     }

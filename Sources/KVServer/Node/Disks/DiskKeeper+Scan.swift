@@ -123,7 +123,8 @@ extension DiskKeeper {
   )? {
     let (mount, content) = (sight.mount, sight.content)
     let isMember = members.newestLayout?.members.contains { $0.disk == sight.disk } ?? false
-    let hasOnlyCopies = sight.layout.map { $0.cluster == members.newestLayout?.cluster && $0.current.copies == 1 } ?? false
+    let hasOnlyCopies =
+      sight.layout.map { $0.cluster == members.newestLayout?.cluster && $0.current.copies == 1 } ?? false
     let claim = { [table, host = configuration.nodeName] (intent: DiskTable.Intent) in
       table.claim(content, intent, host: host, isMember: isMember, hasOnlyCopies: hasOnlyCopies)
     }
@@ -132,7 +133,8 @@ extension DiskKeeper {
       let isInUse =
         table.entries[number]?.id == content.label?.id && runs[number].map { mounts.has(device: $0.device) } == true
       guard isInUse || taken.contains(number) else { return content.label.map { (number, $0.id) } }
-      unusedFileSystems[mount.device] = UnusedFileSystem(complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
+      unusedFileSystems[mount.device] = UnusedFileSystem(
+        complaint: "is a copy of \(name(number))", retryAt: .after(Self.retryPause))
     case .new(let number):
       let label = try await threads.perform(on: mount.device) { [name = name(number)] in
         try DiskFiles.label(mount.path, as: name)
@@ -146,7 +148,8 @@ extension DiskKeeper {
       table.entries[number]?.device = mount.source
     case .unused(let reason):
       let canBeAdded = if case .unused = claim(.add) { false } else { true }
-      unusedFileSystems[mount.device] = UnusedFileSystem(complaint: reason, isEmpty: content.isEmpty, canBeAdded: canBeAdded)
+      unusedFileSystems[mount.device] = UnusedFileSystem(
+        complaint: reason, isEmpty: content.isEmpty, canBeAdded: canBeAdded)
     }
     return nil
   }

@@ -20,7 +20,8 @@ final class DiskNode: Sendable {
     parts = try NodeParts(configuration, diskID: id, of: host, executors)
     let files = parts.makeValueService()
     requests = RequestHandler(
-      current: parts.current, values: LargeValues(singleFiles: files, hosts: info.clusterStatus, quotaLedger: parts.ruleNotices.quotaLedger),
+      current: parts.current,
+      values: LargeValues(singleFiles: files, hosts: info.clusterStatus, quotaLedger: parts.ruleNotices.quotaLedger),
       node: info,
       peerRequests: files.peerRequests)
     status = parts.makeStatus(parts.makeDiskNotices())

@@ -58,7 +58,8 @@ extension S3Buckets {
   /// Returns whether the policy's rules about old versions may take effect. Earlier releases accepted such a policy but
   /// kept the versions private. Putting it must still succeed during an upgrade, and for a client that may only repeat
   /// the current state.
-  private func mayExposeOldVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client) async
+  private func mayExposeOldVersions(by policy: S3BucketPolicy, _ exchange: S3Exchange, at client: borrowing Client)
+    async
     -> Bool
   {
     guard policy != policy.withoutVersions else { return true }
@@ -76,7 +77,8 @@ extension S3Buckets {
     try await setRules(exchange, at: client, isSo: exchange.has(acl)) { exchange.rules.setACL(acl, in: &$0) }
   }
 
-  private static func check(_ way: S3PublicAccessMechanisms, isNotBlockedIn bucket: S3Properties) throws(ExchangeError) {
+  private static func check(_ way: S3PublicAccessMechanisms, isNotBlockedIn bucket: S3Properties) throws(ExchangeError)
+  {
     guard bucket.publicAccessBlock?.blocked.contains(way) == true else { return }
     throw ExchangeError(
       S3Error(.accessDenied, "the bucket's PublicAccessBlock forbids public access; change that first"))
@@ -166,7 +168,9 @@ extension S3Exchange {
         .notImplemented, "a Deny cannot close what Anonymous= or a cluster without access keys opens; nothing was set"))
   }
 
-  var openness: S3PublicAccessMechanisms { S3PublicAccessMechanisms(of: rules, cluster.settings, configured: configuredGrants) }
+  var openness: S3PublicAccessMechanisms {
+    S3PublicAccessMechanisms(of: rules, cluster.settings, configured: configuredGrants)
+  }
 
   /// Returns whether the bucket has `acl`. `public-read` also counts if the configuration lets all clients list the
   /// bucket, which is what that ACL grants in S3.

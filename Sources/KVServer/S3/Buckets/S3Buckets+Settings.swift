@@ -73,7 +73,8 @@ extension S3Buckets {
   {
     let (mayLift, wanted) = (mayManage(exchange, at: client), block?.blocked ?? [])
     let text = { (ways: S3PublicAccessMechanisms) in
-      let names = [(S3PublicAccessMechanisms.byACL, "ACLs"), (.byPolicy, "policies")].filter { ways.contains($0.0) }.map(\.1)
+      let names = [(S3PublicAccessMechanisms.byACL, "ACLs"), (.byPolicy, "policies")].filter { ways.contains($0.0) }
+        .map(\.1)
       return names.isEmpty ? AdministrativeChange.absent : "blocks \(names.listed)"
     }
     try await withChangeLogged(

@@ -14,7 +14,9 @@ final class BucketLeases: Sendable {
 
   private let expiryTimes = Mutex<[String: Instant]>([:])
 
-  func covers(_ bucket: String, at now: Instant) -> Bool { expiryTimes.withLock { $0[bucket].map { now < $0 } ?? false } }
+  func covers(_ bucket: String, at now: Instant) -> Bool {
+    expiryTimes.withLock { $0[bucket].map { now < $0 } ?? false }
+  }
 
   func grant(_ bucket: String, askedAt start: Instant) {
     expiryTimes.withLock { ends in

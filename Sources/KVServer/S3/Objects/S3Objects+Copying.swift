@@ -33,7 +33,8 @@ extension S3Objects {
       let known = S3Object(source)
       let tags = copy.replacesTags ? stated : known.properties.tags
       if isOntoItself, digests.isEmpty, wanted == nil || wanted == known.checksum?.algorithm {
-        var change = S3FieldsChange(storedFields: kept, properties: known.properties, conditions: conditions, write: write)
+        var change = S3FieldsChange(
+          storedFields: kept, properties: known.properties, conditions: conditions, write: write)
         change.properties.tags = tags
         // The upload created the earlier version, not this one.
         if exchange.versioning != nil { change.properties.uploadID = nil }

@@ -39,7 +39,9 @@ extension S3Objects {
     return .written(HTTPResponseHead(status: 200, fields: try await requireLockable(changed, exchange).fields), [])
   }
 
-  private func requireLockable(_ found: FoundVersion?, _ exchange: S3Exchange) async throws(ExchangeError) -> FoundVersion {
+  private func requireLockable(_ found: FoundVersion?, _ exchange: S3Exchange) async throws(ExchangeError)
+    -> FoundVersion
+  {
     guard let found, !found.isMarker else { throw await catalog.notFoundError(found?.record, exchange) }
     return found
   }

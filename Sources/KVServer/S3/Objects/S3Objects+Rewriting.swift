@@ -82,7 +82,8 @@ extension S3Objects {
     }
     let digests = StatedDigest.storedDigests(in: object.fields.digests)
     var request = try ValueRequest(
-      storing: key, change.storedFields, change.properties, if: conditions, wanted: digests.map(\.algorithm), change.write)
+      storing: key, change.storedFields, change.properties, if: conditions, wanted: digests.map(\.algorithm),
+      change.write)
     (request.options.peerOperation, request.options.storedAtNanoseconds) = (.compose, storedAt)
     // With versioning, a copy onto itself keeps the object twice, so it counts against the quota.
     let claim = values.claim(for: request)

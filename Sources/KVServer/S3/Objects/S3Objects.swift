@@ -61,7 +61,8 @@ struct S3Objects: Sendable {
       try request.checkLock(of: answer.response)
       guard let object = S3Object(storedBy: request, answer.response) else { return answer }
       return Answer(
-        .written(HTTPResponseHead(status: 200, fields: object.uploadResponseFields), []), receivedBytes: answer.receivedBytes)
+        .written(HTTPResponseHead(status: 200, fields: object.uploadResponseFields), []),
+        receivedBytes: answer.receivedBytes)
     } catch {
       throw S3StatedBody.translatedError(error, of: request, exchange.payload)
     }

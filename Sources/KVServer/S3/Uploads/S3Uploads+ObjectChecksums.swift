@@ -13,7 +13,9 @@ extension S3Uploads {
     _ properties: inout S3Properties, of parts: [ListedValue], _ wanted: S3Completion, _ exchange: S3Exchange
   ) async throws(ExchangeError) -> (kept: [StatedDigest.Algorithm], stated: [StatedDigest]) {
     let begun = properties.checksum
-    let (stated, kind) = try mappingFailures { () throws(S3Error) in try Self.statedChecksum(exchange.head, about: begun) }
+    let (stated, kind) = try mappingFailures { () throws(S3Error) in
+      try Self.statedChecksum(exchange.head, about: begun)
+    }
     try await checkParts(parts, wanted, begun?.algorithm, exchange)
     var required = StatedDigest.storedDigests(in: properties.statedDigests)
     var kept: [StatedDigest.Algorithm] = []

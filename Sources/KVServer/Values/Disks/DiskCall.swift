@@ -48,7 +48,8 @@ final class DiskCall: Sendable {
     if request.operation == .put { request.body = PeerProtocol.bodyFraming(request) }
     try link.startCall { [request, self] in
       let outcome: Result<Answer, ExchangeError>
-      do throws(ExchangeError) { outcome = .success(nonblockingAnswer(try await answer(request), request, rest)) } catch {
+      do throws(ExchangeError) { outcome = .success(nonblockingAnswer(try await answer(request), request, rest)) } catch
+      {
         outcome = .failure(visit.addingDiskName(error))
       }
       hasEnded.store(true, ordering: .releasing)

@@ -40,7 +40,9 @@ extension Relay {
     }
   }
 
-  private func forwardedAnswer(_ answer: Answer, to request: ValueRequest, from disk: Peer, receivedBytes: Int) -> Answer {
+  private func forwardedAnswer(_ answer: Answer, to request: ValueRequest, from disk: Peer, receivedBytes: Int)
+    -> Answer
+  {
     var (response, traffic) = (answer.response, Traffic(receivedBytes: receivedBytes))
     if case .value(var head) = response {
       if request.operation == .get { traffic.sentBytes = head.offsets.count }

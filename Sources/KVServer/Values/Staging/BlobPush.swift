@@ -69,7 +69,8 @@ final class BlobPush: Sendable {
   func begin(_ request: ValueRequest) async throws(ExchangeError) -> BlobTransfer? {
     let chained = chainedOwners(of: request)
     let waiting = try await waitingOwners(for: request, chained)
-    return waiting.isEmpty ? nil : await BlobTransfer(self, stagingRequest(request, isChained: false), to: waiting, chained)
+    return waiting.isEmpty
+      ? nil : await BlobTransfer(self, stagingRequest(request, isChained: false), to: waiting, chained)
   }
 
   /// Checks the owners' free space like `begin`, without sending any bytes.
@@ -122,7 +123,9 @@ final class BlobPush: Sendable {
     return request
   }
 
-  private func readiness(for offers: [SlowPeers.UploadReservation], _ request: ValueRequest, _ chained: [Peer], countMin: Int) async
+  private func readiness(
+    for offers: [SlowPeers.UploadReservation], _ request: ValueRequest, _ chained: [Peer], countMin: Int
+  ) async
     -> [Readiness]
   {
     var answers = OwnerResponses<Readiness>(peers.slow, backgroundTasks)

@@ -41,7 +41,8 @@ struct BlobTransfer {
         try? await stream.send(ChainCommand.follow(sources).chunk)
       }
       let meter = push.peers.slow.meter(.upload, of: offer.peer)
-      let sink = BodyBroadcaster.Sink(stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.toleratedDelay)
+      let sink = BodyBroadcaster.Sink(
+        stream, pipes: push.pipes, meter: meter, joinsLate: place != nil, holdMax: offer.toleratedDelay)
       // A slow owner is waited for last, so that it is charged only with the delay that it alone causes.
       let isHealthy = push.peers.health.state(of: offer.peer) == .healthy
       receivers.insert(Receiver(offer: offer, meter: meter, sink: sink), at: isHealthy ? 0 : receivers.count)

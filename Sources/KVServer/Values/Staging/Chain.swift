@@ -50,7 +50,8 @@ struct Chain {
 
   private mutating func isTooSlow(at byteCount: Int) -> Bool {
     let now = WaitMeter.Sample(waited: links[0].meter.total, byteCount: byteCount)
-    let span = WaitMeter.Sample(waited: now.waited - lastSpeedSample.waited, byteCount: byteCount - lastSpeedSample.byteCount)
+    let span = WaitMeter.Sample(
+      waited: now.waited - lastSpeedSample.waited, byteCount: byteCount - lastSpeedSample.byteCount)
     guard span.waited >= Self.speedCheckInterval else { return false }
     lastSpeedSample = now
     return peers.slow.isMuchSlower(.upload, span, beside: links.map(\.offer.peer))
