@@ -161,7 +161,7 @@ enum Worlds {
       self = .foundings(.all)
     } else if name == "recovery" {
       self = .recoveries(.all)
-    } else if name == "versionedSubrequests" {
+    } else if name == "parts" {
       self = .parts(.all)
     } else if name == "completions" {
       self = .completions(.all)
@@ -178,6 +178,6 @@ enum Worlds {
 
   static let names =
     Options.Setting.allCases.map(\.rawValue) + [
-      "register", "firstRound", "recovery", "versionedSubrequests", "completions", "disks", "stories",
+      "register", "firstRound", "recovery", "parts", "completions", "disks", "stories",
     ]
 }

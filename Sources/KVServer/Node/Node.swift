@@ -30,15 +30,15 @@ package final class Node: Sendable {
   /// Opens the store and starts the threads, but serves nothing yet.
   ///
   /// - Parameters:
-  ///     - configuration: The validated configuration.
-  ///     - version: The version string of this build.
-  ///     - openFilesMax: The process's limit on open descriptors.
-  ///     - logger: The destination of all log messages. It must not block.
-  ///     - droppedLogLines: Returns the number of lines that the logger has dropped.
-  ///     - stateDirectory: If set, the node records its store there, so that it never serves another one instead.
-  ///     - executors: The threads to use. If nil, the node creates its own.
-  ///     - diskSystem: Finds the disks of `Disks=`.
-  ///     - dial: Opens connections to other nodes.
+  ///   - configuration: The validated configuration.
+  ///   - version: The version string of this build.
+  ///   - openFilesMax: The process's limit on open descriptors.
+  ///   - logger: The destination of all log messages. It must not block.
+  ///   - droppedLogLines: Returns the number of lines that the logger has dropped.
+  ///   - stateDirectory: If set, the node records its store there, so that it never serves another one instead.
+  ///   - executors: The threads to use. If nil, the node creates its own.
+  ///   - diskSystem: Finds the disks of `Disks=`.
+  ///   - dial: Opens connections to other nodes.
   package init(
     _ configuration: Configuration, version: String, openFilesMax: Int, logger: Logger,
     droppedLogLines: @escaping @Sendable () -> Int = { 0 }, stateDirectory: String? = nil, executors: Executors? = nil,
@@ -47,25 +47,22 @@ package final class Node: Sendable {
   ) throws {
     let parts = try NodeParts(
       configuration, version: version, DescriptorBudget(openFilesMax: openFilesMax), logger,
-      stateDirectory: stateDirectory,
-      executors ?? Executors(), dial: dial)
+      stateDirectory: stateDirectory, executors ?? Executors(), dial: dial)
     self.parts = parts
-    let disks = parts.disks
     let (files, notices) = (parts.makeValueService(), parts.makeNotices())
     let info = parts.makeInfo(notices)
     let values = LargeValues(singleFiles: files, hosts: info.clusterStatus, quotaLedger: parts.ruleNotices.quotaLedger)
     let requests = RequestHandler(current: parts.current, values: values, node: info, peerRequests: files.peerRequests)
-    disks.setDataDirectory(requests)
-    (server, localServer) = (
-      parts.makeServer(requests, isLocal: false), parts.makeServer(requests, isLocal: true)
-    )
+    parts.disks.setDataDirectory(requests)
+    server = parts.makeServer(requests, isLocal: false)
+    localServer = parts.makeServer(requests, isLocal: true)
     admin = parts.makeAdmin(info, notices, openFilesMax: openFilesMax, droppedLogLines: droppedLogLines)
     let statusLine = StatusLine(current: parts.current, status: info.ownStatus)
     self.statusLine = statusLine
     selfCheck = parts.makeSelfCheck(lanes: parts.executors.lanes, metrics: parts.metrics) {
       ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))")
     }
-    diskKeeper = Mutex(try DiskKeeper(host: parts, info, diskSystem, disks))
+    diskKeeper = Mutex(try DiskKeeper(host: parts, info, diskSystem, parts.disks))
     warnOfFewConnections(configuration.limits, openFilesMax)
     if let notice = parts.store.mountNotice { logger.warning("\(notice)") }
   }
@@ -177,7 +174,7 @@ package final class Node: Sendable {
   package var store: Store { parts.store }
 
   /// Executes a `kvctl disk` or `kvctl layout` command, and returns the text for kvctl to print.
-  package func apply(_ order: AdminCommand) async throws(Failure) -> String { try await admin.execute(order) }
+  package func apply(_ command: AdminCommand) async throws(Failure) -> String { try await admin.execute(command) }
 
   /// Serves the sockets until the process stops, without running any background work.
   func listen(_ sockets: [ListeningSocket]) async {
