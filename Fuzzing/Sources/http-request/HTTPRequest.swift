@@ -79,7 +79,8 @@ private func check(_ upload: ResumableRequest) {
   require(upload.valueBytes ?? 0 >= 0, "a length is not negative")
   guard case .create(let request) = upload.action else { return }
   // Written anew, the fields may no longer fit into a head. Such an upload is refused before it begins.
-  guard let again = try? ValueRequest(request.key, terms: request.creationHeaderLines, now: Fixture.now) else { return }
+  guard let again = try? ValueRequest(request.key, creationHeaderLines: request.creationHeaderLines, now: Fixture.now)
+  else { return }
   require(again.options.fields == request.options.fields, "the record keeps what is to be stored with the value")
   require(again.preconditions.lines == request.preconditions.lines, "the record keeps the conditions")
 }

@@ -33,7 +33,7 @@ private func checkFollowing(_ bytes: [UInt8]) {
   // No fuzzer finds its way through all digests of a group.
   var start = SlotsResponse()
   (start.groupDigests, start.slotDigests) = ([0], Array(repeating: nil, count: Slot.countPerGroup))
-  let request = SlotsRequest(prefix: [], group: 0, places: [0])
+  let request = SlotsRequest(prefix: [], group: 0, slotIndices: [0])
   guard let answer = try? SlotsResponse(start.bytes.dropLast() + [1] + bytes, to: request) else { return }
   require((try? SlotsResponse(answer.bytes, to: request)) == answer, "slots are read as they were written")
 }

@@ -157,7 +157,7 @@ package final class LayoutStore: Sendable {
       // A first layout must wait until the values that belong to other hosts under the peer list have been counted.
       valueCount: known != nil || isAlone || stranded.last != nil ? valueCount : nil,
       // Values that a host has stored on its own may belong to any host.
-      strandedCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
+      misplacedValueCount: isAlone ? valueCount ?? 0 : UInt64(stranded.last?.total ?? 0), synced: Array(synced),
       hasCheckedLeftoverValues: sweeps.isEmpty, addresses: addresses)
     hello.groupsWithoutSpace = moves.groupsLackingSpace.subtracting(synced).sorted { $0.group < $1.group }
     (hello.space, hello.leavingDiskNumbers, hello.overdueDiskNumbers) = state.withLock {
