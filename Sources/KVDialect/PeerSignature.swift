@@ -29,7 +29,7 @@ package struct PeerSignature: Equatable, Sendable {
   /// Returns the text that must have been signed if the request is addressed to the named node.
   package func text(for node: String) -> [UInt8] { Self.text(claims, node) }
 
-  /// Signs a head that is addressed to the named node. `authenticationCode` must return the HMAC-SHA-256 of its
+  /// Signs a head that is addressed to the named node. `code` must return the HMAC-SHA-256 of its
   /// argument.
   package static func sign(
     _ head: inout HTTPRequestHead, for node: String, nonce: [UInt8], code: ([UInt8]) -> [UInt8]

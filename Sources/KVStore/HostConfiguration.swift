@@ -81,7 +81,7 @@ package struct HostConfiguration {
     try file.setAttribute(Self.attribute, value)
   }
 
-  /// Returns those of `allowedCaseSensitiveSections` that may still be read case-sensitively, according to the store's
+  /// Returns those of `sections` that may still be read case-sensitively, according to the store's
   /// record. Returns nil if there is no store.
   private static func allowedCaseSensitiveSections(among sections: [String], _ dataDirectory: String) -> [String]? {
     guard (try? File.status(ofPath: "\(dataDirectory)/\(StoreName.format)")) != nil else { return nil }

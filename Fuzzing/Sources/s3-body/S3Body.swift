@@ -130,7 +130,7 @@ private func checkRules(_ document: XMLElement) {
 /// What another store answers can be sent on: to that store, and to this cluster.
 private func checkAsAnswer(_ document: XMLElement, _ text: [UInt8]) {
   for listsVersions in [false, true] {
-    let request = SourceListRequest(bucket: "bbb", prefix: [], listsVersions: isOfVersions)
+    let request = SourceListRequest(bucket: "bbb", prefix: [], listsVersions: listsVersions)
     guard let page = try? SourcePage(document, answering: request) else { continue }
     require(page.next?.target != request.target, "the next page is another one")
     for version in page.versions {

@@ -18,7 +18,7 @@ package struct SpaceShortage: Sendable {
 
   package init() {}
 
-  /// Records a failed attempt to receive `group`. `recordedFreeBytes` is the free space when the attempt began.
+  /// Records a failed attempt to receive `group`. `roomBytes` is the free space when the attempt began.
   package mutating func add(_ group: SyncedGroup, roomBytes: Int, began: Instant, at now: Instant) {
     if groups.isEmpty { self = SpaceShortage() }
     groups.insert(group)

@@ -24,7 +24,7 @@ package enum PeerRequest: Hashable, Sendable {
   /// Requests one digest per group of the slots that two members share in this layout version. The response is
   /// `sharedDigests`.
   case sharedDigests(version: UInt64, of: Member, with: Member)
-  /// Requests a page of the states of the keys in these slots, starting after `afterKey`.
+  /// Requests a page of the states of the keys in these slots, starting after `behind`.
   case states(GroupRequest, SlotSet, behind: Key?)
   /// Asks the receiver to repair a key, because it holds a version that the other owners lack.
   case repair(Key)

@@ -62,7 +62,7 @@ package struct PartInquiry: Sendable {
   /// immediately.
   package private(set) var mayHaveReaders: Bool
 
-  /// Starts an inquiry. Pass false as `mayHaveReferencedParts` for S3 multipart uploads, whose parts no list ever
+  /// Starts an inquiry. Pass false as `mayBeListed` for S3 multipart uploads, whose parts no list ever
   /// names.
   package init(about upload: UploadHandle, mayBeListed: Bool = true, rules: PartRules = .all) {
     (self.upload, self.rules, mayHaveReaders) = (upload, rules, mayBeListed)

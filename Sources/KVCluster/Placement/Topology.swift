@@ -9,7 +9,7 @@ package final class Topology: Sendable {
   /// The decision on where a request is served.
   package enum Route: Equatable, Sendable {
     case own(GroupOwnership)
-    /// Relay the request to this peer, or to the `unlistedPeers`, which also serve the key.
+    /// Relay the request to this peer, or to the `others`, which also serve the key.
     case peer(Peer, others: [Peer])
     case refused(Failure)
     /// The named node uses a later layout, which must be fetched from it first.

@@ -178,7 +178,7 @@ package struct Grants: Sendable, Equatable, CustomStringConvertible {
   /// Returns the union of these grants and `other`.
   package func adding(_ other: Grants) -> Grants { Grants(grants + other.grants) }
 
-  /// Returns whether any grant satisfies `requiredPermission`.
+  /// Returns whether any grant satisfies `need`.
   package func permit(_ need: RequiredPermission) -> Bool {
     grants.contains { $0.covers(need) }
   }

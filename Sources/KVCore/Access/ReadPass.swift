@@ -52,7 +52,7 @@ package struct ReadPass: Equatable, Sendable {
     "the pass is for another key, or its access key is revoked or not known here"
 
   /// Returns the reason why the pass is invalid, or nil if it is valid. `recognises` must return whether
-  /// `authenticationCode` is the signature of `text` for the pass's holder.
+  /// `code` is the signature of `text` for the pass's holder.
   package func rejectionReason(at now: HTTPDate, recognises: (_ code: [UInt8], _ text: [UInt8]) -> Bool) -> String? {
     guard recognises(authenticationCode, Self.textToSign(key, accessKeyName, until)) else {
       return Self.invalidSignatureMessage

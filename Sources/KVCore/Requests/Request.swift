@@ -9,7 +9,7 @@ package indirect enum Request: Equatable, Sendable {
   case upload(ResumableRequest)
   /// A listing of keys.
   case list(ListRequest)
-  /// A request about this node rather than a key. `relayMark` is set if it comes from another node.
+  /// A request about this node rather than a key. `relayed` is set if it comes from another node.
   case node(NodeRequest, relayed: RelayMark? = nil)
   /// A request about access keys or rules.
   case settings(SettingsRequest)

@@ -2,7 +2,7 @@ import KVHTTP
 
 /// The rule that refuses writes once the keys with a prefix use a given number of bytes.
 ///
-/// Query parameters, JSON responses and the stored history call a quota `quota`, which was its name when it was
+/// Query parameters, JSON responses and the stored history call a quota `size`, which was its name when it was
 /// released.
 package struct QuotaRule {
   /// The quota, within `PrefixQuota.byteCounts`.

@@ -2,9 +2,9 @@ import KVHTTP
 
 /// The versioning options and conditions of a PUT or DELETE.
 package struct VersioningOptions: Hashable, Sendable {
-  /// The header field for `expectedVersion`, which any client may send, and the field for all terms, which only nodes
-  /// may send.
+  /// The header field for `expectedVersion`, which any client may send.
   package static let expectedField = "Kvnode-If-Current"
+  /// The header field that carries all of these options. Only nodes may send it.
   package static let nodesField = "Kvnode-Version-Terms"
 
   package var writer: VersionWriter?

@@ -13,7 +13,7 @@ package final class FileCloser: Sendable {
   private let fileQueuedSignal = Semaphore()
   private let closeFile: @Sendable (consuming File) -> Void
 
-  /// Starts the thread. It passes each file to `closeFile`, which consumes and thereby closes it.
+  /// Starts the thread. It passes each file to `end`, which consumes and thereby closes it.
   package init(_ end: @escaping @Sendable (consuming File) -> Void = { _ in }) throws(SystemError) {
     self.closeFile = end
     try Thread.start(named: "close") { [self] in

@@ -63,7 +63,7 @@ package final class IOExecutor: TaskExecutor {
 
   /// Whether the executor has at most one thread, so that a blocking call delays all of its tasks.
   package let isSingleThreaded: Bool
-  /// Whether the executor has no threads. A simulation then runs its tasks through `gather` and `runQueued`.
+  /// Whether the executor has no threads. A simulation then runs its tasks through `enqueueReadyTasks` and `runQueued`.
   private let isManuallyDriven: Bool
   package let group: ThreadGroup?
 

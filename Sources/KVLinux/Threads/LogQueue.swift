@@ -42,7 +42,7 @@ package final class LogQueue<Entry: Sendable>: Sendable {
   /// The total number of dropped entries.
   package var droppedCount: Int { state.withLock { $0.droppedCount } }
 
-  /// Queues an entry without blocking. An entry with `isStoredField` has a higher queue limit, so that a flood of
+  /// Queues an entry without blocking. An entry with `isKept` has a higher queue limit, so that a flood of
   /// ordinary entries does not cause it to be dropped.
   package func push(_ entry: Entry, isKept: Bool = false) {
     let wakesThread = state.withLock { state in

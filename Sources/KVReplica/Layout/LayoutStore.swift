@@ -204,7 +204,7 @@ package final class LayoutStore: Sendable {
     return !reportedAddresses(of: Set(lacking)).isEmpty
   }
 
-  /// Records that all nodes of the peer list have been contacted, and which did not respond. `silentHosts` includes the
+  /// Records that all nodes of the peer list have been contacted, and which did not respond. `silent` includes the
   /// `outdated` nodes, which run 0.1.0.
   package func recordRound(_ cluster: Cluster, silent: [String], outdated: [String] = []) {
     watch.silentNames = Set(silent)

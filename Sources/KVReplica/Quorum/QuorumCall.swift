@@ -27,7 +27,7 @@ struct QuorumCall<Answer: Sendable> {
   /// The owners that have not been asked yet.
   private var others: (members: [Member], timeout: Duration, question: Sender)?
 
-  /// Sends the request to `members` now, and to `others` after `stragglerTimeout` or when `askRemainingOwners` is
+  /// Sends the request to `members` now, and to `others` after `patience` or when `askRemainingOwners` is
   /// called.
   mutating func ask(
     _ members: [Member], then others: [Member] = [], after patience: Duration = stragglerTimeout,
@@ -68,7 +68,7 @@ struct QuorumCall<Answer: Sendable> {
 }
 
 extension Coordinator {
-  /// Sends a request to an owner without waiting, and passes the reply to `inject`.
+  /// Sends a request to an owner without waiting, and passes the reply to `tell`.
   func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
     _ tell: @escaping @Sendable (Acceptors.Reply) -> Void

@@ -10,7 +10,7 @@ final class OwnShare: Sendable {
   private let cachedShare = Mutex<(list: MemberList, member: Member, share: Double)?>(nil)
 
   /// Returns how many bytes of values clients can store in the cluster, counting each value once, before this host has
-  /// used `recordedFreeBytes` of free space. Returns nil if this host receives no values. During a move, the new list
+  /// used `roomBytes` of free space. Returns nil if this host receives no values. During a move, the new list
   /// of hosts is used.
   func valueBytes(filling roomBytes: Int, _ topology: Topology) -> Int? {
     guard let layout = topology.layout else {

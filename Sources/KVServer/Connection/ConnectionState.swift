@@ -108,7 +108,7 @@ struct ConnectionState: ~Copyable {
   var takesInterimAnswers: Bool { if case .asked(let exchange) = state { exchange.takesInterimAnswers } else { false } }
 
   /// Records the start of a response, and returns the options for encoding it. If the request's body was not read
-  /// completely, the next request cannot be located and the connection ends. `isWrittenByFollower` means that a value's
+  /// completely, the next request cannot be located and the connection ends. `isFollowed` means that a value's
   /// bytes follow the head.
   mutating func beginResponse(isBodyRead: Bool, isFollowed: Bool) -> Exchange {
     guard case .asked(var exchange) = state else { preconditionFailure("an answer to no request") }

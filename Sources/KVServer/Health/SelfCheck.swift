@@ -200,7 +200,7 @@ struct Liveness: Equatable, Sendable {
   private var isCheckInFlight = false
   private var progress = 0
 
-  /// Returns the actions for the next tick. `progressCounter` is the store's counter of operations.
+  /// Returns the actions for the next tick. `progress` is the store's counter of operations.
   mutating func beat(progress: Int) -> Beat {
     defer {
       self.progress = progress

@@ -73,7 +73,7 @@ struct QuarantineWatch: Worker {
     await countValues()
   }
 
-  /// Returns the values in quarantine/, or nil if the directory cannot be read. `knownFiles` is the result of the
+  /// Returns the values in quarantine/, or nil if the directory cannot be read. `known` is the result of the
   /// previous scan.
   private mutating func scan(knowing known: Files) -> Files? {
     do throws(SystemError) {

@@ -62,7 +62,7 @@ struct PartListCheck: Worker {
     // While values move, the layout changes all the time.
     let hasChanged = now != lastCheckedState && (layout?.next == nil || lastCheckedState == nil)
     let isDue = hasChanged || retryAt.map { $0 <= .now } == true
-    // After a restore, a read may confirm an older list than the one in the latest backup.
+    // Wait until restored copies have been compared: before that, a read could commit a stale part list.
     guard isRequested || isDue && Instant.now >= earliestPass && !layoutStatus.needsComparison else { return }
     if hasChanged { (lastCheckedState, retryPause) = (now, Self.retryPauses.lowerBound) }
     guard let report = await pass(since: start), isRequested else { return }

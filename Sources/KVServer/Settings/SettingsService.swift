@@ -10,7 +10,7 @@ import KVStore
 struct SettingsService: Sendable {
   let record: SettingsRecord
   let settingsGate: SettingsGate
-  /// Nil on a node without a status.
+  /// The source of quota usage and follower reports for listings of rules. If nil, listings omit both.
   let notices: RuleNotices?
 
   /// Serves a settings request. `allowed` holds all of the client's permissions.

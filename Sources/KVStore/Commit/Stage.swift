@@ -70,7 +70,7 @@ package struct StagedValue: ~Copyable {
   }
 
   /// Appends the next piece of `offsets` from a file, passes the piece to `look`, and returns its length. Bytes below
-  /// `sharedBlocksEnd` are only hashed, because `appendSharedBlocks` has already added their blocks.
+  /// `sharedTo` are only hashed, because `appendSharedBlocks` has already added their blocks.
   package mutating func copyPiece(
     from file: borrowing File, by reader: DecompressingReader, _ offsets: Range<Int>, sharedTo: Int,
     _ look: (RawSpan) -> Void

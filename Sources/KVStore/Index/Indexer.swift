@@ -34,7 +34,7 @@ extension ValueIndex {
   }
 
   /// Updates `ChangingKeys` after a batch was written, so that a start after a kill can reuse the map unless the map is
-  /// on probation. The caller must hold `writing`.
+  /// on probation. The caller must hold `writeLock`.
   fileprivate func updateChangingKeys(after changes: IndexChanges) {
     guard let changingKeys else { return }
     let isDue = state.withLock { state in

@@ -141,7 +141,7 @@ package final class Registers: Sendable {
     }
   }
 
-  /// Returns `acceptedValuesPage` unchanged, or throws after a failed sync, because files may then appear to be on the
+  /// Returns `held` unchanged, or throws after a failed sync, because files may then appear to be on the
   /// disk when they are not.
   private func unlessSyncFailed<Held>(_ held: Held) throws(StoreError) -> Held {
     try files.syncs.checkWritable()

@@ -57,7 +57,7 @@ struct BackupManifest: Sendable {
   }
 
   /// Verifies a text produced by `checksummedFile`, and returns the lines between the opening line and the checksum.
-  /// Returns nil if the text is damaged or does not start with `headerLine`.
+  /// Returns nil if the text is damaged or does not start with `opening`.
   static func lines(ofSealed bytes: [UInt8], after opening: String) -> ArraySlice<String>? {
     let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
     guard lines.first == opening, lines.last == "sha256 \(digest([UInt8](lines: lines.dropLast())))" else { return nil }

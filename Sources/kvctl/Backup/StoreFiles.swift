@@ -10,7 +10,7 @@ enum StoreFiles {
   /// The limits on how much of a remote store is in the temporary directory at a time. A single file may exceed them.
   private static let batchMax = (fileCount: 20_000, byteCount: 1 << 30)
 
-  /// Visits each file of a local or remote store. If `failsIfNoValues` is false, a file in a subdirectory may be a
+  /// Visits each file of a local or remote store. If `needsValues` is false, a file in a subdirectory may be a
   /// sparse placeholder of the right length. Top-level files always have their contents.
   static func forEach(in place: BackupPlace, needsValues: Bool, _ visit: Visit) throws(CommandError) {
     if let path = place.localPath { return try forEach(at: path, visit) }
@@ -69,7 +69,7 @@ enum StoreFiles {
   }
 
   /// Fetches one batch of files. rsync cannot list extended attributes, but it applies them to an existing file of the
-  /// right size without sending its contents, so placeholders are created unless `failsIfNoValues` is true.
+  /// right size without sending its contents, so placeholders are created unless `needsValues` is true.
   private static func fetch(listedIn list: String, from place: BackupPlace, to path: String, needsValues: Bool)
     throws(CommandError)
   {

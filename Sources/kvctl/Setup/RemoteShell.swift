@@ -21,7 +21,7 @@ final class RemoteShell: Sendable {
   init(user: String?) { self.user = user }
 
   /// Runs `kvctl WORDS` on `peer`, and throws unless it succeeds. ssh also exits with 0 if a forced command ran
-  /// instead, so `peerResponded` must recognize kvctl's own output.
+  /// instead, so `isAnswer` must recognize kvctl's own output.
   func run(
     _ words: String, at peer: Peer, input: [UInt8], isAnswer: (ChildProcess) -> Bool, start: Start
   ) throws(CommandError) -> ChildProcess {

@@ -93,7 +93,7 @@ enum SetupSettings {
     min(copiesWanted, max(1, peers.count { $0.weight > 0 } + max(ownDiskCount - 1, 0)))
   }
 
-  /// Returns a warning about the failures that `defaultCopies` cannot tolerate, or nil if any one host may fail.
+  /// Returns a warning about the failures that `copies` cannot tolerate, or nil if any one host may fail.
   static func redundancyWarning(copies: Int, _ peers: [Peer]) -> String? {
     let command = ["kvctl", "init"] + peers.map(ClusterList.line) + ["--copies", "\(copiesWanted)", "--ssh"]
     let more =

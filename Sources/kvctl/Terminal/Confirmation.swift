@@ -12,7 +12,7 @@ enum Confirmation {
     try ask("\(loss). \(prompt)", orElse: refusal)
   }
 
-  /// Asks `question`, and throws unless the user answers yes. `refusal` is the error message, which says what was not
+  /// Asks `prompt`, and throws unless the user answers yes. `refusal` is the error message, which says what was not
   /// done.
   static func ask(_ prompt: String, orElse refusal: String) throws(CommandError) {
     Process.writeError("\(prompt) [y/N] ")

@@ -11,8 +11,8 @@ final class ConnectionCache {
     self.nodes = nodes
   }
 
-  /// Runs `sendRequest` on a connection to the first reachable candidate. If a cached connection turns out to be
-  /// closed, `sendRequest` runs once more on a new connection, so the request must be idempotent.
+  /// Runs `ask` on a connection to the first reachable candidate. If a cached connection turns out to be
+  /// closed, `ask` runs once more on a new connection, so the request must be idempotent.
   func withConnection<Result>(
     _ candidates: [Endpoint], subject: String, _ ask: (NodeConnection) async throws(CommandError) -> Result
   ) async throws(CommandError) -> Result {

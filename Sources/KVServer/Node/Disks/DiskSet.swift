@@ -6,7 +6,7 @@ import Synchronization
 
 /// The rest of the node's view of the disks of `Disks=`, and its channel to the `DiskKeeper`, which alone changes them.
 final class DiskSet: Sendable {
-  /// The state that the keeper last published.
+  /// The state of this host's disks, as `DiskKeeper` last published it.
   struct Findings: Sendable {
     /// The disks that accept requests, by number.
     var serving: [Int: DiskNode] = [:]

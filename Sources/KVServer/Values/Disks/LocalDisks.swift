@@ -27,7 +27,7 @@ final class LocalDisks: DiskListing {
     }
   }
 
-  /// Runs `question` at one disk with a deadline, and returns its result.
+  /// Runs `request` at one disk with a deadline, and returns its result.
   func ask<Part: Sendable>(
     _ peer: Peer, about subject: String, _ cluster: Cluster,
     _ request: @escaping @Sendable (ValueService) async throws(ExchangeError) -> Part
