@@ -28,17 +28,19 @@ import Testing
   private func names(in sites: SiteCertificateList) -> Set<[String]> { Set(sites.certificates.map(\.domainNames)) }
 
   @Test func opensOnlyWithTheSameKeysAndUnchanged() {
-    let offer = Offer(of: Self.keys.merging([.list: Array("list".utf8)]) { $1 })
+    let offer = SharedFilesOffer(of: Self.keys.merging([.list: Array("list".utf8)]) { $1 })
     var sealed = offer.sealed(as: Bundle(purpose: .found, cluster: Bundle.newIdentifier(), host: "node1"), Self.keys)
-    #expect(Offer(sealed: sealed, Self.keys)?.files == [.list: Array("list".utf8)])
-    #expect(Offer(sealed: sealed, [.identifier: [1], .authorityKey: [4]]) == nil)
-    #expect(Offer(sealed: Array(sealed.prefix(20)), Self.keys) == nil)
+    #expect(SharedFilesOffer(sealed: sealed, Self.keys)?.files == [.list: Array("list".utf8)])
+    #expect(SharedFilesOffer(sealed: sealed, [.identifier: [1], .authorityKey: [4]]) == nil)
+    #expect(SharedFilesOffer(sealed: Array(sealed.prefix(20)), Self.keys) == nil)
     sealed[sealed.count / 2] ^= 1
-    #expect(Offer(sealed: sealed, Self.keys) == nil)
+    #expect(SharedFilesOffer(sealed: sealed, Self.keys) == nil)
   }
 
   @Test func takesOnlyALaterRevision() {
-    let list = { (revision: Int, text: String) in Offer(of: [.list: [UInt8](lines: [text]).with(revision: revision)]) }
+    let list = { (revision: Int, text: String) in
+      SharedFilesOffer(of: [.list: [UInt8](lines: [text]).with(revision: revision)])
+    }
     var offer = list(9, "own")
     for other in [list(8, "earlier"), list(9, "other")] { offer.merge(other) }
     #expect(offer == list(9, "own"))

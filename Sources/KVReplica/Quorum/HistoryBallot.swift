@@ -41,7 +41,7 @@ struct HistoryBallot {
   let ballot: Ballot
   /// Whether the change deletes a key or a version. Such a change must succeed despite a full owner, since it may be
   /// what frees space.
-  let acceptsMarks: Bool
+  let isRemoving: Bool
 
   /// Returns the register's chosen value, once a quorum has promised the ballot. A value that only some owners hold is
   /// first proposed to a quorum, which spends the ballot.
@@ -72,7 +72,7 @@ struct HistoryBallot {
     _ registerValue: RegisterValue, for key: Key, _ bytes: Coordinator.Bytes, isNew: Bool
   ) async throws(Interruption) {
     var round = Round(Round.Purpose(write: registerValue), layout.view(of: key.slot))
-    let first = round.start(proposingAt: ballot, acceptingMarks: acceptsMarks)
+    let first = round.start(proposingAt: ballot, acceptingMarks: isRemoving)
     do throws(Interruption) { _ = try await run(&round, first, key, bytes, isProposing: true) } catch {
       switch error {
       case .failed(let highest, _, let hasAbstention) where !isNew:

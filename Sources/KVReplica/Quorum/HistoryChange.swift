@@ -43,7 +43,7 @@ struct HistoryChange {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
       let registers = HistoryBallot(
-        coordinator: coordinator, layout: layout, ballot: ballot, acceptsMarks: isRemoving)
+        coordinator: coordinator, layout: layout, ballot: ballot, isRemoving: isRemoving)
       (highest, deleted) = (ballot, [])
       do throws(Interruption) {
         let report = try await attempt(registers)

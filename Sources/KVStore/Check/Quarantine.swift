@@ -153,7 +153,7 @@ extension Verifier {
 
   /// Updates the index and the read caches after a key's value was moved to quarantine. Does nothing if the key has
   /// been written since.
-  func noteMark(of key: Key) {
+  func recordQuarantine(of key: Key) {
     guard let place = try? files.openPlace(of: key) else { return }
     _ = try? changes.change(key, in: place, for: .damage) {
       guard let mark = markStatus(in: place) else { return nil }
@@ -166,7 +166,7 @@ extension Verifier {
   /// file is a part, returns the key of the value that it belongs to.
   package func noteQuarantined(_ name: String) -> Key? {
     guard let key = try? MovedFileKeyRecord.read(of: name, in: files.dataDirectory.quarantine) else { return nil }
-    noteMark(of: key)
+    recordQuarantine(of: key)
     guard key.isPart, let file = try? files.dataDirectory.quarantine.openFile(name) else { return nil }
     return try? ValueFields.read(file)?.valueKey
   }

@@ -73,7 +73,7 @@ package final class Verifier: Sendable {
       guard try quarantine.moveIn(place.path.fileName, of: place.key, in: place.directory, file) != nil else {
         return false
       }
-      noteMark(of: place.key)
+      recordQuarantine(of: place.key)
       try quarantine.directory.sync()
       try place.directory.sync()
       return true

@@ -153,7 +153,7 @@ struct HostCommand: ParsableCommand {
     func run() throws {
       try exitingOnError { () throws(CommandError) in
         try StandardOutput().write(
-          lines: try Offer.catchUp(try Membership(try ownHost.directory()), isDryRun: ownHost.isDryRun))
+          lines: try SharedFilesOffer.catchUp(try Membership(try ownHost.directory()), isDryRun: ownHost.isDryRun))
       }
     }
   }

@@ -130,8 +130,10 @@ struct Installation {
       changed[.certificate] = try HostCertificate.issue(
         for: configuration, newCertificateHosts, days: bundle.certificateValidityDays, by: files)
     }
-    let offer = Offer(of: files)
-    if Offer(sealed: currentFiles[.offer] ?? [], files) != offer { changed[.offer] = offer.sealed(as: bundle, files) }
+    let offer = SharedFilesOffer(of: files)
+    if SharedFilesOffer(sealed: currentFiles[.offer] ?? [], files) != offer {
+      changed[.offer] = offer.sealed(as: bundle, files)
+    }
     if bundle.purpose.isForNewHost { try DiskChecks.chownStoresToNodeUser(configuration) }
     for file in HostFile.allCases {
       if let contents = changed[file] { try directory.write(file, contents) }

@@ -7,7 +7,7 @@ import KVLinux
 ///
 /// The node serves the offer, sealed with a secret that only root has on each host. Clients therefore cannot read the
 /// private keys in it, and a node cannot write another host's files.
-struct Offer: Equatable {
+struct SharedFilesOffer: Equatable {
   private static let kinds: [HostFile] = [.names, .sites, .list]
   /// The maximum number of hosts to query. A few suffice, because each host also offers the changes that it has
   /// received.
@@ -35,7 +35,7 @@ struct Offer: Equatable {
   }
 
   /// Adopts the files of `other` that have a later revision, and merges the site certificates.
-  mutating func merge(_ other: Offer) {
+  mutating func merge(_ other: SharedFilesOffer) {
     for (file, contents) in other.files where files[file] != contents {
       if file == .sites {
         files[file] = SiteCertificateList(files[file]).merging(SiteCertificateList(contents)).bytes
@@ -59,8 +59,8 @@ struct Offer: Equatable {
     if received.isEmpty, case .failure(let error)? = answers.first {
       throw CommandError(.unreachable, "no other host says what has changed: \(error.message)")
     }
-    var latest = Offer(of: member.files)
-    for offer in received.compactMap({ Offer(sealed: $0, member.files) }) { latest.merge(offer) }
+    var latest = SharedFilesOffer(of: member.files)
+    for offer in received.compactMap({ SharedFilesOffer(sealed: $0, member.files) }) { latest.merge(offer) }
     let news = latest.files.filter { member.files[$0] != $1 }
     // Releases before 0.11.0 wrote a line for each name, of which the node uses only the last.
     let hasLostNames = SettingsEdit.values(of: "AllowedHosts", in: "HTTP", member.files[.nameSettings] ?? []).count > 1
