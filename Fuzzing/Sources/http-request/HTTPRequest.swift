@@ -69,7 +69,9 @@ private func check(_ versions: VersionRequest) {
   guard case .versions(let again)? = try? HTTPDialect.request(head, now: Fixture.now) else {
     return require(false, "written again, it is a request about versions")
   }
-  require(again.head == versions.head && again.requiredPermissions == versions.requiredPermissions, "written again, it asks and needs the same")
+  require(
+    again.head == versions.head && again.requiredPermissions == versions.requiredPermissions,
+    "written again, it asks and needs the same")
   guard case .list(let list) = versions else { return }
   require((1...VersionListRequest.entriesMax).contains(list.limit), "a page of versions has a limit")
   require(again == versions, "written again, it is the same listing of versions")
