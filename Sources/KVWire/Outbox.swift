@@ -1,7 +1,7 @@
 import KVLinux
 
 /// The output that is pending on a stream: first the bytes that the socket did not accept, then the contents of a pipe.
-/// It holds memory or a pipe only while there is something to send.
+/// An outbox holds memory or a pipe only while there is something to send.
 struct Outbox: ~Copyable {
   private let pipes: PipePool?
   private var pending: ArraySlice<UInt8> = []

@@ -695,7 +695,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     #expect(try order(["b"], heard: [stranger]) == .giveUp([Member(2)]))
     let forced = try #require(order(["b"]).nextLayout(layout, ballot))
     #expect(try order(["b"]).nextLayout(forced, ballot) == nil)
-    #expect(throws: AdministratorCommand.Refusal("nobody would be left")) {
+    #expect(throws: AdministratorCommand.Refusal("no host would be left to store values")) {
       try AdministratorCommand.givingUp(["b"], of: Hosts.layout("b"), heard: [], own: own)
     }
   }

@@ -78,12 +78,12 @@ import Testing
 
   @Test func aClusterHasOnlySoManySizes() throws {
     var settings = SharedSettings()
-    for number in 0..<PrefixQuota.countMax { settings.set(.size(bytes: 4096 + number), for: Array("\(number)/".utf8)) }
+    for number in 0..<PrefixQuota.countMax { settings.set(.quota(bytes: 4096 + number), for: Array("\(number)/".utf8)) }
     try settings.checkQuotas(after: SharedSettings(), isConfined: false, "RULES")
     #expect(
       try SettingsVersion(SettingsVersion(settings, SettingsStamp.none.next(nonce: 1)).bytes).settings == settings)
     let earlier = settings
-    settings.set(.size(bytes: 4096), for: Self.size.prefix)
+    settings.set(.quota(bytes: 4096), for: Self.size.prefix)
     #expect(throws: Failure.self) { try settings.checkQuotas(after: earlier, isConfined: false, "RULES") }
   }
 }

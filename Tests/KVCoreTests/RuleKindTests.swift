@@ -14,7 +14,7 @@ import Testing
       .expiry(Expiry(.after(seconds: 90))), .publicAccess(PublicAccess([.read])), .origins(AllowedOrigins(["*"])),
       .keep(seconds: 7), .versioning(BucketVersioning(isEnabled: true)), .expiry(ofVersions), .publicAccess(access),
       .denial(PublicAccess([.read])), .following(Following(source: "http://a")),
-      .following(Following(source: "http://a").asSecondSite), .size(bytes: 4096),
+      .following(Following(source: "http://a").asSecondSite), .quota(bytes: 4096),
     ]
   }
 
@@ -43,7 +43,7 @@ import Testing
   }
 
   @Test func onlyS3SetsDenialsAndVersioning() {
-    #expect(PrefixRule.Kind.removable == [.expiry, .publicAccess, .origins, .keep, .following, .size])
+    #expect(PrefixRule.Kind.removable == [.expiry, .publicAccess, .origins, .keep, .following, .quota])
   }
 
   @Test(arguments: ["expire=90", "keep=7", "size=4096", "public", "origins=*", "follow=a", "second-site=a"])
@@ -56,7 +56,7 @@ import Testing
   }
 
   @Test func aQuotaKeepsItsReleasedNameInJSONAndInTheHistory() {
-    let rule = PrefixRule(prefix: Self.prefix, .size(bytes: 8192))
+    let rule = PrefixRule(prefix: Self.prefix, .quota(bytes: 8192))
     #expect(rule.text == "quota 8.0 KiB")
     let use = rule.quota.map { QuotaUsage($0, usedBytes: 4096, isComplete: false) }
     #expect(

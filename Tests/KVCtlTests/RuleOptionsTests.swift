@@ -7,8 +7,8 @@ import Testing
 @Suite struct RuleOptionsTests {
   @Test(arguments: ["--quota", "--size"])
   func bothSpellingsSetAndRemoveAQuota(option: String) throws {
-    #expect(try RuleOptions.parse([option, "1M"]).effects() == [.size(bytes: 1 << 20)])
-    #expect(try RuleKindFlags.parse([option]).kinds() == [.size])
+    #expect(try RuleOptions.parse([option, "1M"]).effects() == [.quota(bytes: 1 << 20)])
+    #expect(try RuleKindFlags.parse([option]).kinds() == [.quota])
   }
 
   @Test func bothSpellingsTogetherAreRefused() throws {

@@ -109,7 +109,7 @@ struct S3RightsTests {
     }
     let arrival = try #require(S3Arrival.read(parsed, configuration.s3))
     let cluster = Cluster(configuration, settings: settings)
-    return S3Exchange(arrival, try arrival.request.get(), .nobody, at: nil, .unsigned, seed: nil, cluster)
+    return S3Exchange(arrival, try arrival.request.get(), .anonymous, at: nil, .unsigned, seed: nil, cluster)
   }
 
   /// Returns the permissions that a request requires, followed by a word for each other input to the access check.

@@ -60,7 +60,7 @@ package enum AdministratorCommand: Hashable, Sendable {
     let gone = layout.lost.union(lost)
     guard layout.lists.allSatisfy({ list in list.members.contains { $0.storesValues && !gone.contains($0.member) } })
     else {
-      throw Refusal("nobody would be left")
+      throw Refusal("no host would be left to store values")
     }
     // Refuse if it is not necessary, because giving up members can lose writes that some of the remaining owners have
     // missed.

@@ -35,7 +35,7 @@ package enum RendezvousDraw {
   ///
   /// The leading zeros give the integer part. Ten of the remaining bits select a cell of the table, and the next 32
   /// interpolate linearly within it. The line is below the curve by at most 2^−20 / (8 ln 2), which is less than 2^−22.
-  /// It never decreases, and adjacent cells meet, so a larger input never has a larger draw.
+  /// The line never decreases, and adjacent cells meet, so a larger input never has a larger draw.
   static func negativeLogarithm(of odd: UInt64) -> UInt64 {
     let zeros = UInt64(truncatingIfNeeded: odd.leadingZeroBitCount)
     let mantissa = odd &<< zeros

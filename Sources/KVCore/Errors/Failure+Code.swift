@@ -25,9 +25,6 @@ extension Failure {
   /// options.
   package static let accessKeyHint = " (Authorization: Bearer, or a line AUTH and the token before the request)"
 
-  /// Whether an owner of an earlier release refused a digest by XXHASH.
-  package var showsLackOfXXHash: Bool { code == .unsupportedDigest }
-
   /// The value of the `Kvnode-Error` header, or nil if the response has no such header.
   package var codeHeaderValue: String? {
     code?.rawValue ?? ([.badRequest, .unauthorized, .forbidden].contains(kind) ? Code.unspecified : nil)

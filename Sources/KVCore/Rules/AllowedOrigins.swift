@@ -29,10 +29,9 @@ extension PrefixRule {
   package var origins: AllowedOrigins? { if case .origins(let origins) = effect { origins } else { nil } }
 }
 
-extension AllowedOrigins: RuleDefinition {
-  static let codes: [UInt8] = [3]
+extension AllowedOrigins: SingleFormRule {
+  static let code: UInt8 = 3
 
-  var code: UInt8 { Self.codes[0] }
   var neededFeature: ProtocolLevel.Feature? { nil }
   var effect: PrefixRule.Effect { .origins(self) }
 

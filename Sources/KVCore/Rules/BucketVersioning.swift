@@ -34,10 +34,9 @@ extension PrefixRule {
   package var versioning: BucketVersioning? { if case .versioning(let state) = effect { state } else { nil } }
 }
 
-extension BucketVersioning: RuleDefinition {
-  static let codes: [UInt8] = [5]
+extension BucketVersioning: SingleFormRule {
+  static let code: UInt8 = 5
 
-  var code: UInt8 { Self.codes[0] }
   var neededFeature: ProtocolLevel.Feature? { .versions }
   var effect: PrefixRule.Effect { .versioning(self) }
 

@@ -10,10 +10,9 @@ extension PrefixRule {
   package var keepSeconds: Int? { if case .keep(let seconds) = effect { seconds } else { nil } }
 }
 
-extension KeepRule: RuleDefinition {
-  static let codes: [UInt8] = [4]
+extension KeepRule: SingleFormRule {
+  static let code: UInt8 = 4
 
-  var code: UInt8 { Self.codes[0] }
   var neededFeature: ProtocolLevel.Feature? { .versions }
   var effect: PrefixRule.Effect { .keep(seconds: seconds) }
 

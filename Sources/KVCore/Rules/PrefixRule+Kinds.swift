@@ -4,7 +4,7 @@ extension PrefixRule {
   package enum Effect: Equatable, Sendable {
     case expiry(Expiry)
     case keep(seconds: Int)
-    case size(bytes: Int)
+    case quota(bytes: Int)
     case publicAccess(PublicAccess)
     case denial(PublicAccess)
     case origins(AllowedOrigins)
@@ -15,7 +15,7 @@ extension PrefixRule {
       switch self {
       case .expiry(let expiry): expiry
       case .keep(let seconds): KeepRule(seconds: seconds)
-      case .size(let bytes): QuotaRule(bytes: bytes)
+      case .quota(let bytes): QuotaRule(bytes: bytes)
       case .publicAccess(let access): access
       case .denial(let access): PublicDenial(access: access)
       case .origins(let origins): origins
@@ -29,7 +29,7 @@ extension PrefixRule {
   package enum Kind: String, CaseIterable, Sendable {
     case expiry
     case keep
-    case size
+    case quota = "size"
     case publicAccess = "public"
     case denial = "not-public"
     case origins
@@ -40,7 +40,7 @@ extension PrefixRule {
       switch self {
       case .expiry: Expiry.self
       case .keep: KeepRule.self
-      case .size: QuotaRule.self
+      case .quota: QuotaRule.self
       case .publicAccess: PublicAccess.self
       case .denial: PublicDenial.self
       case .origins: AllowedOrigins.self
@@ -54,7 +54,7 @@ extension PrefixRule {
     switch effect {
     case .expiry: .expiry
     case .keep: .keep
-    case .size: .size
+    case .quota: .quota
     case .publicAccess: .publicAccess
     case .denial: .denial
     case .origins: .origins

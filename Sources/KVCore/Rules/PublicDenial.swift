@@ -10,10 +10,9 @@ extension PrefixRule {
   package var denial: PublicAccess? { if case .denial(let access) = effect { access } else { nil } }
 }
 
-extension PublicDenial: RuleDefinition {
-  static let codes: [UInt8] = [8]
+extension PublicDenial: SingleFormRule {
+  static let code: UInt8 = 8
 
-  var code: UInt8 { Self.codes[0] }
   var neededFeature: ProtocolLevel.Feature? { .publicPatterns }
   var effect: PrefixRule.Effect { .denial(access) }
 

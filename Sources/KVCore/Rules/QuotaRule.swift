@@ -11,16 +11,15 @@ package struct QuotaRule {
 
 extension PrefixRule {
   package var quota: PrefixQuota? {
-    if case .size(let bytes) = effect { PrefixQuota(prefix: prefix, bytes: bytes) } else { nil }
+    if case .quota(let bytes) = effect { PrefixQuota(prefix: prefix, bytes: bytes) } else { nil }
   }
 }
 
-extension QuotaRule: RuleDefinition {
-  static let codes: [UInt8] = [11]
+extension QuotaRule: SingleFormRule {
+  static let code: UInt8 = 11
 
-  var code: UInt8 { Self.codes[0] }
   var neededFeature: ProtocolLevel.Feature? { .sizes }
-  var effect: PrefixRule.Effect { .size(bytes: bytes) }
+  var effect: PrefixRule.Effect { .quota(bytes: bytes) }
 
   func write(to writer: inout ByteWriter) { writer.write(number: bytes) }
 

@@ -37,6 +37,17 @@ extension RuleDefinition {
   var recordedText: String { text }
 }
 
+/// A kind of rule that has only one stored form.
+protocol SingleFormRule: RuleDefinition {
+  /// The byte that identifies the stored form.
+  static var code: UInt8 { get }
+}
+
+extension SingleFormRule {
+  static var codes: [UInt8] { [code] }
+  var code: UInt8 { Self.code }
+}
+
 /// A kind of rule that clients set with `PUT /?rules` and remove with `DELETE /?rules`. Only S3 sets the other kinds.
 protocol SettableRule: RuleDefinition {
   /// The query parameter as error messages show it, such as `keep=SPAN`.

@@ -3,7 +3,7 @@ import CCrypto
 /// The state that a client keeps to resume a TLS session, so that the next handshake needs no certificates (RFC 8446
 /// section 2.2).
 ///
-/// It is an immutable copy that no connection uses, so any thread may copy it again.
+/// The session is an immutable copy that no connection uses, so any thread may copy it again.
 package final class TLSResumption: @unchecked Sendable {
   let context: TLSContext
   private let session: OpaquePointer

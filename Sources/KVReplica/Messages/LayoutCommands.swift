@@ -26,7 +26,7 @@ package struct LayoutCommands: Sendable {
       switch name {
       case .cancel: order = try .cancellingChange(layout)
       case .force:
-        guard !names.isEmpty else { throw AdministratorCommand.Refusal("nobody is named who is to be given up") }
+        guard !names.isEmpty else { throw AdministratorCommand.Refusal("the command names no host to give up") }
         order = try .givingUp(
           names, of: layout, heard: reports.recent(within: LayoutStore.livenessWindow), own: layouts.hello,
           isRestored: layouts.isRestored)

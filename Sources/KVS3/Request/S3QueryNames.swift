@@ -3,7 +3,7 @@ import KVHTTP
 
 /// The names that a query may have with one method and one kind of target.
 ///
-/// S3 tells most of its operations apart by the query alone. If a name were ignored, `PUT /bucket/key?cors` would
+/// S3 distinguishes most operations by the query alone. If a name were ignored, `PUT /bucket/key?cors` would
 /// overwrite the object and `DELETE /bucket/key?policy` would delete it.
 struct S3QueryNames {
   /// The kind of resource that a request's host and path address.

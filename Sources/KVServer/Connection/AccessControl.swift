@@ -22,7 +22,7 @@ final class AccessControl: Sendable {
 
   /// Identifies the caller. If no access keys are configured, credentials are ignored.
   func caller(_ client: borrowing Client, _ cluster: Cluster) -> Caller {
-    guard cluster.access.hasTokens else { return .nobody }
+    guard cluster.access.hasTokens else { return .anonymous }
     let credential = client.credentials?.credential ?? .none
     if case .pass(let pass) = credential { return caller(pass, cluster) }
     return Self.caller(credential, certifiedAs: client.body.stream.clientName, cluster.access)
@@ -70,14 +70,14 @@ final class AccessControl: Sendable {
 
   /// Identifies the caller on the admin port.
   static func caller(_ credential: Credential, over stream: borrowing Stream, _ access: Access) -> Caller {
-    access.adminRequiresTokens ? caller(credential, certifiedAs: stream.clientName, access) : .nobody
+    access.adminRequiresTokens ? caller(credential, certifiedAs: stream.clientName, access) : .anonymous
   }
 
   /// Identifies the caller. A credential in the request takes precedence over the connection's certificate.
   private static func caller(_ credential: Credential, certifiedAs name: String?, _ access: Access) -> Caller {
     switch credential {
     case .none:
-      guard let token = name.flatMap(access.tokens.token(named:)) else { return .nobody }
+      guard let token = name.flatMap(access.tokens.token(named:)) else { return .anonymous }
       return holder(of: token)
     case .unusable(let reason): return .unknown(reason: reason)
     case .pass: return .unknown(reason: "a pass is for the port for clients")

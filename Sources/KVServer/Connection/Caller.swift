@@ -6,7 +6,7 @@ import KVReplica
 /// every waiting request holds one.
 indirect enum Caller: Sendable {
   /// An anonymous client.
-  case nobody
+  case anonymous
   case holder(of: Token)
   /// A client whose credential is not accepted, with the reason.
   case unknown(reason: String)

@@ -179,9 +179,9 @@ final class ConnectionServer: Sendable {
     _ request: Request, atDisk number: Int, _ host: Cluster, of client: inout Client
   ) async {
     let arrival = Client.Arrival.request(request)
-    await requestLog.exchange(RequestLabels(arrival, .own(.standalone), .nobody), of: &client) {
+    await requestLog.exchange(RequestLabels(arrival, .own(.standalone), .anonymous), of: &client) {
       client throws(ExchangeError) in
-      _ = try await admit(request, from: .nobody, host, &client)
+      _ = try await admit(request, from: .anonymous, host, &client)
       let visit = try DiskRequestGuard(to: disks[number], number: number, host, about: request.subject)
       defer { withExtendedLifetime(visit) {} }
       let (disk, cluster, signature) = (visit.disk, visit.disk.files.current.value, client.credentials?.signature)

@@ -7,7 +7,7 @@ import KVReplica
 /// Values as clients see them. `ValueService` stores one file per key; this layer stores a value that is too large for
 /// one file in parts, and stores the part list under its key. Requests about all other values pass through unchanged.
 ///
-/// It is a class because every connection shares it.
+/// This type is a class because every connection shares it.
 final class LargeValues: ValueAnswering {
   let singleFiles: ValueService
   let hosts: ClusterStatus

@@ -236,7 +236,7 @@ final class S3Gateway: Sendable {
       }
       // A cluster without access keys cannot verify a signature, and does not need one.
       guard access.hasTokens else {
-        return .success(S3Exchange(arrival, request, .nobody, at: address, signature.payload, seed: nil, cluster))
+        return .success(S3Exchange(arrival, request, .anonymous, at: address, signature.payload, seed: nil, cluster))
       }
       let (token, secret) = try Self.signer(signature.accessKey, cluster)
       let seed = try signature.verify(secret: secret, arrival.signedHead, of: request, now: .now, Self.hashes)

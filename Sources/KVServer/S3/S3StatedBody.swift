@@ -62,7 +62,7 @@ struct S3StatedBody {
     if case .signed = payload, failure.wrongDigest == .sha256 {
       return S3Error(.contentSHA256Mismatch, failure.message)
     }
-    if failure.showsLackOfXXHash {
+    if failure.code == .unsupportedDigest {
       return S3Error(.notImplemented, "a host of an earlier release cannot check XXHASH: upgrade all hosts")
     }
     return S3Error(.badDigest, failure.message)

@@ -8,8 +8,8 @@ import Synchronization
 /// The entry point for all operations on single-file values. The dialects call it without knowing where a value is: in
 /// the local store, replicated among several owners, or on another node.
 ///
-/// It is a class because every connection uses it: a copy in each connection's frames would be most of the memory that
-/// an idle connection needs.
+/// This type is a class because every connection uses it: a copy in each connection's frames would be most of the
+/// memory that an idle connection needs.
 final class ValueService: Sendable {
   let current: CurrentCluster
   let local: LocalValues

@@ -8,7 +8,7 @@ import KVStore
 /// The location and record of a version that was looked up by name.
 struct FoundVersion: Sendable {
   /// The key under which the version is stored: the client's key for the current version, and a reserved key otherwise.
-  /// It can be read and copied like any other key.
+  /// This key can be read and copied like any other.
   let storedKey: Key
   /// Nil for a current value that was stored without versions.
   let record: VersionRecord?

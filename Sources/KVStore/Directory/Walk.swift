@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// An iterator over the files of one of the 256 directories below `values/`, including the subdirectories of long keys.
-/// It holds only the names of the directories that it is currently in.
+/// The iterator holds only the names of the directories that it is currently in.
 package struct Walk {
   /// An open directory that the walk has entered.
   package final class Place: Sendable {

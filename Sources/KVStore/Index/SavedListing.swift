@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// On ext4, a value's fields are stored in a separate block, which costs a seek, while its ballot is stored in the
 /// inode. A file that still has the saved ballot also has the saved fields. A copy of any age is therefore safe to use.
-/// It needs no sync, because torn entries are ignored.
+/// The copy needs no sync, because torn entries are ignored.
 struct SavedListing {
   static let directoryName = "saved"
   fileprivate static let header = Array("kvnode saved 1\n".utf8)

@@ -2,7 +2,7 @@ import KVCore
 import KVLinux
 
 /// One run of `kvctl compress`, which packs (compresses) or unpacks values in place while a node may be serving them.
-/// It blocks on disk I/O.
+/// The run blocks on disk I/O.
 ///
 /// Each value is written to a new file, which is verified and then exchanged with the old one (see `PackingDirectory`).
 package struct Packer: ~Copyable {

@@ -47,8 +47,8 @@ struct SetRule: ParsableCommand {
         }
         let prompt = SettingsClient(nodes)
         if !dryRun { try await prompt.change(.setRules(prefix: prefix, effects)) }
-        try await prompt.reportWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep, .size]))
-        if !dryRun, rules.contains(where: { $0.kind == .size }) { await Self.warnIfNearlyFull(prefix, nodes) }
+        try await prompt.reportWiderRules(than: prefix, Set(rules.map(\.kind)).intersection([.expiry, .keep, .quota]))
+        if !dryRun, rules.contains(where: { $0.kind == .quota }) { await Self.warnIfNearlyFull(prefix, nodes) }
         try StandardOutput().write(rules.map { "\(shown): \(dryRun ? "would be set: " : "")\($0.text)\n" }.joined())
       }
     }

@@ -50,7 +50,7 @@ struct RuleOptions: ParsableArguments {
     }
     if let text = quota ?? size {
       let option = quota == nil ? "--size" : "--quota"
-      effects.append(.size(bytes: try CommandError.parsingArgument(option, text, QuotaRule.bytes(in:))))
+      effects.append(.quota(bytes: try CommandError.parsingArgument(option, text, QuotaRule.bytes(in:))))
     }
     if isPublic { effects.append(.publicAccess(PublicAccess([.read]))) }
     if let origins {
@@ -88,7 +88,7 @@ struct RuleKindFlags: ParsableArguments {
   func kinds() throws(CommandError) -> Set<PrefixRule.Kind> {
     guard !(quota && size) else { throw .bothQuotaSpellings }
     let named: [(isGiven: Bool, kind: PrefixRule.Kind)] = [
-      (expire, .expiry), (isPublic, .publicAccess), (quota || size, .size), (origins, .origins), (keep, .keep),
+      (expire, .expiry), (isPublic, .publicAccess), (quota || size, .quota), (origins, .origins), (keep, .keep),
       (follow, .following),
     ]
     return Set(named.filter(\.isGiven).map(\.kind))

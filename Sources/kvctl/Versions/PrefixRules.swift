@@ -90,7 +90,7 @@ extension PrefixRules {
         ).min()
       case .versioning?: rules.versioning[prefix] = row["state"] != "suspended"
       case .following?: rules.followed[prefix] = FollowedPrefixState(row)
-      case .size?: rules.quotaUsages.append(quotaUse(in: row, prefix: prefix))
+      case .quota?: rules.quotaUsages.append(quotaUse(in: row, prefix: prefix))
       default: break
       }
     }
@@ -100,9 +100,9 @@ extension PrefixRules {
   /// Describes an entry of the list of rules for people. A quota is described from its fields, because the entry's
   /// `text` calls it a size.
   static func text(of row: [String: String]) -> String? {
-    guard row["kind"] == PrefixRule.Kind.size.rawValue else { return row["text"] }
+    guard row["kind"] == PrefixRule.Kind.quota.rawValue else { return row["text"] }
     let use = quotaUse(in: row, prefix: [])
-    return PrefixRule(prefix: [], .size(bytes: use.quota.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
+    return PrefixRule(prefix: [], .quota(bytes: use.quota.bytes)).text + (row["used"] == nil ? "" : use.ruleTextSuffix)
   }
 
   private static func quotaUse(in row: [String: String], prefix: [UInt8]) -> QuotaUsage {

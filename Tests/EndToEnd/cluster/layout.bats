@@ -606,7 +606,7 @@ holds_nothing() { (($(values_on "$1") == 0)); }
   assert_equal "LAYOUT: no change is under way" "$(cat "$BATS_TEST_TMPDIR/answer")"
   assert_equal 400 "$(admin_order "$url/cancel?lost=node2" -H 'Kvnode-Order: cancel')"
   assert_equal 400 "$(admin_order "$url/force" -H 'Kvnode-Order: force')"
-  assert_equal "LAYOUT: nobody is named who is to be given up" "$(cat "$BATS_TEST_TMPDIR/answer")"
+  assert_equal "LAYOUT: the command names no host to give up" "$(cat "$BATS_TEST_TMPDIR/answer")"
   assert_equal 400 "$(admin_order "$url/force?lost=node9" -H 'Kvnode-Order: force')"
   assert_equal "LAYOUT: node9 is not in the layout" "$(cat "$BATS_TEST_TMPDIR/answer")"
   assert_equal 405 "$(admin_order "http://$(node_address 1):7777/status")"
