@@ -1,7 +1,7 @@
 /// A number that states which peer features a host supports. Hosts send it in heartbeats and in their status. It
 /// increases whenever a release adds a `Feature`.
 package struct ProtocolLevel: Hashable, Sendable {
-  package static let current = ProtocolLevel(12)
+  package static let current = ProtocolLevel(13)
 
   /// A capability that not all releases have. docs/internals/peer-protocol.md has the same table.
   package enum Feature: Sendable {
@@ -16,6 +16,7 @@ package struct ProtocolLevel: Hashable, Sendable {
     case following
     case secondSites
     case sizes
+    case longTransfers
 
     /// The first level that has the feature.
     package var level: ProtocolLevel {
@@ -31,6 +32,7 @@ package struct ProtocolLevel: Hashable, Sendable {
       case .following: ProtocolLevel(10)
       case .secondSites: ProtocolLevel(11)
       case .sizes: ProtocolLevel(12)
+      case .longTransfers: ProtocolLevel(13)
       }
     }
   }
