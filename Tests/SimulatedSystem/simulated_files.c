@@ -7,12 +7,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/uio.h>
 #include <sys/xattr.h>
 
@@ -140,9 +142,20 @@ ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
   return has_bad_sector(file) ? -1 : KERNEL(pread64, file, bytes, count, offset);
 }
 
+static bool bypasses_page_cache;
+
+void simulated_system_bypass_page_cache(bool is_bypassed) { bypasses_page_cache = is_bypassed; }
+
+// A node does not probe the page cache for a file on tmpfs.
+int fstatfs(int file, struct statfs *status) {
+  int result = (int)KERNEL(fstatfs, file, status);
+  if (result == 0 && bypasses_page_cache) status->f_type = EXT4_SUPER_MAGIC;
+  return result;
+}
+
 // A bad sector is never in the page cache.
 ssize_t preadv2(int file, const struct iovec *pieces, int count, off_t offset, int flags) {
-  if (has_bad_sector(file)) return errno = EAGAIN, -1;
+  if (bypasses_page_cache || has_bad_sector(file)) return errno = EAGAIN, -1;
   return syscall(SYS_preadv2, (long)file, pieces, (long)count, offset, 0L, (long)flags);
 }
 

@@ -71,16 +71,13 @@ struct SimulatedClient: Sendable {
   {
     var reply = Reply()
     let isChunked = headers.contains(Self.chunked)
-    let headers = headers + (accessKey.map { ["Authorization: Bearer \($0)"] } ?? [])
-    let lines =
-      ["\(method) /\(target) HTTP/1.1", "Host: localhost", "Connection: close"]
-      + (isChunked ? [] : ["Content-Length: \(body.count)"]) + headers
+    let request = requestHead(method, target, headers, bodyBytes: body.count)
     let body =
       isChunked ? ChunkHead.encoded(byteCount: body.count) + body + ChunkHead.chunkEnd + ChunkHead.lastChunk : body
     do {
       var stream = try await network.connect(.client, to: host, within: Self.patience, idleTimeout: Self.patience)
       reply.wasSent = true
-      try await stream.send(Array((lines + ["", ""]).joined(separator: "\r\n").utf8) + body.dropLast(holdingBytes))
+      try await stream.send(request + body.dropLast(holdingBytes))
       if holdingBytes > 0, await pause(2) { try await stream.send(Array(body.suffix(holdingBytes))) }
       guard let head = try await HeadReader().response(from: &stream, within: .whole(Self.patience))?.get() else {
         return reply
@@ -99,6 +96,14 @@ struct SimulatedClient: Sendable {
       driver.tell("\(method) /\(target) at node\(host + 1): \(error)")
     }
     return reply
+  }
+
+  /// Returns the encoded head of a request, with this client's access key.
+  func requestHead(_ method: String, _ target: String, _ headers: [String], bodyBytes: Int) -> [UInt8] {
+    var lines = ["\(method) /\(target) HTTP/1.1", "Host: localhost", "Connection: close"]
+    if !headers.contains(Self.chunked) { lines.append("Content-Length: \(bodyBytes)") }
+    lines += headers + (accessKey.map { ["Authorization: Bearer \($0)"] } ?? [])
+    return Array((lines + ["", ""]).joined(separator: "\r\n").utf8)
   }
 
   /// Sends a document of S3, with the digest that some of them need.

@@ -27,6 +27,7 @@ final class SimulatedDisk: Sendable {
     var defects = Defects()
     var badSectorInodes: Set<Int> = []
     var badInodes: Set<Int> = []
+    var isUnreadable = false
     var needsRestart = false
     /// Files whose last change of an attribute has failed.
     var halfChangedInodes: Set<Int> = []
@@ -81,6 +82,12 @@ final class SimulatedDisk: Sendable {
   func spoil(_ inode: Int, wholly: Bool) {
     simulated_system_expect_bad_files()
     _ = state.withLock { if wholly { $0.badInodes.insert(inode) } else { $0.badSectorInodes.insert(inode) } }
+  }
+
+  /// Makes the bytes of all files unreadable for the node, or readable again.
+  func setUnreadable(_ isUnreadable: Bool) {
+    simulated_system_expect_bad_files()
+    state.withLock { $0.isUnreadable = isUnreadable }
   }
 
   /// As fsck, while no node runs: the names of bad inodes vanish, and no directory gets a new time.
@@ -154,7 +161,7 @@ final class SimulatedDisk: Sendable {
         UInt64(inode), state.defects.isFull || state.defects.isAtReserve, state.journal.order == .journal
       )
       (facts.has_index, facts.lacks_inodes) = (hasIndex, state.defects.lacksInodes)
-      facts.has_bad_sector = state.badSectorInodes.contains(inode)
+      facts.has_bad_sector = isOfNode && state.isUnreadable || state.badSectorInodes.contains(inode)
       facts.is_bad_inode = isOfNode && state.badInodes.contains(inode)
       return facts
     }

@@ -24,6 +24,7 @@ final class SimulatedHost: Sendable {
     var syncSecondsMin = 0.0
     var clockErrorSeconds: Int64 = 0
     var stalledUntilSeconds = 0.0
+    var dataDiskHangsUntilSeconds = 0.0
   }
 
   let index: Int
@@ -89,6 +90,20 @@ final class SimulatedHost: Sendable {
     await pause(seconds)
   }
 
+  /// How long the threads of the data directory remain blocked.
+  private var dataDiskWaitSeconds: Double {
+    max(state.withLock { $0.dataDiskHangsUntilSeconds } - driver.seconds, stallSeconds)
+  }
+
+  /// Blocks the threads of all disks that store values for that long.
+  func hangStoringDisks(for seconds: Double) async {
+    driver.note("disks hanging", "the disks of \(name) hang for \(seconds) s")
+    let endSeconds = driver.seconds + seconds
+    if bay.disks.isEmpty { state.withLock { $0.dataDiskHangsUntilSeconds = endSeconds } }
+    for lane in 0..<DiskBay.laneCount { bay[hangingUntilSecondsOf: lane] = endSeconds }
+    await pause(seconds)
+  }
+
   /// Starts a node unless one runs, and returns when it serves or was killed.
   func start() async throws {
     guard state.withLock({ $0.process == nil }) else { return }
@@ -100,8 +115,8 @@ final class SimulatedHost: Sendable {
           skewNanoseconds: { [self] in skewNanoseconds + clockErrorSeconds * 1_000_000_000 })
       }
     lanes[0].delaySeconds = { [self] _ in stallSeconds }
-    lanes[1].delaySeconds = { [self] in stallSeconds + $0.ticks(0...slowSeconds / 10) }
-    lanes[2].delaySeconds = { [self] in stallSeconds + syncSecondsMin + $0.ticks(0...0.004 + slowSeconds) }
+    lanes[1].delaySeconds = { [self] in dataDiskWaitSeconds + $0.ticks(0...slowSeconds / 10) }
+    lanes[2].delaySeconds = { [self] in dataDiskWaitSeconds + syncSecondsMin + $0.ticks(0...0.004 + slowSeconds) }
     for place in lanes.indices.dropFirst(3) {
       lanes[place].delaySeconds = { [self] in
         max(stallSeconds, bay[hangingUntilSecondsOf: place - 3] - driver.seconds)

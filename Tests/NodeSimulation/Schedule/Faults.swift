@@ -119,7 +119,7 @@ extension NodeWorld {
     }
   }
 
-  private func isolate(_ host: SimulatedHost, for seconds: Double) async {
+  func isolate(_ host: SimulatedHost, for seconds: Double) async {
     driver.note("partitions", "\(host.name) is cut off")
     network.isolate(host.index, true)
     await pause(seconds)

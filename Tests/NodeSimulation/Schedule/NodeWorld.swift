@@ -127,6 +127,7 @@ final class NodeWorld: Sendable {
     if setting.has(.expiry), setting.has(.versions) { try await liveWithExpiringVersions() }
     if setting.has(.interruptions) { try await InterruptedChanges.run(in: self) }
     if setting.has(.crowd) { try await crowdOneKey() }
+    if setting.has(.slowTransfers) { try await judgeSlowTransfers() }
     try await judgeStatus()
     try await readWithoutSpareCopies()
     if setting.has(.oneCopy), Setting.losses.contains(where: setting.hasDrawn) { try await loseOnlyCopies() }

@@ -28,12 +28,17 @@ enum Feature: String, CaseIterable, Sendable {
   case sizes
   // At the end, without faults, clients have keys of their own.
   case loneWriters
+  // At the end, a slow upload and a slow download each span several faults.
+  case slowTransfers
   // In place of all others, and only if chosen.
   case maintenance
 
   /// The features of a schedule. Each odd seed has the README's set-up, each fifth sizes, each ninth an import, and each fifteenth a second site.
+  /// Each seventh has slow transfers.
   static func draw(seed: UInt64, _ random: inout Randomness) -> Set<Feature> {
-    let bySeed: [Feature: Bool] = [.imports: seed % 9 == 0, .secondSites: seed % 15 == 7, .sizes: seed % 5 == 3]
+    let bySeed: [Feature: Bool] = [
+      .imports: seed % 9 == 0, .secondSites: seed % 15 == 7, .sizes: seed % 5 == 3, .slowTransfers: seed % 7 == 4,
+    ]
     let drawn = allCases.filter { bySeed[$0] ?? random.chance($0.probability) }
     return Set(drawn + (seed % 2 == 1 ? [.readme] : []))
   }

@@ -75,6 +75,9 @@ struct SimulatedDisks {
 /// From now on files may be bad, which costs each call another look at its file.
 void simulated_system_expect_bad_files(void);
 
+/// Makes all files appear to be on a disk and outside the page cache, or ends that.
+void simulated_system_bypass_page_cache(bool is_bypassed);
+
 void simulated_system_set_disks(struct SimulatedDisks disks);
 
 typedef void (*SimulatedTap)(int descriptor, const void *bytes, long count);
@@ -84,3 +87,6 @@ void simulated_system_tap_tls(SimulatedTap tap);
 
 /// The descriptor of the first socket of the pair that was made last.
 int simulated_system_last_socket(void);
+
+/// Sets SO_SNDBUF for the socket pairs that are made from now on. 0 restores the kernel's default.
+void simulated_system_limit_socket_buffers(int bytes);
