@@ -8,11 +8,10 @@ import Logging
 struct GroupSweeper: Worker {
   /// The delay between a new layout and the sweep. Owners that do not have the layout yet would count as silent.
   private static let layoutDelay = Duration.milliseconds(500)
-  /// The delay before owners that did not respond are asked again.
-  private static let retryPause = Duration.seconds(10)
-  /// The limit of the pause, which doubles after each disk error. The error may persist, and each sweep may scan the
-  /// whole group.
-  private static let failurePauseMax = Duration.seconds(300)
+  /// The bounds of the pause before owners that did not respond are asked again.
+  private static let silencePauses = Duration.milliseconds(250)...Duration.seconds(10)
+  /// The bounds of the pause after a disk error. The error may persist, and each sweep may scan the whole group.
+  private static let failurePauses = Duration.seconds(1)...Duration.seconds(300)
 
   /// The owners' verdict on a key that is stored on this disk.
   private enum OwnerVerdict {
@@ -43,7 +42,7 @@ struct GroupSweeper: Worker {
   /// change of the member list from finishing.
   private struct Failures {
     var groups: Set<Int> = []
-    var pause = GroupSweeper.retryPause
+    var backoff = Backoff(GroupSweeper.failurePauses)
     var due = Instant.now
     var logged = ErrorLogThrottle()
   }
@@ -56,6 +55,7 @@ struct GroupSweeper: Worker {
   package let acceptors: Acceptors
   package let stranded: StrandedValues
   private var failures = Failures()
+  private var silenceBackoff = Backoff(Self.silencePauses)
   private(set) var pace = Self.layoutDelay
   private(set) var delay = Self.layoutDelay
 
@@ -72,11 +72,23 @@ struct GroupSweeper: Worker {
   mutating func step() async {
     (pace, delay) = (Self.idlePace, Self.layoutDelay)
     guard let layout = layouts.knownLayout else { return }
+    if await sweepDueGroups(layout) {
+      silenceBackoff.reset()
+    } else {
+      let pause = silenceBackoff.nextPause()
+      (pace, delay) = (pause, max(pause, Self.layoutDelay))
+    }
+    if !failures.groups.isEmpty { pace = min(pace, max(failures.due.since(.now), .zero)) }
+  }
+
+  /// Sweeps the queued groups, and the failed ones whose retry is due. Returns false if owners did not respond.
+  private mutating func sweepDueGroups(_ layout: Layout) async -> Bool {
     let retried = Instant.now >= failures.due ? failures.groups : []
     failures.groups.subtract(retried)
-    if !retried.isEmpty { failures.pause = min(failures.pause * 2, Self.failurePauseMax) }
     let groups = sweeps.begin().union(retried)
-    guard !groups.isEmpty else { return }
+    guard !groups.isEmpty else { return true }
+    let isRetryScheduled = !failures.groups.isEmpty
+    var isAnswered = true
     for group in groups.sorted() {
       guard !Task.isCancelled, layouts.knownLayout?.version == layout.version else {
         sweeps.add(group)
@@ -86,17 +98,21 @@ struct GroupSweeper: Worker {
       if let failure = outcome.failure { note(failure, in: group) }
       if outcome.isAnswered { continue }
       sweeps.add(group)
-      (pace, delay) = (Self.retryPause, Self.retryPause)
+      isAnswered = false
     }
     if !retried.isEmpty { stranded.invalidateCount() }
     sweeps.end()
     reports.reportsChanged.signal()
-    if failures.groups.isEmpty { failures = Failures() }
+    if failures.groups.isEmpty {
+      failures = Failures()
+    } else if !isRetryScheduled {
+      failures.due = .after(failures.backoff.nextPause())
+    }
+    return isAnswered
   }
 
   private mutating func note(_ failure: StoreError, in group: Int) {
     failures.groups.insert(group)
-    failures.due = .after(failures.pause)
     // The layout has changed, which is not an error.
     if case .shared = failure { return }
     let text = "values that have moved to other hosts cannot be removed, which is tried again: \(failure.reason)"
