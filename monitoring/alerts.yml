@@ -63,7 +63,7 @@ groups:
       - alert: KvnodeProblem
         expr: >-
           kvnode_problem{severity!="note", code!~"slow_(disk|link|host)|writes_slowed|disk_(down|failed|nearly_full)|unhealthy|parts_missing|copies_missing",
-          code!~"rules_unknown|expiry_.*|versions_without_rule|configuration_refused|waiting_for_.*|certificate"} == 1
+          code!~"rules_unknown|expiry_.*|versions_without_rule|configuration_refused|waiting_for_.*|certificate|connections_refused"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -9,9 +9,9 @@ import Testing
   /// The commands of other programs. The end-to-end tests on booted machines run these.
   private static let otherCommands: Set = [
     "systemctl reload kvnode", "systemctl restart kvnode", "systemctl enable --now kvnode", "kvnode --check-config",
-    "journalctl -u kvnode -p warning",
+    "journalctl -u kvnode -p warning", "systemctl daemon-reload",
   ]
-  private static let figures = ["invalid", "restart", "needs_root", "readable", "spare", "site", "disks"]
+  private static let figures = ["invalid", "restart", "needs_root", "readable", "spare", "site", "disks", "open_files"]
 
   /// The remedies for a kind of problem in every state that they depend on.
   private static func remedies(for code: Problem.Code) -> [Remedy] {

@@ -5,6 +5,12 @@ import TestSupport
 @testable import KVReplica
 
 @Suite struct BackgroundTasksTests {
+  @Test func uploadsMaySubmitJobsBeyondTheUsualLimit() {
+    let backgroundTasks = BackgroundTasks(on: [Wire.executor]) { 3000 }
+    let submittedCount = (0..<5000).count { _ in backgroundTasks.submit(about: nil) {} }
+    #expect(submittedCount == 1024 + 3000)
+  }
+
   @Test func anAnswerThatHangsHoldsUpNoOther() async {
     let backgroundTasks = BackgroundTasks(on: [Wire.executor])
     let work = Task { await backgroundTasks.run() }

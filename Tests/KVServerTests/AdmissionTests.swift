@@ -23,35 +23,35 @@ import TestSupport
   private struct NoPlace: Error {}
 
   private func enter(_ admission: Admission, _ limits: Admission.Limits) throws -> ConnectionPermit {
-    guard let place = admission.acquirePermit(limits) else { throw NoPlace() }
+    guard let place = admission.acquirePermit(limits, at: time(0)) else { throw NoPlace() }
     return place
   }
 
   private func hasPlace(_ admission: Admission, _ limits: Admission.Limits) -> Bool {
-    Taken(admission.acquirePermit(limits)) != nil
+    Taken(admission.acquirePermit(limits, at: time(0))) != nil
   }
 
   private func isUndecided(_ taken: Taken) -> Bool { taken.place.isUndecided }
 
   @Test func servesAsManyAsAllowedAndAwaitsTheNextOnesRequest() throws {
     let admission = Admission()
-    let taken = (0..<4).compactMap { _ in Taken(admission.acquirePermit(limits(3))) }
+    let taken = (0..<4).compactMap { _ in Taken(admission.acquirePermit(limits(3), at: time(0))) }
     #expect(taken.map(isUndecided) == [false, false, false, true])
     #expect(admission.counts == (clients: 3, peers: 0))
   }
 
   @Test func whoeverLeavesMakesRoom() {
     let admission = Admission()
-    var first = Taken(admission.acquirePermit(limits(1)))
+    var first = Taken(admission.acquirePermit(limits(1), at: time(0)))
     #expect(first != nil)
     first = nil
     #expect(admission.servedCount == 0)
-    #expect(Taken(admission.acquirePermit(limits(1))).map(isUndecided) == false)
+    #expect(Taken(admission.acquirePermit(limits(1), at: time(0))).map(isUndecided) == false)
   }
 
   @Test func aClientIsToldThatThereAreTooManyWhileThereAre() throws {
     let admission = Admission()
-    var first = Taken(admission.acquirePermit(limits(1)))
+    var first = Taken(admission.acquirePermit(limits(1), at: time(0)))
     var second = try enter(admission, limits(1))
     #expect(first != nil)
     let isAdmittedFirst = second.assignRole(asPeer: false)
@@ -63,7 +63,7 @@ import TestSupport
 
   @Test func clientsDoNotShutOutOtherNodes() throws {
     let admission = Admission()
-    let clients = (0..<10).compactMap { _ in Taken(admission.acquirePermit(limits(4))) }
+    let clients = (0..<10).compactMap { _ in Taken(admission.acquirePermit(limits(4), at: time(0))) }
     #expect(clients.count == 10)
     var first = try enter(admission, limits(4))
     var second = try enter(admission, limits(4))
@@ -79,17 +79,17 @@ import TestSupport
     let isAdmitted = peer.assignRole(asPeer: true)
     #expect(isAdmitted)
     #expect(admission.counts == (clients: 0, peers: 1))
-    let client = Taken(admission.acquirePermit(limits(1)))
+    let client = Taken(admission.acquirePermit(limits(1), at: time(0)))
     #expect(client.map(isUndecided) == false)
   }
 
   @Test func theNewestComerTakesThePlaceOfWhoeverHasKeptHisWaitingForLongest() throws {
     let admission = Admission()
-    let client = Taken(admission.acquirePermit(limits(1)))
-    var silent = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1))) }
+    let client = Taken(admission.acquirePermit(limits(1), at: time(0)))
+    var silent = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1), at: time(0))) }
     #expect(client != nil && silent.count == 32)
     // Each may come for as long as those that had to give up their places are on their way out.
-    let more = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1))) }
+    let more = (0..<32).compactMap { _ in Taken(admission.acquirePermit(limits(1), at: time(0))) }
     #expect(more.count == 32)
     #expect(!hasPlace(admission, limits(1)))
     silent = []
@@ -98,7 +98,7 @@ import TestSupport
 
   @Test func anotherNodesConnectionTakesThePlaceOfOneThatIsIdle() throws {
     let admission = Admission()
-    let client = Taken(admission.acquirePermit(limits(1)))
+    let client = Taken(admission.acquirePermit(limits(1), at: time(0)))
     var idle = try enter(admission, limits(1))
     var busy = try enter(admission, limits(1))
     var next = try enter(admission, limits(1))
@@ -202,10 +202,45 @@ import TestSupport
     #expect(admitted == [true, false, true, false])
   }
 
+  @Test(arguments: [false, true])
+  func aNewConnectionWithoutARequestDisplacesNoClient(isPeer: Bool) throws {
+    let admission = Admission()
+    var first = try enter(admission, limits(1))
+    var second = try enter(admission, limits(1))
+    let admitted = [second.assignRole(asPeer: false, at: time(0.9)), first.assignRole(asPeer: isPeer, at: time(0.9))]
+    #expect(admitted == [true, isPeer])
+    _ = consume first
+    #expect(admission.counts == (clients: 1, peers: 0))
+    let isStillAdmitted = second.assignRole(asPeer: false, at: time(2))
+    #expect(isStillAdmitted)
+  }
+
+  @Test func asManyConnectionsAsClientsMayAwaitTheirFirstRequest() {
+    let admission = Admission()
+    let taken = (0..<200).compactMap { _ in Taken(admission.acquirePermit(limits(100), at: time(0))) }
+    #expect(admission.recentRefusals(at: time(0)) == nil)
+    #expect(hasPlace(admission, limits(100)))
+    #expect(admission.recentRefusals(at: time(0))?.clientCount == 1)
+    #expect(taken.count == 200)
+  }
+
+  @Test func refusalsAreCountedUntilFiveMinutesPassWithoutOne() throws {
+    let admission = Admission()
+    let client = Taken(admission.acquirePermit(limits(1, peers: 0), at: time(0)))
+    var late = try enter(admission, limits(1, peers: 0))
+    let counts = { (now: Instant) in admission.recentRefusals(at: now).map { [$0.clientCount, $0.peerCount] } }
+    var admitted = [late.assignRole(asPeer: false, at: time(10)), late.assignRole(asPeer: true, at: time(20))]
+    #expect([counts(time(319)), counts(time(320))] == [[1, 1], nil])
+    admitted.append(late.assignRole(asPeer: true, at: time(400)))
+    #expect(counts(time(400)) == [0, 1])
+    #expect(admitted == [false, false, false])
+    #expect(client != nil)
+  }
+
   @Test func aLowerLimitHoldsForNewcomersOnly() {
     let admission = Admission()
-    let taken = (0..<5).compactMap { _ in Taken(admission.acquirePermit(limits(5))) }
-    #expect(Taken(admission.acquirePermit(limits(2))).map(isUndecided) == true)
+    let taken = (0..<5).compactMap { _ in Taken(admission.acquirePermit(limits(5), at: time(0))) }
+    #expect(Taken(admission.acquirePermit(limits(2), at: time(0))).map(isUndecided) == true)
     #expect(admission.servedCount == 5)
     #expect(taken.count == 5)
   }
@@ -232,7 +267,7 @@ import TestSupport
       for number in 0..<8 {
         group.addTask {
           for _ in 0..<500 {
-            guard var place = admission.acquirePermit(Admission.Limits(clientsMax: 4, peersMax: 2)) else { continue }
+            guard var place = admission.acquirePermit(limits(4), at: time(0)) else { continue }
             guard place.assignRole(asPeer: number % 2 == 0, at: time(10)) else { continue }
             place.markIdle(at: time(1))
             _ = place.resume()

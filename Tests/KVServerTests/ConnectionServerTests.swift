@@ -129,8 +129,8 @@ import TestSupport
       var first = try await Wire.connect(nodes.ports[0])
       var second = try await Wire.connect(nodes.ports[0])
       // Both are being served once they have been answered in part.
-      try await first.send("PUT a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
-      #expect(try await first.receive(through: "\r\n\r\n").hasPrefix("HTTP/1.1 400"))
+      try await first.send("PUT /a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
+      #expect(try await first.receive(through: "\r\n\r\n") == "HTTP/1.1 100 Continue\r\n\r\n")
       try await second.send("PUT /b HTTP/1.1\r\nHost: b\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
       #expect(try await second.receive(through: "\r\n\r\n") == "HTTP/1.1 100 Continue\r\n\r\n")
       let refusal = "node1: too many connections, try again later (MaxConnections=)\n"

@@ -89,15 +89,3 @@ private func clock(steps: Int, _ beforeStep: @escaping @Sendable (Int) -> Void) 
     #expect(health.verdict == .unhealthy("the self-check has not come back for 0 s"))
   }
 }
-
-@Suite struct DescriptorBudgetTests {
-  @Test(
-    arguments: [
-      (1_000_000, 1024, 1024, 1024), (20_000, 20_000, 2576, 1288), (1400, 1024, 120, 60), (64, 1024, 1, 1),
-      (1_000_000, 4, 4, 4),
-    ])
-  func clientsAndNodesShareWhatThereIs(openFilesMax: Int, wanted: Int, clients: Int, peers: Int) {
-    let limits = DescriptorBudget(openFilesMax: openFilesMax).limits(connectionsMax: wanted)
-    #expect(limits == Admission.Limits(clientsMax: clients, peersMax: peers))
-  }
-}

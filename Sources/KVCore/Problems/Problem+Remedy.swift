@@ -20,6 +20,10 @@ extension Problem {
         "The node is still using its earlier configuration.",
         commandOnHost(hasFlag("restart") ? Self.restart : Self.reload))
     case .diskFailed: Remedy(wording.advice, commandOnHost(disk == nil ? Self.restart : Self.reload))
+    case .connectionsRefused where hasFlag("open_files"):
+      Remedy(
+        "The node may open too few files. Raise LimitNOFILE= in a drop-in of kvnode.service, and restart.",
+        commandOnHost("systemctl daemon-reload"), commandOnHost(Self.restart))
     case .statusDenied where hasFlag("needs_root"):
       Remedy("On the hosts of the cluster, only root's kvctl has an access key.", Self.sudoStatusCommand)
     case .commandUnfinished: Remedy(wording.advice, commandOnHost("kvctl", arguments: targets))
@@ -38,7 +42,7 @@ extension Problem {
     switch code {
     case .unhealthy, .changeBlocked, .notServing, .stalled, .other: commandOnHost("journalctl -u kvnode -p warning")
     case .slowMount, .indexFailed: commandOnHost(Self.restart)
-    case .lineIgnored: commandOnHost(Self.reload)
+    case .lineIgnored, .connectionsRefused: commandOnHost(Self.reload)
     case .snapshotLeft: commandOnHost("kvctl snapshot discard")
     case .notAdopted: commandOnHost("kvctl adopt")
     case .partsMissing, .quarantined, .stranded: commandOnHost("kvctl check")

@@ -20,6 +20,7 @@ package struct Problem: Equatable, Sendable {
     case slowLink = "slow_link"
     case slowHost = "slow_host"
     case writesSlowed = "writes_slowed"
+    case connectionsRefused = "connections_refused"
     case unreadableFiles = "unreadable_files"
     case indexFailed = "index_failed"
     case valuesVanished = "values_vanished"

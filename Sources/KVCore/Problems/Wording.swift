@@ -80,6 +80,9 @@ package struct Wording: Equatable, Sendable {
       "slow writes, so that values get all their copies",
       advice: "Repair or replace the slow host. Stopping it ends the wait, and values then have one copy less.",
       state: "slows writes"),
+    .connectionsRefused: Wording(
+      .warning, .down, "has refused connections", "have refused connections",
+      advice: "Raise MaxConnections= in [Limits] and reload, or find the clients that open so many connections."),
     .unreadableFiles: Wording(
       .warning, .disk, "cannot read some files",
       advice:

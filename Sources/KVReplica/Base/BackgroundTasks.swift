@@ -35,15 +35,22 @@ package final class BackgroundTasks: Sendable {
 
   private let jobQueues: [JobQueue]
   private let counts = Mutex<[Member?: Int]>([:])
+  private let uploadJobsMax: @Sendable () -> Int
 
   /// Creates a queue for each executor. The first executor also runs the jobs that are submitted from any other thread.
-  package init(on threads: [IOExecutor]) { jobQueues = threads.map { JobQueue($0) } }
+  ///
+  /// `uploadJobsMax` returns how many further jobs without a member are allowed. Each upload submits one for each owner
+  /// when it begins and when it ends, and all clients may do so at once.
+  package init(on threads: [IOExecutor], uploadJobsMax: @escaping @Sendable () -> Int = { 0 }) {
+    (jobQueues, self.uploadJobsMax) = (threads.map { JobQueue($0) }, uploadJobsMax)
+  }
 
   /// Starts a job that counts towards the limit of `member`. Returns false if that limit is reached or the node is
   /// stopping.
   package func submit(about member: Member?, _ errand: @escaping Job) -> Bool {
     let hasRoom = counts.withLock { counts in
-      guard counts[member, default: 0] < Self.countMax else { return false }
+      let count = counts[member, default: 0]
+      guard count < Self.countMax || member == nil && count < Self.countMax + uploadJobsMax() else { return false }
       counts[member, default: 0] += 1
       return true
     }

@@ -5,8 +5,8 @@ import Synchronization
 /// Enforces the limits on connections. Clients and peers are counted separately, so that neither can shut the other
 /// out.
 ///
-/// Only a connection's first request shows whether it comes from a peer, so a few undecided connections may wait beyond
-/// the limit for clients. One rule applies to all roles: at the limit, the connection that has been idle longest is
+/// Only a connection's first request shows whether it comes from a peer, so undecided connections may wait beyond the
+/// limit for clients. One rule applies to all roles: at the limit, the connection that has been idle longest is
 /// evicted.
 final class Admission: Sendable {
   /// The maximum numbers of connections.
@@ -25,10 +25,15 @@ final class Admission: Sendable {
   /// How many connections are being served.
   var servedCount: Int { table.withLock { $0[.client].count + $0[.peer].count } }
 
+  /// Returns the refusals that are recent enough to be reported.
+  func recentRefusals(at now: Instant = .now) -> ConnectionRefusals? {
+    table.withLock { $0.refusals }.flatMap { $0.isRecent(at: now) ? $0 : nil }
+  }
+
   /// Returns a place for a new connection, or nil if so many connections arrive at once that none is available.
-  func acquirePermit(_ limits: Limits) -> ConnectionPermit? {
+  func acquirePermit(_ limits: Limits, at now: Instant = .now) -> ConnectionPermit? {
     let interrupter = Interrupter()
-    return updateTable { $0.enter(interrupter, limits) }.map { ConnectionPermit(self, limits, $0, interrupter) }
+    return updateTable { $0.enter(interrupter, limits, now) }.map { ConnectionPermit(self, limits, $0, interrupter) }
   }
 
   /// Changes the table, and then wakes the connection that the change evicted, if any.
@@ -63,28 +68,42 @@ private struct ConnectionTable {
     let interrupter: Interrupter
     var idleSince = Instant(nanoseconds: 0)
     var isEvicted = false
+    /// Whether the connection holds a client's place before its first request, which may show that it is a peer.
+    var isProvisional = false
 
     /// The pool in which the connection is counted.
     var pool: Role { role == .guest ? .client : role }
   }
 
-  private static let undecidedMax = 32
+  /// This many undecided connections may wait, or as many as there may be clients if that is more. Other hosts open
+  /// connections in bursts when their clients begin uploads together.
+  private static let undecidedLimitMin = 32
   private static let leavingMax = 32
   /// The minimum idle time before a client can be evicted. A client that sends requests more often keeps its place.
   private static let clientIdleMin = Duration.seconds(1)
+  /// The time that new connections get to send their first requests, before they count against other clients.
+  private static let firstRequestGrace = Duration.seconds(1)
 
   private(set) var entries: [Entry] = []
   /// Wakes the connection that the last change has evicted.
   var evicted: Interrupter?
+  private(set) var refusals: ConnectionRefusals?
+  private var provisionalCount = 0
+  private var lastProvisionalAt = Instant(nanoseconds: 0)
   private var freeNumbers: [Int] = []
   private var pools = Role.allCases.map { _ in Pool() }
 
   subscript(role: Role) -> Pool { pools[role.rawValue] }
 
-  mutating func enter(_ interrupter: Interrupter, _ limits: Admission.Limits) -> Int? {
+  mutating func enter(_ interrupter: Interrupter, _ limits: Admission.Limits, _ now: Instant) -> Int? {
     let role: Role = self[.client].count < limits.clientsMax ? .client : .undecided
-    if role == .undecided, self[role].count >= Self.undecidedMax, !evict(role) { return nil }
-    let entry = Entry(role: role, interrupter: interrupter)
+    if role == .undecided, self[role].count >= max(Self.undecidedLimitMin, limits.clientsMax) {
+      // Either this connection is refused, or the one that has waited longest.
+      refusals = ConnectionRefusals(after: refusals, ofPeer: false, limits, at: now)
+      guard evict(role) else { return nil }
+    }
+    if role == .client { (provisionalCount, lastProvisionalAt) = (provisionalCount + 1, now) }
+    let entry = Entry(role: role, interrupter: interrupter, isProvisional: role == .client)
     let number = freeNumbers.popLast() ?? entries.count
     if number == entries.count { entries.append(entry) } else { entries[number] = entry }
     pools[role.rawValue].count += 1
@@ -99,22 +118,32 @@ private struct ConnectionTable {
   {
     guard resume(number) else { return nil }
     let entry = entries[number]
-    if entry.pool == .peer || entry.role == .client && role == .client { return entry.interrupter }
+    if entry.pool == .peer || entry.role == role && !entry.isProvisional { return entry.interrupter }
     if role == .peer, self[.peer].count >= limits.peersMax { _ = evict(.peer) }
-    let lacksPlace = entry.pool != .client && self[.client].count >= limits.clientsMax
-    if lacksPlace, role == .client || self[.peer].count >= limits.peersMax, !evict(.guest), role == .client,
+    let pool: Role = role == .peer && self[.peer].count < limits.peersMax ? .peer : .client
+    if pool == .client, !hasClientPlace(for: entry, limits, now), !evict(.guest), role == .client,
       let oldest = self[.client].idle.first, now().since(entries[oldest].idleSince) >= Self.clientIdleMin
     {
       _ = evict(.client)
     }
-    let pool: Role = role == .peer && self[.peer].count < limits.peersMax ? .peer : .client
-    guard pool == .peer || entry.pool == .client || self[.client].count < limits.clientsMax else { return nil }
+    guard pool == .peer || hasClientPlace(for: entry, limits, now) else {
+      refusals = ConnectionRefusals(after: refusals, ofPeer: role == .peer, limits, at: now())
+      return nil
+    }
     release(number)
     // An undecided connection may have been evicted just as its request arrived.
     entries[number] = Entry(
       role: role == pool ? role : .guest, interrupter: entry.isEvicted ? Interrupter() : entry.interrupter)
     pools[pool.rawValue].count += 1
     return entries[number].interrupter
+  }
+
+  /// Returns whether a connection that has sent a request may keep or take a client's place. Provisional connections
+  /// do not count while they are new, because peers' connections would then displace clients that are within the limit.
+  private func hasClientPlace(for entry: Entry, _ limits: Admission.Limits, _ now: () -> Instant) -> Bool {
+    if entry.pool == .client, !entry.isProvisional { return true }
+    let ignoresProvisional = entry.isProvisional || now().since(lastProvisionalAt) < Self.firstRequestGrace
+    return self[.client].count - (ignoresProvisional ? provisionalCount : 0) < limits.clientsMax
   }
 
   mutating func markIdle(_ number: Int, at now: Instant) {
@@ -138,6 +167,7 @@ private struct ConnectionTable {
   private mutating func release(_ number: Int) {
     let entry = entries[number]
     pools[entry.role.rawValue].idle.remove(number)
+    if entry.isProvisional, !entry.isEvicted { provisionalCount -= 1 }
     if entry.isEvicted { pools[entry.role.rawValue].leavingCount -= 1 } else { pools[entry.pool.rawValue].count -= 1 }
   }
 

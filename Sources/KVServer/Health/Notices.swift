@@ -23,6 +23,8 @@ struct Notices: Sendable {
   var progress: @Sendable () -> LayoutProgress? = { nil }
   /// Returns the problems that show that this host is slow, or is waiting for a slow host.
   var slowness: @Sendable () -> [Problem] = { [] }
+  /// Returns the problem that connections were recently refused because of a limit.
+  var refusedConnections: @Sendable () -> Problem? = { nil }
   /// The problems of moves, repair and new copies.
   var recovery: @Sendable () -> [Problem] = { [] }
   var rules: RuleNotices?
@@ -59,6 +61,7 @@ struct Notices: Sendable {
       configuration.refusal.map { Problem(.configurationRefused, "configuration refused at \($0.time): \($0.reason)") },
       configuration.change?.problem,
       peerRefusalProblem,
+      refusedConnections(),
       store.mountNotice.map { Problem(.slowMount, $0) },
       progress()?.problem,
       lacking > 0 ? Problem(.partsMissing, figures: ["count": lacking, "limit": PartsReport.gapsMax]) : nil,

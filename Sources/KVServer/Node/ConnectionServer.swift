@@ -59,9 +59,8 @@ final class ConnectionServer: Sendable {
     await withDiscardingTaskGroup { connections in
       for await socket in port.incomingConnections {
         let configuration = requests.current.value.configuration
-        // One client may need a local connection for each copy.
-        let limits = budget.limits(
-          connectionsMax: max(configuration.limits.connectionsMax, 256) * configuration.cluster.copies)
+        // Moves and repair use this port too, however few clients are allowed.
+        let limits = budget.limits(configuration, clientsMin: 256)
         guard let entered = admission.acquirePermit(limits) else { continue }
         let (place, lane, idleTimeout) = (Handoff(entered), lanes.enter(), configuration.limits.idleTimeout)
         connections.addTask(executorPreference: lane.executor) {

@@ -63,13 +63,13 @@ package final class Node: Sendable {
       ServiceManager.notify("WATCHDOG=1", "STATUS=\(statusLine.text($0))")
     }
     diskKeeper = Mutex(try DiskKeeper(host: parts, info, diskSystem, parts.disks))
-    warnOfFewConnections(configuration.limits, openFilesMax)
+    warnOfFewConnections(configuration, openFilesMax)
     if let notice = parts.store.mountNotice { logger.warning("\(notice)") }
   }
 
-  private func warnOfFewConnections(_ limits: Limits, _ openFilesMax: Int) {
-    let clientsMax = parts.budget.limits(connectionsMax: limits.connectionsMax).clientsMax
-    guard clientsMax < limits.connectionsMax else { return }
+  private func warnOfFewConnections(_ configuration: Configuration, _ openFilesMax: Int) {
+    let clientsMax = parts.budget.limits(configuration).clientsMax
+    guard clientsMax < configuration.limits.connectionsMax else { return }
     logger.warning(
       "fewer connections than MaxConnections= fit the limit of open files",
       metadata: ["connections": "\(clientsMax)", "open_files": "\(openFilesMax)"])
@@ -191,7 +191,7 @@ package final class Node: Sendable {
     case .client:
       Listener(
         listening: socket, current: current, admission: parts.admission, metrics: parts.metrics,
-        limits: { [parts] in parts.budget.limits(connectionsMax: $0.limits.connectionsMax) },
+        limits: { [parts] in parts.budget.limits($0.configuration) },
         lanes: executors.connections,
         logger: logger, serve: { [server] in await server.connection($0, $1) })
     case .admin:
@@ -228,10 +228,7 @@ package final class Node: Sendable {
   /// Serves a connection that was accepted elsewhere, to its end.
   package func serve(_ socket: consuming Socket) async {
     let cluster = current.value
-    guard let place = parts.admission.acquirePermit(parts.budget.limits(connectionsMax: cluster.limits.connectionsMax))
-    else {
-      return
-    }
+    guard let place = parts.admission.acquirePermit(parts.budget.limits(cluster.configuration)) else { return }
     await server.connection(Stream(socket, idleTimeout: cluster.limits.idleTimeout), place)
   }
 

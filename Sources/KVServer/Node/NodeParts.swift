@@ -57,7 +57,7 @@ struct NodeParts: Sendable {
     (self.current, self.certificate, self.disks) = (current, certificate, disks)
     peers = PeerClient(
       watch: PeerWatch(logger: logger), names: PeerAddressResolver(threads: executors.externalCalls), metrics: metrics,
-      backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors),
+      backgroundTasks: Self.makeBackgroundTasks(executors, current),
       secret: { current.value.configuration.cluster.secret }, tls: { certificate.peerContext }, dial: dial,
       ownName: { current.value.configuration.nodeName }, localHandlers: { disks[$0]?.peerRequests })
     replica = try Replica(store, current, stranded, joining, peers, metrics, executors, logger)
@@ -89,11 +89,18 @@ struct NodeParts: Sendable {
     self.current = current
     peers = host.peers.forDisk(
       { current.value.configuration.nodeName },
-      backgroundTasks: BackgroundTasks(on: [executors.network] + executors.connections.executors))
+      backgroundTasks: Self.makeBackgroundTasks(executors, current))
     replica = try Replica(
       store, current, stranded, joining, peers, metrics, executors, logger, beside: host.replica.peerRequests.host)
     (access, ruleNotices, disks) = (host.access, host.ruleNotices, host.disks)
     incomplete = IncompleteValues(logger: logger)
+  }
+
+  private static func makeBackgroundTasks(_ executors: Executors, _ current: CurrentCluster) -> BackgroundTasks {
+    BackgroundTasks(on: [executors.network] + executors.connections.executors) {
+      let configuration = current.value.configuration
+      return configuration.limits.connectionsMax * configuration.cluster.copies
+    }
   }
 
   private static func store(
@@ -163,6 +170,9 @@ struct NodeParts: Sendable {
       },
       progress: { [layouts = replica.layouts] in layouts.status.progress },
       slowness: { [peers] in peers.slow.problems },
+      refusedConnections: { [admission, budget, current] in
+        admission.recentRefusals().flatMap { budget.problem(for: $0, current.value.configuration) }
+      },
       recovery: { [layouts = replica.layouts] in
         layouts.moves.stalls + [layouts.status.colocatedCopiesProblem].compactMap(\.self)
       },

@@ -120,29 +120,77 @@ has_at_most_descriptors() { (($(descriptors) <= $1)); }
   eventually 10 is_served
 }
 
-# is_relaying: half a value has come from node 1 to node 2. It is sent again if a heartbeat had the only place for nodes.
+# start_uploads COUNT HOST...: begins so many uploads at each host, and keeps them open until `end_uploads`.
+start_uploads() {
+  setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/held_uploads.py" "$1" "$PWD/arrived" "$PWD/leave" "${@:2}" \
+    >uploads.out 3>&- </dev/null &
+  echo $! >uploads.pid
+  eventually 120 has_arrived_or_ended
+}
+
+has_arrived_or_ended() { [[ -e arrived ]] || has_ended uploads; }
+
+end_uploads() {
+  touch leave
+  wait "$(cat uploads.pid)"
+}
+
+has_refused_none() {
+  local node
+  for node in "${HOSTS[@]}"; do assert_metric "$node" 'kvnode_connections_refused_total{reason="too_many"}' 0; done
+}
+
+# has_staged_files COUNT: all hosts together are receiving at least so many copies.
+has_staged_files() { (($(find_in '?' staging -type f ! -name probe -size +100k | wc -l) >= $1)); }
+
+# bats test_tags=slow,only:clusters
+@test "MaxConnections= clients on every host can upload at once, and no connection is refused" {
+  local node limit=40
+  configure all limits '[Limits]' MaxConnections=$limit
+  start_cluster
+  for node in "${HOSTS[@]}"; do await_free_places "$node"; done
+  start_uploads $limit "${HOSTS[@]/#/127.0.0.}"
+  has_refused_none
+  # An owner that is slow to answer is left out, so only a majority is certain.
+  eventually 30 has_staged_files $((limit * ${#HOSTS[@]} * (COPIES / 2 + 1)))
+  end_uploads
+  assert_equal "$((limit * ${#HOSTS[@]})) 201" "$(cat uploads.out)"
+  has_refused_none
+}
+
+# is_relaying COUNT: so many values are on their way from node 1 to node 2. An upload is sent again if a heartbeat had its place.
 is_relaying() {
-  if [[ ! -e putter.pid ]] || has_ended putter; then
-    start_client putter 127.0.0.1 text="PUT $other 2000000\\n" bytes=1000000 read=1
-  fi
-  has_staged 2 1
+  local number
+  for ((number = 0; number < $1; number++)); do
+    if [[ ! -e putter$number.pid ]] || has_ended "putter$number"; then
+      start_client "putter$number" 127.0.0.1 text="PUT $other 2000000\\n" bytes=1000000 read=1
+    fi
+  done
+  has_staged_files "$1"
 }
 
 # bats test_tags=only:by-hand
-@test "a relayed request that its owner has no connection for says so" {
+@test "a relayed request that its owner has no connection for says so, as does the owner's status" {
+  local number places=$((3 * ${#HOSTS[@]}))
   configure 2 limits '[Limits]' MaxConnections=1
   start_node 2
-  # One client, and one value that is being relayed: clients and nodes are counted apart.
+  # Clients and nodes are counted apart.
   start_crowd 1 2
-  turns_clients_away
+  eventually 10 turns_clients_away
   start_node 1
-  eventually 10 is_relaying
+  eventually 30 is_relaying $places
   assert_equal "$(full 2)" "$(raw 1 "GET $other\n")"
   assert_equal "$(full 2)" "$(raw 1 "PUT $other\nvalue")"
+  assert_matches "of other hosts refused at the limit of $places \\(MaxConnections=\\)" "$(curl --silent http://127.0.0.2:7777/status)"
+  configure 2 limits '[Limits]' MaxConnections=2
+  reload_and_wait 2
+  relayed
+  assert_metric 2 'kvnode_problem{code="connections_refused",severity="warning"}' ''
   end_crowd
-  kill "$(cat putter.pid)"
-  finish_client putter
-  eventually 10 relayed
+  for ((number = 0; number < places; number++)); do
+    kill "$(cat "putter$number.pid")"
+    finish_client "putter$number"
+  done
 }
 
 @test "1024 connections at once are served by default" {
