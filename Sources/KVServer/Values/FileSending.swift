@@ -10,9 +10,10 @@ extension LocalValues {
     _ value: borrowing StoredValue, _ offsets: Range<Int>, to stream: borrowing Stream
   ) async throws(ExchangeError) {
     guard let label = value.compressionLabel else {
-      let end = try await send(value.file, of: value.key, offsets, to: stream)
-      if end == offsets.upperBound { return }
-      throw .broken(reason: "the stored file ends at \(end) of \(offsets.upperBound) bytes")
+      var sending = ValueSending(offsets, of: value.file)
+      try await send(value.file, of: value.key, &sending, to: stream)
+      if sending.offset == offsets.upperBound { return }
+      throw .broken(reason: "the stored file ends at \(sending.offset) of \(offsets.upperBound) bytes")
     }
     value.file.expectSequentialReading()
     let unpacker = Unpacker(label)
@@ -33,14 +34,13 @@ extension LocalValues {
   }
 
   /// Sends a range of a file: on a transfer lane as far as it is in the page cache, and the rest on the disk threads,
-  /// on which this function must be called. Returns the offset reached, which is short if the file ends early.
+  /// on which this function must be called. The offset reached is short if the file ends early.
   func send(
-    _ file: borrowing File, of key: Key? = nil, _ offsets: Range<Int>, to stream: borrowing Stream
-  ) async throws(ExchangeError) -> Int {
+    _ file: borrowing File, of key: Key? = nil, _ sending: inout ValueSending, to stream: borrowing Stream
+  ) async throws(ExchangeError) {
     file.expectSequentialReading()
     stream.setCorked(true)
     defer { stream.setCorked(false) }
-    var sending = ValueSending(offsets, cachedTo: file.isInMemory ? offsets.upperBound : offsets.lowerBound)
     defer { if case .failed(let error)? = sending.failure { store.files.readFailures.note(.failed(error), of: key) } }
     if sending.checkNextIsCached(in: file) {
       try await transfers.run { () async throws(ExchangeError) in
@@ -50,10 +50,9 @@ extension LocalValues {
     // Probing the page cache can itself start a read, so there are no more probes after the first miss.
     var readAhead = ReadAhead()
     while !sending.isComplete {
-      readAhead.advance(in: file, to: sending.offset..<offsets.upperBound)
+      readAhead.advance(in: file, to: sending.rest)
       try await sending.sendNext(of: file, to: stream)
     }
-    return sending.offset
   }
 }
 
@@ -70,12 +69,17 @@ struct ValueSending {
   private var readBehind: PageCacheDropBehind
   private var timeSlice = TimeSlice()
 
-  init(_ offsets: Range<Int>, cachedTo: Int) {
-    (self.offsets, offset, self.cachedTo) = (offsets, offsets.lowerBound, cachedTo)
+  init(_ offsets: Range<Int>, of file: borrowing File) {
+    (self.offsets, offset) = (offsets, offsets.lowerBound)
+    cachedTo = file.isInMemory ? offsets.upperBound : offsets.lowerBound
     readBehind = PageCacheDropBehind(offsets: offsets, memoryBytes: Process.memoryBytes)
   }
 
   var isComplete: Bool { offset >= offsets.upperBound }
+  /// The range that remains to be sent.
+  var rest: Range<Int> { offset..<offsets.upperBound }
+  /// Whether sending has failed because the disk could not read the file.
+  var hasDiskFault: Bool { if case .failed(let error)? = failure { error.isDiskFault } else { false } }
 
   /// Returns whether the next bytes are in the page cache.
   mutating func checkNextIsCached(in file: borrowing File) -> Bool {

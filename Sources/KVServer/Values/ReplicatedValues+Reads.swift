@@ -19,7 +19,9 @@ extension ReplicatedValues {
   func getAnyCopy(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async throws(ExchangeError)
     -> Answer?
   {
-    if let answer = try await local.answer(request, with: .copy(nil)) { return answer }
+    if let answer = try await local.answer(request, with: .copy(nil)) {
+      return addingFailover(to: answer, request, cluster)
+    }
     // The node that relayed the request tries the next owner itself.
     guard request.relayMark == nil else { return nil }
     do throws(ExchangeError) {
@@ -34,9 +36,7 @@ extension ReplicatedValues {
     _ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody
   ) async throws(ExchangeError) -> Answer {
     // A part never changes, so a local copy needs no quorum read.
-    if request.key.isPart, request.consistency == .any,
-      let answer = try? await local.answer(request, with: .copy(nil))
-    {
+    if request.key.isPart, request.consistency == .any, let answer = await answerWithPart(request, cluster, &body) {
       return answer
     }
     for attempt in 0..<Self.attemptsMax {
@@ -45,7 +45,9 @@ extension ReplicatedValues {
       }
       if let own = cluster.topology.ownMember, holders.contains(own) {
         do throws(ExchangeError) {
-          if let answer = try await self.local.answer(request, with: .copy(held.registerValue.blob)) { return answer }
+          if let answer = try await self.local.answer(request, with: .copy(held.registerValue.blob)) {
+            return addingFailover(to: answer, request, cluster)
+          }
         } catch {
           // Another owner may have the copy that this disk cannot read.
           guard case .refused(let failure) = error, failure.kind == .storeFailed, holders != [own] else { throw error }

@@ -32,7 +32,7 @@ final class CacheReading: Sendable {
     try await relay.relayBody(relayed, to: stream)
   }
 
-  /// Sends bytes from the cache file as they become available, and returns the offset reached.
+  /// Sends bytes from the cache file as they become available and can be read, and returns the offset reached.
   private func sendAvailableBytes(
     _ file: borrowing File, to stream: borrowing Stream, _ own: LocalValues
   ) async throws(ExchangeError) -> Int {
@@ -42,7 +42,11 @@ final class CacheReading: Sendable {
       if progress.phase == .damaged { throw .broken(reason: "the value has arrived with a wrong checksum") }
       let end = min(progress.readableBytes, offsets.upperBound)
       guard end > offset else { break }
-      offset = try await own.send(file, offset..<end, to: stream)
+      var sending = ValueSending(offset..<end, of: file)
+      do throws(ExchangeError) { try await own.send(file, &sending, to: stream) } catch {
+        guard sending.hasDiskFault else { throw error }
+      }
+      offset = sending.offset
       if offset < end { break }
     }
     return offset

@@ -131,7 +131,8 @@ final class CachedValues: Sendable {
       return nil
     }
     var rest = Failover(relay.peers, cluster, request.key, owners)
-    rest.blob = value.registerValue.blob
+    // Without `owners`, the reader is another host that fails over by itself, or no owner is available.
+    if !owners.isEmpty { rest.blob = value.registerValue.blob }
     return Answer(response, .cache(CacheReading(value, opened, offsets, rest, isHit: isHit)))
   }
 }

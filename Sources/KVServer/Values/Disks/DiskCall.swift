@@ -137,7 +137,7 @@ final class DiskCall: Sendable {
     }
     var rest = rest
     rest.blob = head.blob ?? request.options.blob?.id
-    let opened = DiskFile(file.take(), visit, link.peers.calls.backgroundTasks)
+    let opened = DiskFile(file.take(), in: visit.disk.files.local.store, visit, link.peers.calls.backgroundTasks)
     return Answer(answer.response, .disk(DiskValue(opened, offsets, rest, link, meter)))
   }
 }

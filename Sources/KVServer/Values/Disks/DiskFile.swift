@@ -14,10 +14,14 @@ final class DiskFile: @unchecked Sendable {
   private var readAhead = ReadAhead()
   /// Nil until the first read on the disk's threads.
   private var readBehind: PageCacheDropBehind?
-  private let visit: DiskRequestGuard
+  private let store: Store
+  /// Keeps a disk of `Disks=` from being released. Nil for the data directory.
+  private let visit: DiskRequestGuard?
   private let backgroundTasks: BackgroundTasks
 
-  init(_ value: consuming StoredValue, _ visit: DiskRequestGuard, _ backgroundTasks: BackgroundTasks) {
+  init(_ value: consuming StoredValue, in store: Store, _ visit: DiskRequestGuard?, _ backgroundTasks: BackgroundTasks)
+  {
+    self.store = store
     value.file.expectSequentialReading()
     (reader, self.visit, self.backgroundTasks) = (DecompressingReader(value.compressionLabel), visit, backgroundTasks)
     self.value = consume value
@@ -32,13 +36,11 @@ final class DiskFile: @unchecked Sendable {
     _ = backgroundTasks.spawn { await store.close(file) }
   }
 
-  private var store: Store { visit.disk.files.local.store }
-
   /// Sends the start of `offsets` with sendfile(2), as far as it is in the page cache. Returns the number of bytes
   /// sent.
   func sendCached(_ offsets: Range<Int>, to stream: borrowing Stream) async throws(ExchangeError) -> Int {
     let value = takeValue()
-    var sending = ValueSending(offsets, cachedTo: value.file.isInMemory ? offsets.upperBound : offsets.lowerBound)
+    var sending = ValueSending(offsets, of: value.file)
     var failure: ExchangeError?
     do throws(ExchangeError) {
       while value.compressionLabel == nil, sending.checkNextIsCached(in: value.file) {
@@ -49,7 +51,7 @@ final class DiskFile: @unchecked Sendable {
     }
     self.value = consume value
     // A disk fault is not thrown here, because `read` will encounter it too.
-    if case .failed(let error)? = sending.failure, error.isDiskFault { failure = nil }
+    if sending.hasDiskFault { failure = nil }
     if let failure { throw failure }
     return sending.offset - offsets.lowerBound
   }

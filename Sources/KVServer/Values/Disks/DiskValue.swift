@@ -4,8 +4,8 @@ import KVReplica
 import KVStore
 import KVWire
 
-/// A byte range of a value on one of this host's disks. If the disk fails, hangs or is too slow, another owner sends
-/// the rest.
+/// A byte range of a value on one of this host's disks or in its data directory. If the disk fails, hangs or is too
+/// slow, another owner sends the rest.
 final class DiskValue: Sendable {
   /// The result of a read from the disk: the bytes, or a stream of the remaining range from another owner.
   enum Reading {
@@ -78,7 +78,8 @@ final class DiskValue: Sendable {
   }
 
   private func relayed(_ rest: Range<Int>, because reason: String) async throws(ExchangeError) -> RelayedValue {
-    link.count(.broken)
+    // The data directory is not a peer of its own node.
+    if link.peer.diskNumber > 0 { link.count(.broken) }
     if let relayed = await failover.relayed(rest) { return relayed }
     throw .broken(reason: "\(link.peer) failed amid the value: \(reason)")
   }

@@ -1,0 +1,36 @@
+import KVCluster
+import KVCore
+import KVLinux
+import KVReplica
+import KVStore
+
+/// Keeps a client's download independent of the data directory, as `DiskCall` does for the disks of `Disks=`. A node
+/// that has relayed a request fails over by itself, so these functions leave its requests unchanged.
+extension ReplicatedValues {
+  /// Serves a part from the local copy, or from another owner if the local disk does not open it in time. Returns nil
+  /// if that yields no copy.
+  func answerWithPart(_ request: ValueRequest, _ cluster: Cluster, _ body: inout RequestBody) async -> Answer? {
+    let opened = Mailbox<Answer?>()
+    guard !request.isFromNode, cluster.topology.layout?.isReplicated == true,
+      relay.peers.calls.start(
+        atDisk: 0, cluster.limits, { opened.put(try? await local.answer(request, with: .copy(nil))) })
+    else { return try? await local.answer(request, with: .copy(nil)) }
+    guard case .message(let answer) = await opened.next(until: .after(RelayAttempts.stallMax)) else {
+      return try? await ask(otherOwners(of: request, cluster), request, cluster, &body)
+    }
+    return answer.map { addingFailover(to: $0, request, cluster) }
+  }
+
+  /// Replaces the answer's file with a `DiskValue`, so that another owner sends the rest if the disk fails or hangs.
+  func addingFailover(to answer: Answer, _ request: ValueRequest, _ cluster: Cluster) -> Answer {
+    guard case .file(let file, let offsets) = answer.value, !request.isFromNode,
+      cluster.topology.layout?.isReplicated == true,
+      let own = cluster.topology.ownMember.flatMap(cluster.topology.peer(of:))
+    else { return answer }
+    let value = file.take()
+    var rest = Failover(relay.peers, cluster, request.key, otherOwners(of: request, cluster))
+    rest.blob = value.attribute?.blob
+    let opened = DiskFile(value, in: local.store, nil, relay.peers.calls.backgroundTasks)
+    return Answer(answer.response, .disk(DiskValue(opened, offsets, rest, rest.link(to: own), nil)))
+  }
+}
