@@ -45,6 +45,16 @@ struct CompletionAttemptsTests {
     #expect(!record.attempts.adding(7, fence: record.attempts.fence).removing(7).isEmpty)
   }
 
+  @Test func anAbortKeepsTheOpenAttemptsAndOutlastsThem() throws {
+    var record = try record()
+    record.attempts = CompletionAttempts().adding(7, fence: Self.fence).aborting
+    let read = try UploadRecord(parsing: record.encoded).attempts
+    #expect(read.isAborting && read.hasOpenAttempt && read.fence == .alwaysFailing && read.fencedVersion == nil)
+    #expect(read.aborting == read)
+    let withdrawn = read.removing(7)
+    #expect(withdrawn.isAborting && !withdrawn.hasOpenAttempt && withdrawn.fence == .alwaysFailing)
+  }
+
   @Test func linesThatCannotBeReadAdmitNoAttempt() throws {
     var record = try record()
     (record.phase, record.attemptLines) = (.composing, Array("If-Match: no tag\r\n".utf8))

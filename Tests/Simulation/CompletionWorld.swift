@@ -3,12 +3,14 @@ import KVCore
 import KVHTTP
 import SimulationSupport
 
-/// One upload that several requests complete, while other clients write and delete its key.
+/// One upload that several requests complete or abort, while other clients write and delete its key.
 ///
 /// The key and the record are registers, as in `PartsWorld`. Requests die at any step, answers get lost, and a write may take effect
 /// long after its request has gone. Other clients store only two different values, so that the same bytes come again.
+/// A write takes effect within `leaseSeconds` after its request has last written the record.
 final class CompletionWorld {
   private static let faultsUntil = 100.0
+  private static let leaseSeconds = 90
   private static let uploadBytes = ValueChecksum(high: 0, low: 0)
 
   private(set) var counts = Counts()
@@ -20,7 +22,9 @@ final class CompletionWorld {
   private var value: ValueState?
   private var versionCount: UInt64 = 0
   private var attempts = CompletionAttempts()
+  private var renewalCount = 0
   private var isComplete = false
+  private var isAborted = false
   /// Whether the upload was stored, and each time over no value. Absence has no version, so that this can happen twice.
   private var wasStoredOverNothing: Bool?
   private var nameCount: UInt64 = 0
@@ -34,6 +38,10 @@ final class CompletionWorld {
     if random.chance(0.8) { store(otherBytes()) }
     for _ in 0..<random.pick([1, 2, 4]) { after(random.ticks(0...Self.faultsUntil / 2)) { self.begin() } }
     for _ in 0..<random.pick([1, 4, 16]) { after(random.ticks(0...Self.faultsUntil)) { self.writeOther() } }
+    for _ in 0..<random.pick([0, 0, 1, 2]) {
+      let abort = Completion.Abort(lease: .seconds(Self.leaseSeconds), rules: rules)
+      after(random.ticks(0...Self.faultsUntil)) { self.drive(abort) }
+    }
     while verdict == nil, let (time, event) = agenda.next(), case .any(let body) = event {
       now = time
       body()
@@ -59,7 +67,7 @@ final class CompletionWorld {
   }
 
   private func begin() {
-    guard !isComplete else { return }
+    guard !isComplete, !isAborted else { return }
     nameCount += 1
     counts[.operations] += 1
     drive(Completion(attemptID: nameCount, after: attempts, hasOwnConditions: false, rules: rules), knowing: attempts)
@@ -75,7 +83,9 @@ final class CompletionWorld {
       case .save(let next):
         if attempts == known { attempts = next }
         known = attempts
-        completion.handleSaveResult(isComplete ? .complete : .open(attempts))
+        completion.handleSaveResult(isComplete ? .complete : isAborted ? .gone : .open(attempts))
+      case .write where random.chance(0.1):
+        return renew(count: random.pick([1, 20])) { [completion, known] in self.drive(completion, knowing: known) }
       case .write(let conditions):
         let isHeard = !fails(0.3)
         if !isHeard { after(random.ticks(0...40)) { [self] in _ = write(if: conditions) } }
@@ -83,6 +93,31 @@ final class CompletionWorld {
       case .end(let outcome): return end(outcome)
       }
       drive(completion, knowing: known)
+    }
+  }
+
+  /// Renews the record every ten seconds, as during a slow write.
+  private func renew(count: Int, then next: @escaping () -> Void) {
+    renewalCount += 1
+    if count == 0 { next() } else { after(10) { self.renew(count: count - 1, then: next) } }
+  }
+
+  /// Carries out one step of an abort. Its reads and its compare-and-swap happen at different times.
+  private func drive(_ abort: Completion.Abort) {
+    guard !isComplete, !isAborted else { return }
+    if fails(0.05) { return counts[.kills] += 1 }
+    guard now < 100 * Self.faultsUntil else { return verdict = "an abort never ends" }
+    let (known, writtenAt) = (attempts, HTTPDate(secondsSince1970: renewalCount))
+    soon { [self] in
+      var (abort, mayEnd) = (abort, false)
+      switch abort.step(for: known, keyVersion: value?.version) {
+      case .end: mayEnd = true
+      case .mark(let next): if attempts == known { attempts = next }
+      case .observe:
+        let instant = Instant(nanoseconds: Int64(now * 1e9))
+        mayEnd = abort.hasLapsed(known, writtenAt: writtenAt, fails(0.05) ? .unreachable : .unanimous, at: instant)
+      }
+      soon { [self, abort, mayEnd] in if mayEnd, attempts == known { isAborted = true } else { drive(abort) } }
     }
   }
 
@@ -100,6 +135,7 @@ final class CompletionWorld {
     if fails(0.05) { return .failed }
     guard conditions.evaluate(value, for: .put) == .proceed else { return .refused }
     if let wasStoredOverNothing, !wasStoredOverNothing || value != nil { verdict = "the value was stored twice" }
+    if isAborted, !isComplete { verdict = "the value was stored after its upload was aborted" }
     wasStoredOverNothing = value == nil
     store(Self.uploadBytes)
     counts[.writes] += 1

@@ -132,6 +132,8 @@ struct Mutant {
     Mutant(completion: "excludesOtherAttempts", .excludesOtherAttempts, within: 1000),
     Mutant(completion: "keepsUndecidedAttemptOpen", .keepsUndecidedAttemptOpen, within: 1000),
     Mutant(completion: "comparesVersions", .comparesVersions, within: 1000),
+    Mutant(completion: "abortAwaitsAttempts", .abortAwaitsAttempts, within: 1000),
+    Mutant(completion: "abortHonorsRenewals", .abortHonorsRenewals, within: 1000),
   ]
 }
 

@@ -21,6 +21,10 @@ package struct CompletionRules: OptionSet, Hashable, Sendable {
   package static let keepsUndecidedAttemptOpen = CompletionRules(rawValue: 1 << 4)
   /// A fence names a version, so storing the same bytes again counts as a change of the key.
   package static let comparesVersions = CompletionRules(rawValue: 1 << 5)
+  /// An abort does not end the upload while an open attempt may still store the value.
+  package static let abortAwaitsAttempts = CompletionRules(rawValue: 1 << 6)
+  /// An abort does not give up an attempt that keeps renewing the record.
+  package static let abortHonorsRenewals = CompletionRules(rawValue: 1 << 7)
 }
 
 /// The state machine for one request to complete an S3 multipart upload or a resumable upload. It stores the value at
@@ -28,7 +32,8 @@ package struct CompletionRules: OptionSet, Hashable, Sendable {
 ///
 /// The value and the upload's record are two keys, and a node may crash between writing them. So an attempt registers
 /// itself in the record before it writes, together with a *fence*: the condition that the key still holds the version
-/// that the attempt found. The driver performs `step` and reports the result.
+/// that the attempt found. The driver performs `step` and reports the result. `Completion.Abort` ends an
+/// upload without a value.
 package struct Completion: Sendable {
   /// The action that the driver must perform next.
   package enum Step: Equatable, Sendable {
@@ -48,7 +53,7 @@ package struct Completion: Sendable {
     case failed
     /// Another attempt may have stored the value, but it is not the key's current value.
     case inDoubt
-    /// The record no longer exists, or other requests keep changing it.
+    /// The record no longer exists, an abort has begun, or other requests keep changing the record.
     case overtaken
   }
 
@@ -102,6 +107,7 @@ package struct Completion: Sendable {
 
   package mutating func handleFinding(_ finding: Finding) {
     guard case .other(let fence, let conditions) = finding else { return step = .end(.stored) }
+    if attempts.isAborting { return step = .end(.overtaken) }
     if !attempts.isEmpty, !hasOwnConditions, rules.contains(.keepsFence) {
       guard !wasRefused else { return step = .end(rules.contains(.requiresProofOfSuccess) ? .inDoubt : .stored) }
       // If an open attempt has stored the value, the owners recognise the idempotency key.
@@ -125,7 +131,8 @@ package struct Completion: Sendable {
     guard case .write = afterSave else {
       return attempts.contains(attemptID) ? withdraw(then: afterSave) : (step = afterSave)
     }
-    if attempts.contains(attemptID) { step = afterSave } else { (step, isFenced) = (.readKey, true) }
+    guard attempts.contains(attemptID) else { return (step, isFenced) = (.readKey, true) }
+    if attempts.isAborting { withdraw(then: .end(.overtaken)) } else { step = afterSave }
   }
 
   package mutating func handleWriteResult(_ written: Written) {

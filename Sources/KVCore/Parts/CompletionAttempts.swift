@@ -7,6 +7,8 @@ package struct CompletionAttempts: Equatable, Sendable {
   private static let countMax = 16
   /// The name for attempts that cannot be identified, and that therefore no request will withdraw.
   private static let unknownName = "0"
+  /// The name that marks an abort. Earlier releases take it for an open attempt, and preserve it.
+  private static let abortName = "abort"
 
   private var names: [String] = []
   /// The precondition that a further attempt must use for its write while there are unresolved attempts.
@@ -35,6 +37,27 @@ package struct CompletionAttempts: Equatable, Sendable {
   }
 
   package var isEmpty: Bool { names.isEmpty }
+
+  /// Whether an abort has begun, after which no attempt may start to write.
+  package var isAborting: Bool { names.contains(Self.abortName) }
+
+  /// Whether any attempt is unresolved. The mark of an abort does not count.
+  package var hasOpenAttempt: Bool { names.contains { $0 != Self.abortName } }
+
+  /// The version that the fence requires the key to hold; nil if the fence names none.
+  package var fencedVersion: BlobID? {
+    var fields = HTTPFields()
+    fence.append(to: &fields)
+    return fields[Preconditions.versionField].flatMap { BlobID($0) }
+  }
+
+  /// The attempts with the mark of an abort. The fence stops further attempts of earlier releases.
+  package var aborting: CompletionAttempts {
+    var next = self
+    if !isAborting { next.names.append(Self.abortName) }
+    next.fence = .alwaysFailing
+    return next
+  }
 
   package func contains(_ name: UInt64) -> Bool { names.contains("\(name)") }
 

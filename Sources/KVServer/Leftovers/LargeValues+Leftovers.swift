@@ -38,11 +38,15 @@ extension LargeValues {
     guard let addedAt = parts.map(\.listed.modifiedAt).max() else { return }
     let idleTime = max(addedAt, group.upload?.changedAt ?? addedAt).age
     guard request.idleSeconds == 0 || idleTime >= .seconds(request.idleSeconds) else { return }
-    if request.freesSpace, let upload = group.upload {
+    if request.freesSpace, var upload = group.upload {
       // If the upload's part list was being stored, its parts become retained parts. A request that is still storing
       // the list keeps them.
       let isListing = upload.record.mayHaveReferencedParts()
-      guard !isListing || idleTime >= UploadLease.duration, try await abort(upload), !isListing else { return }
+      guard !isListing || idleTime >= UploadLease.duration else { return }
+      // If a completion is unresolved, `UploadCollector` finishes the abort.
+      var progress = Completion.Abort()
+      if try await advance(&progress, of: &upload), try await !abort(upload) { return }
+      if isListing { return }
     } else if request.freesSpace {
       try await singleFiles.deleteEach(parts.map(\.key))
     }

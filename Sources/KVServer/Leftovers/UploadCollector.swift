@@ -15,6 +15,15 @@ struct UploadCollector: Worker {
   /// The maximum number of leases that are tracked at a time. Each lease belongs to a connection.
   private static let leasesMax = 100_000
 
+  /// The reason why an upload is aborted.
+  private enum Cause { case expiry, rule, endedRequest }
+
+  /// An abort that may have to wait for an attempt to complete the upload.
+  private struct PendingAbort {
+    let cause: Cause
+    var progress = Completion.Abort()
+  }
+
   private let survey: UploadSurvey
   private let exchange: SettingsExchange
   private let layoutStatus: LayoutStatus
@@ -24,6 +33,8 @@ struct UploadCollector: Worker {
   /// For each leased record, its last renewal and the time since which it has been unchanged. The monotonic clock is
   /// used, so other hosts' wall clocks do not matter.
   private var leases: [Key: (renewedAt: HTTPDate, since: Instant)] = [:]
+  /// The aborts that the next sweep continues, by the keys of their records.
+  private var aborts: [Key: PendingAbort] = [:]
   private var partsSweptAt: Instant?
 
   init(values: LargeValues, exchange: SettingsExchange, layoutStatus: LayoutStatus, metrics: Metrics, logger: Logger) {
@@ -59,8 +70,8 @@ struct UploadCollector: Worker {
   }
 
   private mutating func sweepRecords() async {
-    let (watched, singleFiles) = (leases, values.singleFiles)
-    leases = [:]
+    let (watched, pending, singleFiles) = (leases, aborts, values.singleFiles)
+    (leases, aborts) = ([:], [:])
     for prefix in [S3UploadName.recordsPrefix, S3UploadName.allPartsPrefix] {
       try? await singleFiles.forEach(below: prefix, isOwnOnly: true) { value in
         let name = S3UploadName(parsing: value.key)
@@ -68,22 +79,27 @@ struct UploadCollector: Worker {
         guard let key = try? Key(value.key), address != nil || UploadRecord.isStored(under: key) else { return }
         // The Content-Type of a multipart upload is chosen by the client, so it cannot indicate a lease.
         let isAbandoned = address == nil && hasLapsed(value, key, watched[key])
-        if let name, await isCompleted(name, value) { _ = try? await singleFiles.delete(key) }
-        let hasExpired = isExpired(value.modifiedAt) && name.map(mayHaveRule) != true
+        let hasBegunCompletion = name != nil && value.byteCount > 0
+        // A node may have created the object, and been killed before it removed the record.
+        if hasBegunCompletion, let name, await values.holdsObject(of: name) { _ = try? await singleFiles.delete(key) }
+        let cause = abortCause(value, name, isAbandoned: isAbandoned)
         // The listed copy may be stale, so the record is read again.
-        guard isAbandoned || hasExpired || name.map(isAbortedByRule) == true,
-          let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts),
-          upload.changedAt == value.modifiedAt
+        guard cause != nil || hasBegunCompletion || pending[key] != nil,
+          let upload = try? await PartUpload(recordedAt: key, address, singleFiles, values.hosts)
         else { return }
-        await abort(upload, isAbandoned: isAbandoned, hasExpired: hasExpired)
+        if upload.record.attempts.isAborting {
+          await advance(pending[key] ?? PendingAbort(cause: .endedRequest), of: upload)
+        } else if let cause, upload.changedAt == value.modifiedAt {
+          await advance(pending[key] ?? PendingAbort(cause: cause), of: upload)
+        }
       }
     }
   }
 
-  /// Returns whether a node created the upload's object but was killed before it removed the upload's record.
-  private func isCompleted(_ name: S3UploadName, _ record: ListedValue) async -> Bool {
-    guard record.byteCount > 0, let present = try? await values.singleFiles.state(of: name.object) else { return false }
-    return S3Object(present, madeBy: name.id) != nil
+  private func abortCause(_ record: ListedValue, _ name: S3UploadName?, isAbandoned: Bool) -> Cause? {
+    if isExpired(record.modifiedAt), name.map(mayHaveRule) != true { return .expiry }
+    if isAbandoned { return .endedRequest }
+    return name.map(isAbortedByRule) == true ? .rule : nil
   }
 
   private mutating func hasLapsed(
@@ -107,10 +123,16 @@ struct UploadCollector: Worker {
     return exchange.copy.current.value.settings.abortsUpload(of: name.object, begunAt: begunAt, at: now)
   }
 
-  private func abort(_ upload: PartUpload, isAbandoned: Bool, hasExpired: Bool) async {
-    let key = upload.record.key
+  private mutating func advance(_ pending: PendingAbort, of upload: PartUpload) async {
+    var (pending, upload) = (pending, upload)
+    guard let mayEnd = try? await values.advance(&pending.progress, of: &upload) else { return }
+    guard mayEnd else {
+      if aborts.count < Self.leasesMax { aborts[upload.address.recordKey] = pending }
+      return
+    }
+    let (key, hasExpired) = (upload.record.key, pending.cause == .expiry)
     guard (try? await values.abort(upload)) == true else { return }
-    guard hasExpired || !isAbandoned else {
+    guard pending.cause != .endedRequest else {
       return logger.info("an upload in parts is given up, as its request has ended", metadata: ["key": "\(key)"])
     }
     metrics.countExpiredUpload()

@@ -47,7 +47,7 @@ extension LargeValues {
     var upload = try await begin(request, partBytes: partBytes(of: request, cluster), cluster)
     let digests = WholeDigests(request)
     var source = PartSource(request: request, offset: 0, digests: digests)
-    let response = try await upload.run(self) { upload throws(ExchangeError) in
+    let response = try await upload.run { upload throws(ExchangeError) in
       try await upload.append(&body, &source)
       try mappingFailures { () throws(Failure) in
         try ValueSizeCheck(of: request, limits: cluster.limits).checkComplete(source.offset)
@@ -100,7 +100,7 @@ extension LargeValues {
     var unread: Handoff<StoredValue>? = first.file
     let outcome = await Result(of: { () async throws(ExchangeError) in
       var upload = try await begin(request, partBytes: first.partBytes, current.value)
-      return try await upload.run(self) { upload throws(ExchangeError) in
+      return try await upload.run { upload throws(ExchangeError) in
         try await upload.append(&body, &source)
         unread = nil
         let committed = try await body.keepInformed(if: request.relayMark != nil) { [upload] in
@@ -134,10 +134,10 @@ extension PartUpload {
   /// Runs an upload that consists of a single request, and then ends it. If a failed commit may still take effect, the
   /// record stays to protect the parts.
   fileprivate mutating func run(
-    _ values: LargeValues, _ work: (inout PartUpload) async throws(ExchangeError) -> Response
+    _ work: (inout PartUpload) async throws(ExchangeError) -> Response
   ) async throws(ExchangeError) -> Response {
     let outcome = await Result(of: { () async throws(ExchangeError) in
-      try await UploadLease.withRenewal(address, values) { () async throws(ExchangeError) in try await work(&self) }
+      try await UploadLease.withRenewal(of: self) { () async throws(ExchangeError) in try await work(&self) }
     })
     guard case .failure(let error) = outcome else {
       _ = try? await end()

@@ -4,7 +4,8 @@ import KVLinux
 import KVReplica
 
 /// A lease on the record of an upload that only one request can continue. The record is valid only while that request
-/// renews it, so the space is reclaimed even if the request's node is killed.
+/// renews it, so the space is reclaimed even if the request's node is killed. A completion renews the record of any
+/// upload while it writes, so that an abort can distinguish it from an interrupted one.
 enum UploadLease {
   /// How long a record must remain unchanged before its upload is abandoned.
   static let duration = Duration.seconds(45)
@@ -13,10 +14,10 @@ enum UploadLease {
 
   /// Runs the work, and renews the record meanwhile.
   static func withRenewal<Outcome>(
-    _ address: UploadAddress, _ values: LargeValues, _ work: () async throws(ExchangeError) -> Outcome
+    of upload: PartUpload, _ work: () async throws(ExchangeError) -> Outcome
   ) async throws(ExchangeError) -> Outcome {
     let end = Mailbox<Void>()
-    async let renewing: Void = renew(address, values, until: end)
+    async let renewing: Void = renew(upload, until: end)
     let outcome = await Result(of: work)
     end.put(())
     await renewing
@@ -24,9 +25,12 @@ enum UploadLease {
   }
 
   /// Periodically stores the same record again, which does not disturb the request's own compare-and-swap.
-  private static func renew(_ address: UploadAddress, _ values: LargeValues, until end: Mailbox<Void>) async {
+  private static func renew(_ first: PartUpload, until end: Mailbox<Void>) async {
+    let address = first.address
     while case .timedOut = await end.next(until: .after(renewalPause)) {
-      guard var upload = try? await PartUpload(at: address, values), upload.record.phase != .cancelled else { continue }
+      guard var upload = try? await PartUpload(recordedAt: address.recordKey, address, first.values, first.hosts),
+        upload.record.phase != .cancelled
+      else { continue }
       try? await upload.save(upload.record)
     }
   }
@@ -34,7 +38,7 @@ enum UploadLease {
 
 extension LargeValues {
   /// Aborts an upload that another request may have completed. Returns false if it was already finished, or if another
-  /// request has ended it.
+  /// request has ended it. The record must have no open attempt, or `advance` must have returned true for it.
   ///
   /// The record alone does not prove that no part list names the parts: it may come from an older backup than the list,
   /// and an earlier release did not record each attempt in it.

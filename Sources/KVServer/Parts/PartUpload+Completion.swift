@@ -70,7 +70,10 @@ extension PartUpload {
       case .save(let attempts): completion.handleSaveResult(try await save(attempts))
       case .write(let conditions):
         do throws(ExchangeError) {
-          try await kind.store(&self, if: conditions, as: IdempotencyKey(record.handle))
+          let key = IdempotencyKey(record.handle)
+          try await UploadLease.withRenewal(of: self) { () async throws(ExchangeError) in
+            try await kind.store(&self, if: conditions, as: key)
+          }
           completion.handleWriteResult(.stored)
         } catch {
           failure = error

@@ -34,9 +34,8 @@ final class ResumableUploads: Sendable {
       if request.isWholePart { return try await addWholePart(at: offset, to: &upload, request, &body) }
       return try await append(at: offset, to: &upload, request, &body)
     case .cancel(let handle):
-      var upload = try await load(handle, request, telling: body)
-      // The part list may already be the key's value, or its write may be in flight.
-      if upload.record.phase == .listing { try await values.abort(upload) } else { try await upload.end() }
+      let upload = try await load(handle, request, telling: body, isCancelling: true)
+      try await values.cancel(upload, about: request.subject)
       return Answer(.deleted(request.key, existed: true))
     }
   }
@@ -117,7 +116,7 @@ final class ResumableUploads: Sendable {
   }
 
   private func load(
-    _ handle: UploadHandle, _ request: ResumableRequest, telling body: borrowing RequestBody
+    _ handle: UploadHandle, _ request: ResumableRequest, telling body: borrowing RequestBody, isCancelling: Bool = false
   ) async throws(ExchangeError) -> PartUpload {
     // The lock may be held by a completion, whose duration grows with the size of the value.
     let upload = try await body.keepInformed(if: request.interopVersion != nil) { () async throws(ExchangeError) in
@@ -127,6 +126,9 @@ final class ResumableUploads: Sendable {
     }
     guard let upload, upload.record.key == request.key, upload.record.phase != .cancelled else {
       throw .refused(Failure(.notFound, "\(request.subject): no such upload; it may have expired (UploadExpiry=)"))
+    }
+    guard isCancelling || !upload.record.attempts.isAborting else {
+      throw .refused(Failure(.notFound, "\(request.subject): the upload is being cancelled; begin a new one"))
     }
     // The status is 404 rather than 403 because clients then begin a new upload, so a client whose access key was
     // replaced is not stuck.

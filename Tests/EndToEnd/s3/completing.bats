@@ -145,6 +145,84 @@ has_its_part() { [[ $(s3 1 "bucket/$1?uploadId=$upload") == 200 ]] && grep -q '<
   has_part_files 0
 }
 
+@test "an abort does not succeed while a completion can still store the object" {
+  local completion abort listing
+  random_file large 2000000
+  begin_upload object large
+  inject 1 pread64:delay_exit=1000000000 "$(copies_of "*$upload%2F00001")"
+  complete 1 object >completed 3>&- &
+  completion=$!
+  eventually 20 has_staged 1 1
+  mkdir aborting
+  (cd aborting && outcome 1 "bucket/object?uploadId=$upload" -X DELETE >result) 3>&- &
+  abort=$!
+  # The completion has opened its only part, and so survives the removal.
+  eventually 20 has_copies "*$upload%2F00001" 0
+  listing=$(curl --silent -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$(url 1 'bucket?uploads')")
+  end_injection
+  wait "$completion" "$abort"
+  assert_equal 'done NoSuchUpload' "$(cat completed) $(cat aborting/result)"
+  assert_matches "<UploadId>$upload<" "$listing"
+  gives 1 bucket/object large
+}
+
+@test "an abort stops a completion that has parts left to read" {
+  local completion abort
+  random_file large 5242880
+  begin_upload object large parts
+  inject 1 pread64:delay_exit=1000000000 "$(copies_of "*$upload%2F00001")"
+  complete 1 object >completed 3>&- &
+  completion=$!
+  eventually 20 has_staged 1 1
+  mkdir aborting
+  (cd aborting && outcome 1 "bucket/object?uploadId=$upload" -X DELETE >result) 3>&- &
+  abort=$!
+  eventually 20 has_copies "*$upload%2F0000*" 0
+  end_injection
+  wait "$completion" "$abort"
+  assert_equal 'NoSuchUpload 204' "$(cat completed) $(cat aborting/result)"
+  assert_equal 404 "$(s3 1 bucket/object)"
+  has_copies "*$upload*" 0
+}
+
+@test "an abort reports that a completion stored the object before its node died" {
+  begin_upload object parts
+  die_at unlinkat:upload object
+  assert_equal NoSuchUpload "$(outcome 1 "bucket/object?uploadId=$upload" -X DELETE)"
+  gives 1 bucket/object parts
+}
+
+# bats test_tags=slow
+@test "an abort succeeds once the lease of an interrupted completion has run out" {
+  begin_upload object parts
+  die_at renameat:object object
+  assert_equal 204 "$(s3 1 "bucket/object?uploadId=$upload" -X DELETE)"
+  assert_equal NoSuchUpload "$(complete 1 object)"
+  assert_equal 404 "$(s3 1 bucket/object)"
+  has_copies "*$upload*" 0
+}
+
+# bats test_tags=slow
+@test "an abort does not give up a completion that outlasts its lease" {
+  local completion end=$((SECONDS + 65))
+  random_file large 2000000
+  begin_upload object large
+  inject 1 pread64:delay_exit=1000000000 "$(copies_of "*$upload%2F00001")"
+  mkdir completing
+  cp document completing
+  (cd completing && complete 1 object >result) 3>&- &
+  completion=$!
+  eventually 20 has_staged 1 1
+  while ((SECONDS < end)); do
+    outcome 1 "bucket/object?uploadId=$upload" -X DELETE >>aborts
+    if [[ $(tail -n 1 aborts) != ServiceUnavailable ]]; then break; fi
+  done
+  end_injection
+  wait "$completion"
+  assert_equal ServiceUnavailable "$(sort -u aborts)"
+  assert_equal 'done' "$(cat completing/result)"
+}
+
 # record_earlier_attempt OBJECT: leaves what an earlier release does before it makes an object whose key has no value.
 record_earlier_attempt() {
   : >empty

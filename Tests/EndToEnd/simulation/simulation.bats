@@ -142,7 +142,7 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
   run simulate --mutants
   echo "$output"
   assert_equal 0 "$status"
-  assert_equal 65 "$(grep -c ': caught in schedule ' <<<"$output")"
+  assert_equal 67 "$(grep -c ': caught in schedule ' <<<"$output")"
 }
 
 @test "control: faults in the nodes' own code come out in the simulation of whole nodes" {

@@ -47,6 +47,14 @@ struct MultipartKind: UploadKind {
   }
 }
 
+extension LargeValues {
+  /// Returns whether the upload is known to have created the current value of its key.
+  func holdsObject(of upload: S3UploadName) async -> Bool {
+    guard let present = try? await singleFiles.state(of: upload.object) else { return false }
+    return S3Object(present, madeBy: upload.id) != nil
+  }
+}
+
 extension S3Object {
   /// Returns nil unless the upload with the ID `upload` created the key's current value.
   init?(_ present: CurrentValue, madeBy upload: String) {

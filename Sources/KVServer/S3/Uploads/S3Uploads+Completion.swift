@@ -48,6 +48,7 @@ extension S3Uploads {
     do throws(ExchangeError) {
       try await upload.complete(&kind, after: wasBegunEarlier ? try await earlierAttempt(name) : nil)
     } catch {
+      if upload.record.attempts.isAborting { throw await noSuchUpload(exchange) }
       guard case .refused(upload.conflictFailure) = error else { throw error }
       throw await conflictError(id, exchange)
     }

@@ -177,12 +177,23 @@ struct S3Uploads: Sendable {
     return (parts.map { (number: $0, value: $1) }, page.next != nil)
   }
 
+  /// Ends an upload. If a completion has stored the object first, the response is NoSuchUpload, as for any completed
+  /// upload.
   func abortUpload(_ id: String, _ exchange: S3Exchange) async throws(ExchangeError) -> Response {
-    _ = try await upload(id, exchange)
-    // Delete unconditionally, even during a completion. If that completion then misses a part, it finds that the upload
-    // has ended.
-    try await values.delete(try Key(s3: exchange.upload(id).name))
-    await removeParts(of: exchange.upload(id))
+    let (head, name) = (try await upload(id, exchange), exchange.upload(id))
+    // The record is empty until the first attempt to complete the upload.
+    var isCompleted = head.byteCount > 0 ? await values.holdsObject(of: name) : false
+    // No completion can use a record that has lost its checksum.
+    if isCompleted || head.checksum == nil {
+      try await values.delete(try Key(s3: name.name))
+    } else {
+      if let address = name.address, let upload = try await PartUpload(at: address, values) {
+        try await values.cancel(upload, about: exchange.subject)
+      }
+      isCompleted = await values.holdsObject(of: name)
+    }
+    await removeParts(of: name)
+    guard !isCompleted else { throw ExchangeError(S3Error(.noSuchUpload, "the upload has been completed")) }
     return .written(HTTPResponseHead(status: 204), [])
   }
 
