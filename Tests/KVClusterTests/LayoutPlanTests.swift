@@ -967,7 +967,7 @@ private let ballot = Ballot(counter: 9, member: Member(1))
       .registers(
         requests.map { KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: nil, content: content) }),
       .fields([key, key]), .delete([key, key]), .slow(SlownessNote(isPersistent: true, syncMicroseconds: 300)),
-      .register(acceptWithoutBytes),
+      .register(acceptWithoutBytes), .registers([announcement, announcement]), .write(orderOfCurrentRelease),
       .transfer(TransferNote(.kept, key, BlobID(member: Member(2), counter: 7), host: "gpu1")),
       .values([ReadRequest(epoch: 2, key: key), ReadRequest(epoch: .max, key: key)]),
     ] + requests.map { .register(KeyRequest(version: 1, epoch: 2, key: key, request: $0, source: Member(9))) }
@@ -976,6 +976,18 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     var question = KeyRequest(version: 1, epoch: 2, key: key, request: .accept(ballot, descriptor), source: nil)
     question.mayLackBytes = true
     return question
+  }
+
+  private static var announcement: KeyRequest {
+    var request = KeyRequest(version: 1, epoch: 2, key: key, request: .prepare(ballot), source: nil)
+    request.announcedValue = descriptor
+    return request
+  }
+
+  private static var orderOfCurrentRelease: WriteCommand {
+    var command = order(content: content, conditions: [], mayBeWritten: false)
+    command.understandsOwnersFull = true
+    return command
   }
 
   private static let content = SmallContent(bytes: [1, 2, 3], fields: ValueFields(contentType: "a/b") ?? ValueFields())
@@ -1015,7 +1027,8 @@ private let ballot = Ballot(counter: 9, member: Member(1))
     .register(.outbid(highest: ballot, accepted: .none), Member(2)),
     .register(.promised(AcceptorState(held: nil, floor: ballot)), Member(2)),
     .written(.done(existed: true)), .written(.done(existed: false)), .written(.done(existed: nil)),
-    .written(.doneBefore), .written(.idempotencyConflict),
+    .written(.doneBefore), .written(.idempotencyConflict), .register(.full, Member(2)),
+    .written(.ownersFull([Member(2), Member(3)], mayBeWritten: true)),
     .written(.refused(exists: true)), .written(.refused(exists: false)), .written(.notWritten), .written(.unknown),
     .written(.moved(mayBeWritten: true)), .written(.moved(mayBeWritten: false)),
     .register(

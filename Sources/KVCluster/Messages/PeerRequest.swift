@@ -118,6 +118,9 @@ package struct KeyRequest: Hashable, Sendable {
   /// Whether an owner without free space for the bytes may record the version without them. Such a request is never
   /// batched.
   package var mayLackBytes = false
+  /// In a PREPARE, the value that the round is going to propose. An owner without free space for it responds with
+  /// `full`. Only hosts with `.longTransfers` understand this field.
+  package var announcedValue: RegisterValue?
 
   package init(
     version: UInt64, epoch: UInt64, key: Key, request: RegisterRequest, source: Member?, content: SmallContent? = nil

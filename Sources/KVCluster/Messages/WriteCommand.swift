@@ -20,6 +20,8 @@ package struct WriteCommand: Hashable, Sendable {
   /// The change to the key's versions; nil for a write without such terms. For any change other than a write,
   /// `registerValue` is a deletion.
   package let change: VersionChange?
+  /// Whether the sender understands `WriteReport.ownersFull`. Only hosts with `.longTransfers` understand this field.
+  package var understandsOwnersFull = false
 
   package init(
     epoch: UInt64, key: Key, registerValue: RegisterValue, source: Member, content: SmallContent?, conditions: [UInt8],
@@ -53,6 +55,14 @@ package enum WriteReport: Hashable, Sendable {
   case unknown
   /// The key's owners have changed.
   case moved(mayBeWritten: Bool)
+  /// Like `unknown` if `mayBeWritten`, and otherwise like `notWritten`. These owners have no free space for the value.
+  case ownersFull([Member], mayBeWritten: Bool)
+
+  /// Returns the report of a write that has reached no quorum.
+  package static func undecided(mayBeWritten: Bool, fullOwners: [Member] = []) -> WriteReport {
+    guard fullOwners.isEmpty else { return .ownersFull(fullOwners, mayBeWritten: mayBeWritten) }
+    return mayBeWritten ? .unknown : .notWritten
+  }
 }
 
 /// The wire encoding.
@@ -62,7 +72,8 @@ extension WriteCommand {
     writer.write(key.bytes)
     registerValue.write(to: &writer)
     writer.write(source.number)
-    writer.write(content) { $1.write(to: &$0) }
+    writer.write(flag: content != nil, hasMore: understandsOwnersFull)
+    content?.write(to: &writer)
     writer.write(conditions)
     writer.write(flag: mayAlreadyBeApplied, hasMore: change != nil)
     change?.write(to: &writer)
@@ -73,7 +84,8 @@ extension WriteCommand {
     key = try reader.key()
     registerValue = try RegisterValue(reading: &reader)
     source = Member(try reader.integer16())
-    content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
+    let (hasContent, hasExtension) = try reader.flagAndExtensionBit()
+    (content, understandsOwnersFull) = (hasContent ? try SmallContent(reading: &reader) : nil, hasExtension)
     conditions = try reader.bytes(max: Self.conditionBytesMax)
     let (flag, hasChange) = try reader.flagAndExtensionBit()
     (mayAlreadyBeApplied, change) = (flag, hasChange ? try VersionChange(reading: &reader) : nil)
@@ -81,6 +93,9 @@ extension WriteCommand {
 }
 
 extension WriteReport {
+  /// A limit for decoding, far above the number of a key's voters.
+  private static let fullOwnersMax = 256
+
   func write(to writer: inout ByteWriter) {
     switch self {
     case .done(let existed?): Self.write(1, existed, to: &writer)
@@ -97,6 +112,9 @@ extension WriteReport {
     case .notWritten: writer.write(UInt8(3))
     case .unknown: writer.write(UInt8(4))
     case .moved(let mayBeWritten): Self.write(5, mayBeWritten, to: &writer)
+    case .ownersFull(let members, let mayBeWritten):
+      Self.write(11, mayBeWritten, to: &writer)
+      writer.write(members) { $0.write($1.number) }
     }
   }
 
@@ -121,6 +139,12 @@ extension WriteReport {
       guard let refusal = VersionRefusal(rawValue: try reader.byte()) else { throw ByteReader.Malformed("a refusal") }
       self = .declined(refusal)
     case 5: self = .moved(mayBeWritten: try reader.bool())
+    case 11:
+      let mayBeWritten = try reader.bool()
+      let members = try reader.list(max: Self.fullOwnersMax) { reader throws(ByteReader.Malformed) in
+        Member(try reader.integer16())
+      }
+      self = .ownersFull(members, mayBeWritten: mayBeWritten)
     case let other: throw ByteReader.Malformed("the report \(other)")
     }
   }

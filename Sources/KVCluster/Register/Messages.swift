@@ -36,4 +36,6 @@ package enum RegisterResponse: Hashable, Sendable {
   case lacksBytes
   /// The disk cannot or may not take part, because it is full, has failed, or is no longer an owner.
   case unable
+  /// The owner refuses to promise, because its disk has no free space for the value that the `prepare` has announced.
+  case full
 }

@@ -15,7 +15,9 @@ extension KeyRequest {
     writer.write(key.bytes)
     request.write(to: &writer)
     writer.write(source) { $0.write($1.number) }
-    writer.write(content) { $1.write(to: &$0) }
+    writer.write(flag: content != nil, hasMore: announcedValue != nil)
+    content?.write(to: &writer)
+    announcedValue?.write(to: &writer)
   }
 
   init(reading reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -24,7 +26,9 @@ extension KeyRequest {
     key = try reader.key()
     request = try RegisterRequest(reading: &reader)
     source = try reader.optional { reader throws(ByteReader.Malformed) in Member(try reader.integer16()) }
-    content = try reader.optional { reader throws(ByteReader.Malformed) in try SmallContent(reading: &reader) }
+    let (hasContent, hasAnnouncedValue) = try reader.flagAndExtensionBit()
+    content = hasContent ? try SmallContent(reading: &reader) : nil
+    announcedValue = hasAnnouncedValue ? try RegisterValue(reading: &reader) : nil
   }
 }
 
@@ -113,6 +117,7 @@ extension RegisterResponse {
       writer.write(accepted)
     case .lacksBytes: writer.write(UInt8(5))
     case .unable: writer.write(UInt8(6))
+    case .full: writer.write(UInt8(7))
     }
   }
 
@@ -126,6 +131,7 @@ extension RegisterResponse {
       self = .outbid(highest: highest, accepted: try reader.ballot())
     case 5: self = .lacksBytes
     case 6: self = .unable
+    case 7: self = .full
     case let other: throw ByteReader.Malformed("the answer \(other)")
     }
   }

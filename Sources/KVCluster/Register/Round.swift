@@ -53,8 +53,8 @@ package struct Round: Sendable {
   private var state = State.waiting
   private var highest: Ballot
   private var attempt = 1
-  /// The write's first proposal; nil if this round has not made it, for example because another round has.
-  private var proposal: Proposal?
+  /// The write's first proposal; nil if it is not known, for example because another node has made it.
+  private(set) package var proposal: Proposal?
   /// The highest ballot or floor among the last quorum of promises.
   private(set) package var foundBallot = Ballot.none
   /// An owner that has promised and has the bytes of the version that the round found.
@@ -64,11 +64,15 @@ package struct Round: Sendable {
   /// Whether some owner may have accepted the write.
   private(set) package var mayBeWritten: Bool
 
-  /// Creates a round. Pass true as `mayBeWritten` if an earlier round for the same write has ended in doubt.
-  package init(_ purpose: Purpose, _ view: View, mayBeWritten: Bool = false, rules: Rules = .all) {
+  /// Creates a round. Pass true as `mayBeWritten` if an earlier round for the same write has ended in doubt, and that
+  /// round's `proposal` if it is known.
+  package init(
+    _ purpose: Purpose, _ view: View, mayBeWritten: Bool = false, proposal: Proposal? = nil, rules: Rules = .all
+  ) {
     self.purpose = purpose
     self.view = view
     self.mayBeWritten = mayBeWritten
+    self.proposal = proposal
     self.rules = rules
     highest = .none
   }

@@ -42,6 +42,9 @@ package struct View: Hashable, Sendable {
   /// Returns whether `members` form a quorum.
   package func isQuorum(_ members: some Collection<Member>) -> Bool { isQuorum { members.contains($0) } }
 
+  /// Returns whether the voters other than `members` form a quorum.
+  package func hasQuorum(without members: [Member]) -> Bool { isQuorum { !members.contains($0) } }
+
   /// Returns whether the voters that satisfy `hasVoted` form a quorum.
   func isQuorum(where hasVoted: (Member) -> Bool) -> Bool {
     if let nextOwners, !isQuorum(of: nextOwners, where: hasVoted) { return false }

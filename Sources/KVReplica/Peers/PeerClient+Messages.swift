@@ -173,7 +173,7 @@ extension PeerRequest {
     let vote: KeyRequest?
     switch (self, answer) {
     case (.hello, _), (.heartbeat, _), (.reads, _): return (.answer, 0)
-    case (.register, .register(.lacksBytes, _)), (.register, .register(.unable, _)): return nil
+    case (.register, .register(let vote, _)) where [.lacksBytes, .unable, .full].contains(vote): return nil
     case (.register(let request), .register): vote = request
     case (.registers(let requests), _): vote = requests.first
     default: return nil

@@ -57,6 +57,12 @@ package struct Acceptors: Sendable {
     return Reply(ReadResponse(answer), of: member, layout)
   }
 
+  /// Returns whether a member's host understands the fields with which full owners are detected and reported.
+  func reportsFullDisks(_ member: Member, _ cluster: Cluster) -> Bool {
+    guard member != cluster.topology.ownMember else { return true }
+    return cluster.topology.peer(of: member).map { peers.isLocal($0) || peers.watch.has(.longTransfers, $0) } ?? false
+  }
+
   /// Handles a request from another node. If a LEARN cannot be applied at once, the key is queued for this node's own
   /// repair, because fetching the bytes may take longer than a coordinator waits for the response.
   nonisolated(nonsending) func voteForPeer(_ request: KeyRequest) async -> PeerResponse {
@@ -94,6 +100,7 @@ package struct Acceptors: Sendable {
   /// Returns this disk's vote from memory. Returns nil if the vote needs the disk or would be a refusal.
   func voteAtOnce(_ request: KeyRequest) -> PeerResponse? {
     guard request.request.registerValue == nil else { return nil }
+    if let value = request.announcedValue, !registers.hasSpaceWithoutIO(for: value) { return nil }
     let group = request.key.slot.group
     let isCurrent = { layouts.epoch(of: group) == request.epoch }
     guard let member = voter(about: request.key, isCurrent) else { return nil }
@@ -104,6 +111,9 @@ package struct Acceptors: Sendable {
     let group = request.key.slot.group
     let isCurrent: @Sendable () -> Bool = { layouts.epoch(of: group) == request.epoch }
     guard let member = voter(about: request.key, isCurrent) else { return await refusal(of: request) }
+    if let value = request.announcedValue, await registers.lacksSpace(for: value, of: request.key) {
+      return .register(.full, member)
+    }
     let source = request.source == member ? nil : request.source
     let answer = await registers.answer(
       request.request, request.key, request.content, mayLackBytes: request.mayLackBytes, isCurrent: isCurrent,

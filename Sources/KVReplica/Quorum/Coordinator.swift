@@ -42,15 +42,20 @@ package final class Coordinator: Sendable {
     /// The owners that could not fetch the bytes of a proposal although another owner has them, each with the size of
     /// the value.
     var unsupplied: [Member: Int] = [:]
+    /// The owners that have refused the last attempt because they have no free space for the write.
+    var fullOwners: [Member] = []
+    /// The write's first proposal, if an owner may have accepted it.
+    var proposal: Proposal?
 
     init(outcome: Round.Outcome, mayBeWritten: Bool) {
       self.outcome = outcome
       self.mayBeWritten = mayBeWritten
     }
 
-    /// Creates the result of a round that cannot continue.
-    init(_ round: Round) {
-      self.init(outcome: round.mayBeWritten ? .unknown : .notWritten, mayBeWritten: round.mayBeWritten)
+    /// Creates the result of a round. Without an `outcome`, the round could not continue.
+    fileprivate init(_ round: Round, _ talk: RoundTransport, outcome: Round.Outcome? = nil) {
+      self.init(outcome: outcome ?? (round.mayBeWritten ? .unknown : .notWritten), mayBeWritten: round.mayBeWritten)
+      (fullOwners, proposal) = (talk.fullOwners, round.mayBeWritten ? round.proposal : nil)
     }
   }
 
@@ -69,12 +74,13 @@ package final class Coordinator: Sendable {
   }
 
   /// Runs a round under `layout`, after any other round of this node for the key has finished. `bytes` locates the
-  /// value to write.
+  /// value to write. `mayBeWritten` and `proposal` describe the write's earlier rounds.
   nonisolated(nonsending) package func run(
-    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false
+    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes = .none, mayBeWritten: Bool = false,
+    proposal: Proposal? = nil
   ) async -> Result {
     await keyLocks.withLock(of: key) {
-      await runWhileLocked(purpose, key, layout, bytes, mayBeWritten: mayBeWritten)
+      await runWhileLocked(purpose, key, layout, bytes, mayBeWritten: mayBeWritten, proposal: proposal)
     } ?? Result(outcome: mayBeWritten ? .unknown : .notWritten, mayBeWritten: mayBeWritten)
   }
 
@@ -86,19 +92,20 @@ package final class Coordinator: Sendable {
   }
 
   nonisolated(nonsending) private func runWhileLocked(
-    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool
+    _ purpose: Round.Purpose, _ key: Key, _ layout: Layout, _ bytes: Bytes, mayBeWritten: Bool,
+    proposal: Proposal? = nil
   ) async -> Result {
     // A disk that may have been restored must not reuse a ballot. The caller retries after `.moved`.
     guard layouts.mayVote else { return Result(outcome: .moved, mayBeWritten: mayBeWritten) }
-    var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten)
-    var talk = RoundTransport(self, key, layout)
-    var (effects, proposedBytes, unsupplied) = (round.start(), 0, [Member: Int]())
+    var round = Round(purpose, layout.view(of: key.slot), mayBeWritten: mayBeWritten, proposal: proposal)
+    var talk = RoundTransport(self, key, layout, announcing: purpose.write)
+    var (effects, proposedBytes, unsupplied, isLastAttempt) = (round.start(), 0, [Member: Int](), false)
     while true {
       guard !effects.isEmpty else {
         guard let event = await talk.next() else {
           // The proposal may have been accepted.
           _ = round.step(.moved)
-          return Result(round)
+          return Result(round, talk)
         }
         effects = round.step(event)
         // Retry with a higher ballot: the owner that outbid the PREPARE would also refuse the ACCEPT, and the write
@@ -110,7 +117,8 @@ package final class Coordinator: Sendable {
       }
       switch effects.removeFirst() {
       case .wantBallot(let highest, let attempt):
-        guard let ballot = await ballot(above: highest, attempt) else { return Result(round) }
+        guard !talk.lacksSpace, let ballot = await ballot(above: highest, attempt) else { return Result(round, talk) }
+        isLastAttempt = attempt == Round.attemptsMax
         effects += round.step(.begin(ballot))
       case .send(let request, let members):
         proposedBytes = request.registerValue?.valueBytes ?? 0
@@ -124,16 +132,23 @@ package final class Coordinator: Sendable {
         effects += round.step(.unsupplied(member))
         talk.giveUpSilentOwners()
       case .finish(let outcome):
-        if case .chosen(let held?) = outcome, held.registerValue.isTombstone { repairQueue.noteDeleted(key) }
-        if case .chosen(let held?) = outcome, purpose.write != nil { await talk.awaitSpread(of: held) }
-        if case .chosen = outcome { await talk.awaitLaggards() }
+        if case .chosen(let held) = outcome { await complete(held, of: key, isWrite: purpose.write != nil, &talk) }
         // An owner that abstains may be able to vote in a moment.
-        let isPassing = outcome == .notWritten && talk.hasAbstention
-        var result = Result(outcome: isPassing ? .moved : outcome, mayBeWritten: round.mayBeWritten)
+        let hasGivenUp = outcome == .notWritten || outcome == .unknown && isLastAttempt
+        var result = Result(round, talk, outcome: hasGivenUp && talk.hasAbstention ? .moved : outcome)
         (result.withoutBytes, result.wasOutbid, result.unsupplied) = (round.withoutBytes, talk.wasOutbid, unsupplied)
         return result
       }
     }
+  }
+
+  /// Performs the steps between the choice of a version and the end of its round.
+  nonisolated(nonsending) private func complete(
+    _ chosen: AcceptedValue?, of key: Key, isWrite: Bool, _ talk: inout RoundTransport
+  ) async {
+    if chosen?.registerValue.isTombstone == true { repairQueue.noteDeleted(key) }
+    if let chosen, isWrite { await talk.awaitSpread(of: chosen) }
+    await talk.awaitLaggards()
   }
 
   nonisolated(nonsending) func ballot(above highest: Ballot, _ attempt: Int) async -> Ballot? {

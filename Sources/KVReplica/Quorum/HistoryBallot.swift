@@ -11,7 +11,7 @@ struct HistoryBallot {
   /// The reason why the change must start again.
   enum Interruption: Error {
     /// Too few owners agreed. `isTried` is true if some may have accepted the proposal.
-    case failed(above: Ballot, isTried: Bool, hasAbstention: Bool)
+    case failed(above: Ballot, isTried: Bool, hasAbstention: Bool, fullOwners: [Member])
     /// The key's owners have changed.
     case moved(isTried: Bool)
     /// The ballot was used for a preliminary write, such as completing a value that only some owners held.
@@ -19,7 +19,7 @@ struct HistoryBallot {
 
     var isTried: Bool {
       switch self {
-      case .failed(_, let isTried, _), .moved(let isTried): isTried
+      case .failed(_, let isTried, _, _), .moved(let isTried): isTried
       case .spent: false
       }
     }
@@ -50,13 +50,13 @@ struct HistoryBallot {
   }
 
   /// Returns the chosen value, as `chosen` does, with its ballot. For an absent key, the ballot is the quorum's highest
-  /// floor.
-  nonisolated(nonsending) func prepare(_ key: Key) async throws(Interruption) -> (
-    found: StoredRegister?, ballot: Ballot
-  ) {
+  /// floor. Owners without free space for `newValue` do not promise.
+  nonisolated(nonsending) func prepare(_ key: Key, announcing newValue: RegisterValue? = nil)
+    async throws(Interruption) -> (found: StoredRegister?, ballot: Ballot)
+  {
     var round = Round(.settling, layout.view(of: key.slot))
     let first = round.step(.begin(ballot))
-    switch try await run(&round, first, key, .none) {
+    switch try await run(&round, first, key, .none, announcing: newValue) {
     case .finish(.chosen(let held)):
       return (held.map { StoredRegister(registerValue: $0.registerValue, holder: round.holder) }, round.foundBallot)
     case .send(.accept(_, let registerValue), _):
@@ -75,8 +75,8 @@ struct HistoryBallot {
     let first = round.start(proposingAt: ballot, acceptingMarks: isRemoving)
     do throws(Interruption) { _ = try await run(&round, first, key, bytes, isProposing: true) } catch {
       switch error {
-      case .failed(let highest, _, let hasAbstention) where !isNew:
-        throw .failed(above: highest, isTried: false, hasAbstention: hasAbstention)
+      case .failed(let highest, _, let hasAbstention, let fullOwners) where !isNew:
+        throw .failed(above: highest, isTried: false, hasAbstention: hasAbstention, fullOwners: fullOwners)
       case .moved where !isNew: throw .moved(isTried: false)
       default: throw error
       }
@@ -93,9 +93,10 @@ struct HistoryBallot {
 
   /// Drives a round until it finishes or, unless `isProposing`, until it would propose the value that it has found.
   nonisolated(nonsending) private func run(
-    _ round: inout Round, _ first: [Round.Effect], _ key: Key, _ bytes: Coordinator.Bytes, isProposing: Bool = false
+    _ round: inout Round, _ first: [Round.Effect], _ key: Key, _ bytes: Coordinator.Bytes, isProposing: Bool = false,
+    announcing newValue: RegisterValue? = nil
   ) async throws(Interruption) -> Round.Effect {
-    var (talk, effects) = (RoundTransport(coordinator, key, layout), first)
+    var (talk, effects) = (RoundTransport(coordinator, key, layout, announcing: newValue), first)
     while true {
       guard !effects.isEmpty else {
         effects = round.step(await talk.next() ?? .moved)
@@ -107,7 +108,8 @@ struct HistoryBallot {
       case .send(let request, let members): talk.send(request, to: members, bytes, isWrite: isProposing)
       case .supply(_, let member): effects += round.step(.unsupplied(member))
       case .wantBallot(let highest, _):
-        throw .failed(above: highest, isTried: round.mayBeWritten, hasAbstention: talk.hasAbstention)
+        throw .failed(
+          above: highest, isTried: round.mayBeWritten, hasAbstention: talk.hasAbstention, fullOwners: talk.fullOwners)
       case .finish(.moved): throw .moved(isTried: round.mayBeWritten)
       case .finish:
         if isProposing, case .finish(.chosen(let held?)) = effect { await talk.awaitSpread(of: held) }

@@ -39,6 +39,7 @@ struct HistoryChange {
 
   nonisolated(nonsending) mutating func run() async -> WriteReport {
     var (highest, failedCount, spentCount, hasAbstention) = (Ballot.none, 0, 0, false)
+    var fullOwners: [Member] = []
     while failedCount < Round.attemptsMax, spentCount < Self.preliminaryBallotsMax {
       guard coordinator.mayVote else { return .moved(mayBeWritten: mayBeWritten) }
       guard let ballot = await coordinator.ballot(above: highest, failedCount + 1) else { break }
@@ -52,23 +53,28 @@ struct HistoryChange {
       } catch {
         if error.isTried, !mayBeWritten { (mayBeWritten, triedBallot) = (true, ballot) }
         switch error {
-        case .failed(let above, _, let didAbstain):
-          (highest, failedCount, hasAbstention) = (above, failedCount + 1, didAbstain)
+        case .failed(_, _, _, let full) where !full.isEmpty && !layout.view(of: key.slot).hasQuorum(without: full):
+          return .ownersFull(full, mayBeWritten: mayBeWritten)
+        case .failed(let above, _, let didAbstain, let full):
+          (highest, failedCount, fullOwners) = (above, failedCount + 1, full)
+          hasAbstention = hasAbstention || didAbstain
         case .moved: return .moved(mayBeWritten: mayBeWritten)
         case .spent: spentCount += 1
         }
       }
     }
-    if mayBeWritten { return .unknown }
-    if await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
+    if !mayBeWritten, await hasNoRoomForRecord() { return .declined(.fieldsTooLarge) }
     // An owner that abstains may be able to vote in a moment.
-    return hasAbstention ? .moved(mayBeWritten: false) : .notWritten
+    if hasAbstention { return .moved(mayBeWritten: mayBeWritten) }
+    return .undecided(mayBeWritten: mayBeWritten, fullOwners: fullOwners)
   }
 
   nonisolated(nonsending) private mutating func attempt(_ registers: HistoryBallot) async throws(Interruption)
     -> WriteReport
   {
-    let (current, foundBallot) = try await registers.prepare(key)
+    // New fields for an old version are staged under that version's key, where the owners would not look for them.
+    let newValue = command.key == key ? command.registerValue : nil
+    let (current, foundBallot) = try await registers.prepare(key, announcing: newValue)
     // Compare ballots, not versions: a version becomes current again if its successor is removed.
     let isUndecided = triedBallot.map { foundBallot < $0 } ?? false
     let report =

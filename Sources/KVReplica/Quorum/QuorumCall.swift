@@ -68,14 +68,18 @@ struct QuorumCall<Answer: Sendable> {
 }
 
 extension Coordinator {
-  /// Sends a request to an owner without waiting, and passes the reply to `tell`.
+  /// Sends a request to an owner without waiting, and passes the reply to `tell`. `newValue` is the value that the
+  /// round is going to write, which a PREPARE announces.
   func ask(
     _ request: RegisterRequest, _ key: Key, of member: Member, _ layout: Layout, _ bytes: Bytes = .none,
-    _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
+    announcing newValue: RegisterValue? = nil, _ tell: @escaping @Sendable (Acceptors.Reply) -> Void
   ) {
     var message = KeyRequest(request, key, layout, source: bytes.source, content: bytes.content)
     message.mayLackBytes = bytes.mayLackBytes
     let cluster = current.value
+    if case .prepare = request, newValue?.kind == .value, acceptors.reportsFullDisks(member, cluster) {
+      message.announcedValue = newValue
+    }
     let listener: VoteBatches.Listener = { tell(.init($0, of: member, layout)) }
     guard member == cluster.topology.ownMember else {
       return acceptors.peers.vote(message, of: member, cluster, listener)

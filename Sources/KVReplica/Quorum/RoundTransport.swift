@@ -13,6 +13,8 @@ struct RoundTransport {
   private let coordinator: Coordinator
   private let key: Key
   private let layout: Layout
+  /// The value that the round is going to write. An owner without free space for it refuses the PREPARE.
+  private let newValue: RegisterValue?
   /// The members on slow hosts.
   private let slow: [Member]
   private let began = Instant.now
@@ -34,12 +36,17 @@ struct RoundTransport {
   private(set) var hasAbstention = false
   /// Whether another round has outbid this one.
   private(set) var wasOutbid = false
+  /// The owners that have refused the last PREPARE because their disks are full.
+  private(set) var fullOwners: [Member] = []
+
+  /// Whether so many owners are full that the others cannot form a quorum.
+  var lacksSpace: Bool { !fullOwners.isEmpty && !layout.view(of: key.slot).hasQuorum(without: fullOwners) }
 
   /// The event for an owner's reply, and whether the owner abstained.
   private typealias News = (event: Round.Event, isAside: Bool)
 
-  init(_ coordinator: Coordinator, _ key: Key, _ layout: Layout) {
-    (self.coordinator, self.key, self.layout) = (coordinator, key, layout)
+  init(_ coordinator: Coordinator, _ key: Key, _ layout: Layout, announcing newValue: RegisterValue?) {
+    (self.coordinator, self.key, self.layout, self.newValue) = (coordinator, key, layout, newValue)
     slow = coordinator.acceptors.peers.slow.members(of: layout)
   }
 
@@ -49,6 +56,7 @@ struct RoundTransport {
     _ request: RegisterRequest, to members: [Member], _ bytes: Coordinator.Bytes, isWrite: Bool
   ) {
     let isFirst = exchange(&lastRequest, with: request) == nil
+    if case .prepare = request { fullOwners = [] }
     guard case .prepare = request, isFirst else {
       call.skipRemainingOwners()
       isAtFirstPrepare = false
@@ -138,6 +146,11 @@ struct RoundTransport {
       hasAbstention = hasAbstention || isAside
       spread?.note(event, isAside: isAside)
       if case .answer(.outbid, _, _, _) = event { wasOutbid = true }
+      if case .answer(.full, lastRequest, _, let member) = event {
+        fullOwners.append(member)
+        // The remaining responses cannot complete a quorum, so a silent owner is not waited for.
+        if lacksSpace { return .timedOut }
+      }
       switch event {
       case .answer(.promised, _, _, _): return event
       // Repair finds a difference only once an owner has the write.
@@ -183,13 +196,13 @@ struct RoundTransport {
     after patience: Duration = QuorumCall<News>.stragglerTimeout, _ bytes: Coordinator.Bytes
   ) {
     call.ask(members, then: others, after: patience, within: timeout(of: request)) {
-      [coordinator, key, layout, slow] member, tell in
+      [coordinator, key, layout, slow, newValue] member, tell in
       // A healthy owner may take long to fetch a large value.
       let isWatched = request.registerValue != nil && (bytes.content != nil || slow.contains(member))
       let peers = isWatched ? coordinator.acceptors.peers.slow : nil
       let byteCount = bytes.content?.bytes.count ?? 0
       peers?.beginAccept(at: member, byteCount: byteCount)
-      coordinator.ask(request, key, of: member, layout, bytes) { reply in
+      coordinator.ask(request, key, of: member, layout, bytes, announcing: newValue) { reply in
         peers?.endAccept(at: member, byteCount: byteCount, isAnswered: !reply.isSilence)
         if case .accept = request, !reply.isDone { coordinator.repairQueue.scheduleRepair(key, at: member) }
         tell(Self.news(reply, request, member))

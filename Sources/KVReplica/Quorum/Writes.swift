@@ -68,9 +68,13 @@ package struct Writes: Sendable {
     var mayBeWritten = mayBeWritten
     var report = WriteReport.moved(mayBeWritten: mayBeWritten)
     let slow = coordinator.acceptors.peers.slow.members(of: layout)
-    for owner in layout.view(of: order.key.slot).voters.putting(last: slow) where !layout.lost.contains(owner) {
+    let view = layout.view(of: order.key.slot)
+    for owner in view.voters.putting(last: slow) where !layout.lost.contains(owner) {
       switch await ask(owner, order, layout, own, mayBeWritten) {
       case .report(.notWritten): report = .notWritten
+      // The next coordinator may reach an owner that this one could not.
+      case .report(.ownersFull(let full, mayBeWritten: false)) where view.hasQuorum(without: full):
+        report = .ownersFull(full, mayBeWritten: false)
       case .report(let final): return final
       case .notAsked: continue
       case .silence:
@@ -92,11 +96,12 @@ package struct Writes: Sendable {
     let cluster = current.value
     guard let peer = cluster.topology.peer(of: owner), hasReportedRecently(owner, layout) else { return .notAsked }
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
-    let asked = WriteCommand(
+    var asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
       source: own ?? owner, content: order.content, conditions: order.preconditions.lines,
       mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
+    asked.understandsOwnersFull = coordinator.acceptors.reportsFullDisks(owner, cluster)
     return await coordinator.acceptors.peers.delegate(asked, by: layout.version, of: peer, cluster)
   }
 
@@ -120,18 +125,42 @@ package struct Writes: Sendable {
       key: order.key, registerValue: order.registerValue, content: order.content, preconditions: preconditions,
       change: order.change)
     let bytes = Coordinator.Bytes(source: order.source, content: order.content)
-    return .written(await run(mine, layout, bytes, mayBeWritten: order.mayAlreadyBeApplied))
+    let report = await run(mine, layout, bytes, mayBeWritten: order.mayAlreadyBeApplied)
+    guard case .ownersFull(_, let mayBeWritten) = report, !order.understandsOwnersFull else { return .written(report) }
+    return .written(.undecided(mayBeWritten: mayBeWritten))
   }
 
-  /// Runs the round for a write on this node. A deletion of an absent key writes nothing.
+  /// Coordinates a write on this node. If the layout changes after an owner may have accepted the write, this node
+  /// continues under the new layout, because only it has the evidence to prove that the write was not chosen.
   nonisolated(nonsending) private func run(
     _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
   ) async -> WriteReport {
-    guard await settingsGate.mayChange(order.key) else { return mayBeWritten ? .unknown : .notWritten }
+    var attempts = WriteAttempts(mayBeWritten: mayBeWritten)
+    let report = await attempt(order, layout, bytes, &attempts)
+    guard case .moved(mayBeWritten: true) = report else { return report }
+    // The host that has delegated the write waits twice as long.
+    let timeout = current.value.limits.connectTimeout
+    let resumed = try? await current.retryingIfStale(current.value, for: timeout) {
+      cluster throws(ExchangeError) -> WriteReport? in
+      guard cluster.topology.ownMember != nil, let latest = layouts.knownLayout,
+        attempts.canResume(order.key.slot, from: layout, under: latest)
+      else { return nil }
+      let resumed = await attempt(order, latest, bytes, &attempts)
+      if case .moved = resumed { throw .staleLayout(about: "\(order.key)") }
+      return resumed
+    }
+    return resumed ?? report
+  }
+
+  /// Runs a round for a write under one layout. A deletion of an absent key writes nothing.
+  nonisolated(nonsending) private func attempt(
+    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, _ attempts: inout WriteAttempts
+  ) async -> WriteReport {
+    guard await settingsGate.mayChange(order.key) else { return .undecided(mayBeWritten: attempts.mayBeWritten) }
     // A new or emptied host has no rules yet, and one that has just started knows only its own clock.
     if settings.isStarting, order.change != nil || settings.hasUnfetchedSettings { await settings.confirm() }
     guard !order.needsHistory, versionPolicy(of: order.key).isOff else {
-      return await changeHistory(order, layout, bytes, mayBeWritten: mayBeWritten)
+      return await changeHistory(order, layout, bytes, &attempts)
     }
     let (isDeletion, condition) = (order.isDeletion, order.condition)
     let seen = Mutex<Bool?>(nil)
@@ -139,23 +168,25 @@ package struct Writes: Sendable {
       seen.withLock { $0 = present != nil }
       return (present != nil || !isDeletion) && condition.holds(present)
     }
-    let result = await coordinator.run(purpose, order.key, layout, bytes, mayBeWritten: mayBeWritten)
+    let result = await coordinator.run(
+      purpose, order.key, layout, bytes, mayBeWritten: attempts.mayBeWritten, proposal: attempts.proposal)
+    (attempts.mayBeWritten, attempts.proposal) = (result.mayBeWritten, attempts.proposal ?? result.proposal)
     switch result.outcome {
     case .refused(let held?) where held.registerValue.versionRecord != nil:
-      return await changeHistory(order, layout, bytes, mayBeWritten: result.mayBeWritten)
+      return await changeHistory(order, layout, bytes, &attempts)
     case .chosen(let held?) where held.registerValue.blob != order.registerValue.blob: return .doneBefore
     case .refused(let held?) where order.registerValue.isRetryOf(held.registerValue): return .idempotencyConflict
     // A deletion is made only where there is a value.
     case .chosen: return .done(existed: isDeletion ? true : seen.withLock { $0 })
     case .refused(let held): return .refused(exists: held?.registerValue.kind == .value)
-    case .notWritten: return .notWritten
-    case .unknown: return .unknown
+    case .notWritten: return .undecided(mayBeWritten: false, fullOwners: result.fullOwners)
+    case .unknown: return .undecided(mayBeWritten: true, fullOwners: result.fullOwners)
     case .moved: return .moved(mayBeWritten: result.mayBeWritten)
     }
   }
 
   nonisolated(nonsending) private func changeHistory(
-    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, mayBeWritten: Bool
+    _ order: Command, _ layout: Layout, _ bytes: Coordinator.Bytes, _ attempts: inout WriteAttempts
   ) async -> WriteReport {
     let key = order.key.clientKeyAndVersion?.key ?? order.key
     await settings.compareClocks()
@@ -164,9 +195,11 @@ package struct Writes: Sendable {
       var change = HistoryChange(
         coordinator: coordinator, layout: layout, command: order, bytes: bytes, key: key,
         policy: versionPolicy(of: key), mayLackRules: mayLackRules, passedTime: { settings.clusterTimeLowerBound },
-        mayBeWritten: mayBeWritten)
-      return await change.run()
-    } ?? (mayBeWritten ? .unknown : .notWritten)
+        mayBeWritten: attempts.mayBeWritten, triedBallot: attempts.historyBallot)
+      let report = await change.run()
+      (attempts.mayBeWritten, attempts.historyBallot) = (change.mayBeWritten, change.triedBallot)
+      return report
+    } ?? .undecided(mayBeWritten: attempts.mayBeWritten)
   }
 
   /// Returns whether this host knows no versioning rule for the key, and too few other hosts confirm that its settings

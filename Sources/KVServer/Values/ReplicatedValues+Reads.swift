@@ -110,27 +110,4 @@ extension ReplicatedValues {
     }
     throw .refused(unavailableFailure(request))
   }
-
-  func unavailableFailure(_ request: ValueRequest, about subject: String? = nil) -> Failure {
-    Failure(
-      .unavailable,
-      "\(subject ?? request.subject): too few of the hosts with its copies are available\(unresponsiveOwnersText(of: request, after: "no answer from ")); nothing was done",
-      outcome: WriteOutcome.none)
-  }
-
-  func unknownOutcomeFailure(_ request: ValueRequest, about subject: String? = nil) -> Failure {
-    Failure(
-      .unavailable,
-      "\(subject ?? request.subject): a host with a copy does not answer\(unresponsiveOwnersText(of: request)), so it is not known whether it was done, or still will be",
-      outcome: .unknown)
-  }
-
-  /// Returns `words` and the names of the owners that seem to be down, in parentheses, or an empty string if all seem
-  /// to be up. A host that is switched off has failed a request; a host that hangs has stopped reporting.
-  func unresponsiveOwnersText(of request: ValueRequest, after words: String = "") -> String {
-    let names = otherOwners(of: request, current.value).filter {
-      relay.peers.health.state(of: $0) >= .failing || !reports.hasReportedLately($0.name)
-    }.map(\.name)
-    return names.isEmpty ? "" : " (\(words)\(names.sorted().joined(separator: ", ")))"
-  }
 }

@@ -183,7 +183,6 @@ struct ReplicatedValues: Sendable {
     let push = push ?? (content == nil ? self.push(as: registerValue.blob, to: [], countMin: 0) : nil)
     let written: WriteResult
     do throws(ExchangeError) {
-      try await checkOwnersSpaceIfNotMember(request, byteCount: registerValue.valueBytes, offered: push?.owners ?? [])
       written = try await write(registerValue, content, request) { cluster in
         guard content == nil,
           var copies = push?.supply(request, byteCount: registerValue.valueBytes, from: local, cluster)
@@ -196,39 +195,21 @@ struct ReplicatedValues: Sendable {
       }
     } catch {
       // If the write was or may have been chosen, this disk may still be accepting the blob, so it must be kept.
-      if isStaged, case .refused(let failure) = error, failure.outcome != .unknown {
-        await local.store.blobs.dropUpload(registerValue.blob, of: request.key)
+      if case .refused(let failure) = error, failure.outcome != .unknown {
+        if isStaged { await local.store.blobs.dropUpload(registerValue.blob, of: request.key) }
         push?.discard(request)
       }
       throw error
     }
     if isStaged, !written.isNew || current.value.topology.ownMember == nil {
       await local.store.blobs.dropUpload(registerValue.blob, of: request.key)
-      if !written.isNew { push?.discard(request) }
     }
+    if !written.isNew { push?.discard(request) }
     let created = written.existed.map { !$0 }
     let response = Response.stored(
       request.key, checksum: registerValue.checksum, created: created, digests: received.digests,
       version: written.record)
     return Answer(response, receivedBytes: registerValue.valueBytes)
-  }
-
-  /// Checks the owners' free space if this disk has left the layout, since its own free space is then irrelevant. A
-  /// round could not distinguish a full owner from a silent one.
-  nonisolated(nonsending) private func checkOwnersSpaceIfNotMember(
-    _ request: ValueRequest, byteCount: Int, offered: [Peer]
-  )
-    async throws(ExchangeError)
-  {
-    let cluster = current.value
-    guard cluster.topology.ownMember == nil, let layout = cluster.topology.layout else { return }
-    let owners = otherOwners(of: request, cluster)
-    let lackingCount = layout.view(of: request.key.slot).owners.count / 2 + 1 - owners.count(where: offered.contains)
-    guard lackingCount > 0 else { return }
-    // The probe uses its own blob ID, so that the owners do not discard the real bytes when they clean up after it.
-    let trial = push(
-      as: try await newBlobID(request), to: owners.filter { !offered.contains($0) }, countMin: lackingCount)
-    try await trial.checkFreeSpace(for: request.withStreamedBody(byteCount))
   }
 
   nonisolated(nonsending) private func delete(_ request: ValueRequest) async throws(ExchangeError) -> Answer {
@@ -273,6 +254,8 @@ struct ReplicatedValues: Sendable {
     case .refused: throw .refused(StoreError.preconditionFailed.failure(request.operation, request.key))
     case .notWritten, .moved: throw .refused(unavailableFailure(request))
     case .unknown: throw .refused(unknownOutcomeFailure(request))
+    case .ownersFull(let members, let mayBeWritten):
+      throw .refused(fullOwnersFailure(request, members, mayBeWritten: mayBeWritten))
     }
   }
 }

@@ -160,8 +160,9 @@ struct VersionedValues: Sendable {
     case .declined(let refusal) where refusal == .absent || refusal == .outdated: return refusal
     case .declined(let refusal): throw .refused(Failure(refusal, about: subject))
     case .refused, .idempotencyConflict: throw .refused(StoreError.preconditionFailed.failure(.delete, key))
-    case .notWritten, .moved: throw .refused(shared.unavailableFailure(request, about: subject))
-    case .unknown: throw .refused(shared.unknownOutcomeFailure(request, about: subject))
+    case .notWritten, .moved, .ownersFull(_, mayBeWritten: false):
+      throw .refused(shared.unavailableFailure(request, about: subject))
+    case .unknown, .ownersFull: throw .refused(shared.unknownOutcomeFailure(request, about: subject))
     }
   }
 

@@ -83,6 +83,27 @@ package final class Registers: Sendable {
     }
   }
 
+  /// Returns whether a value fits on the disk without freeing any space first. May be called on any thread.
+  package func hasSpaceWithoutIO(for value: RegisterValue) -> Bool {
+    (try? acceptor.freeSpace.reserve.checkSpace(for: value.valueBytes)) != nil
+  }
+
+  /// Returns whether the disk would need free space to accept a write, and has too little. No space is needed if the
+  /// bytes are staged, or if the disk already holds this write or an earlier attempt of the client.
+  package func lacksSpace(for value: RegisterValue, of key: Key) async -> Bool {
+    if key.mayUseReserve || hasSpaceWithoutIO(for: value) { return false }
+    return await files.perform { () async -> Bool in
+      // Check the staging area first, because an ACCEPT may be moving the bytes from there to the key's file.
+      if (try? acceptor.blobs.isStaged(value, key, trustingTwin: false)) == true { return false }
+      if let held = try? await records.acceptedValue(key), held.hasBytes,
+        held.registerValue.blob == value.blob || value.isRetryOf(held.registerValue)
+      {
+        return false
+      }
+      return await acceptor.freeSpace.reasonForNoSpace(for: value.valueBytes) != nil
+    }
+  }
+
   /// Answers a read without disk I/O, as `respondWithoutIO` does.
   package func readWithoutIO(_ key: Key, isCurrent: () -> Bool) -> RegisterResponse? {
     respondWithoutIO(.read, key, isCurrent: isCurrent)

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVLinux
 import SimulationSupport
@@ -41,6 +42,24 @@ extension NodeWorld {
       .count { $0.key.bytes.elementsEqual(key.utf8) && $0.content?.bytes == bytes }
   }
 
+  /// Sends a PUT while `owners` have free space, and fills their disks between the promises and the ACCEPT. An owner
+  /// that is full from the start would refuse the write before any owner accepts it.
+  func put(
+    _ key: String, _ headers: [String], _ value: [UInt8], at host: SimulatedHost, filling owners: [SimulatedHost]
+  )
+    async -> Reply
+  {
+    for owner in owners { owner.setFull(false) }
+    _ = network.hold { message in
+      if (try? PeerResponse(message))?.hasPromise == true { for owner in owners { owner.setFull(true) } }
+      return false
+    }
+    let reply = await client.send("PUT", key, headers, value, to: host.index)
+    network.disarm()
+    for owner in owners { owner.setFull(true) }
+    return reply
+  }
+
   /// A value that the full owner has missed can be read and deleted, and no new one is acknowledged with a single copy.
   private func readBesideFullOwnerAndDeadOne() async throws {
     let owners = try await self.owners(of: Self.key)
@@ -63,8 +82,10 @@ extension NodeWorld {
       try await insist("GET", Self.key, at: full, on: [404])
     }
     for _ in 0..<2 {
-      let reply = await client.send("PUT", Self.key, ["Idempotency-Key: alone"], Values.bytes(of: 3), to: last.index)
-      if reply.outcome == .done { throw Violation("a value is acknowledged with one copy") }
+      let reply = await put(Self.key, ["Idempotency-Key: alone"], Values.bytes(of: 3), at: last, filling: [full])
+      if reply.outcome == .done, try copyCount(of: Self.key, Values.bytes(of: 3)) < 2 {
+        throw Violation("a value is acknowledged with one copy")
+      }
       _ = await client.send("GET", Self.key, to: last.index)
     }
     try await recover(owners)
@@ -88,12 +109,12 @@ extension NodeWorld {
     try await eventually(pauseSeconds: 1) {
       guard try copyCount(of: Self.key, value) == 3 else { throw Unsettled("a value does not get its copies") }
     }
-    for host in owners.dropFirst() { host.setFull(true) }
     // A full owner that is late looks like one that is away, and may have the write. So the write is judged only if none was.
     let begun = driver.seconds
-    _ = await client.send("PUT", Self.key, [], Values.bytes(of: 7), to: owners[0].index)
+    _ = await put(Self.key, [], Values.bytes(of: 7), at: owners[0], filling: Array(owners.dropFirst()))
     _ = await client.send("DELETE", Self.key, ["If-Match: \"\(Values.tag(of: 9))\""], to: owners[0].index)
-    guard try copyCount(of: Self.key, value) >= 2 || driver.seconds - begun > 3 else {
+    let copyCounts = try [value, Values.bytes(of: 7)].map { try copyCount(of: Self.key, $0) }
+    guard copyCounts.contains(where: { $0 >= 2 }) || driver.seconds - begun > 3 else {
       throw Violation("a value with one copy has displaced one with three")
     }
     try await recover(owners)
@@ -179,5 +200,17 @@ extension NodeWorld {
     }
     try await insist("DELETE", Self.key, at: owners[0], on: [204, 404])
     try await readAtRest()
+  }
+}
+
+extension PeerResponse {
+  /// Whether the response contains an owner's promise for a key.
+  fileprivate var hasPromise: Bool {
+    switch self {
+    case .register(.promised, _): true
+    case .reads(let votes): votes.contains { if case .register(.promised, _) = $0 { true } else { false } }
+    case .disks(let votes): votes.contains { if case .key(.register(.promised, _)) = $0.vote { true } else { false } }
+    default: false
+    }
   }
 }

@@ -16,7 +16,7 @@ extension Story {
 }
 
 extension NodeWorld {
-  fileprivate func withAndWithoutVersions(_ script: (_ key: String) async throws -> Void) async throws {
+  func withAndWithoutVersions(_ script: (_ key: String) async throws -> Void) async throws {
     try await ask("PUT", "\(Self.keepRule)&keep=7d")
     for prefix in ["plain", "docs/"] { try await script(keyOfFirstTwoHosts(below: prefix)) }
   }
@@ -120,7 +120,7 @@ extension NodeWorld {
   }
 
   /// Holds the ACCEPTs of the next ballot for a key.
-  private func holdAccepts(of name: String) throws -> MessageTrap {
+  func holdAccepts(of name: String) throws -> MessageTrap {
     let key = try Key(name.utf8)
     let first = Mutex<Ballot?>(nil)
     return network.hold { message in
@@ -132,7 +132,7 @@ extension NodeWorld {
     }
   }
 
-  private func check(_ written: Reply, stored value: [UInt8], under key: String) async throws {
+  func check(_ written: Reply, stored value: [UInt8], under key: String) async throws {
     guard written.outcome == .done, try await ask("GET", key, at: 2).body == value else {
       throw Violation("the only write of \(key) is left in doubt")
     }
