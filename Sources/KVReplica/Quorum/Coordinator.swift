@@ -103,8 +103,7 @@ package final class Coordinator: Sendable {
     while true {
       guard !effects.isEmpty else {
         guard let event = await talk.next() else {
-          // The proposal may have been accepted.
-          _ = round.step(.moved)
+          _ = round.step(.moved)  // The proposal may have been accepted.
           return Result(round, talk)
         }
         effects = round.step(event)
