@@ -148,10 +148,10 @@ is_whole_again() {
   assert_matches 'run this as root: sudo kvctl host catch-up --config' "$stderr"
 }
 
-# overfill N: more clients than that node admits connect to it, and leave once it has refused some.
+# overfill N TEXT: more clients than that node admits connect to it, and leave once the status contains the text.
 overfill() {
   setpriv --pdeathsig KILL /usr/bin/python3 "$HELPERS/load/crowd.py" "127.0.0.$1" 200 "$PWD/arrived" "$PWD/leave" >/dev/null 3>&- &
-  eventually 30 has_metric "$1" 'kvnode_problem{code="connections_refused",severity="warning"}' 1
+  eventually 15 says "$2"
   touch leave
   wait $!
 }
@@ -160,8 +160,7 @@ overfill() {
   at 1 init node1=127.0.0.1 node2=127.0.0.2 --ssh
   configure 2 limits '[Limits]' MaxConnections=8
   service 2 reload
-  overfill 2
-  eventually 60 says 'of clients refused at the limit of 8 (MaxConnections=)'
+  overfill 2 'of clients refused at the limit of 8 (MaxConnections=)'
   configure 2 limits '[Limits]' MaxConnections=300
   follow_advice 1 'node2: systemctl reload kvnode'
   eventually 60 has_clean_status 1
@@ -171,8 +170,7 @@ overfill() {
   at 1 init node1=127.0.0.1 node2=127.0.0.2 --ssh
   kill_node 2
   start_node 2 prlimit --nofile=800:800
-  overfill 2
-  eventually 60 says '(LimitNOFILE=)'
+  overfill 2 '(LimitNOFILE=)'
   on_terminal "$KVCTL" status --config "$CLUSTER/node1.conf"
   # The fake of systemctl starts the node with the limit of this test.
   typed_on_terminal 2 "set -e; $(grep '^    systemctl' <<<"$output")"

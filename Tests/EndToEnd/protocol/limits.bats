@@ -182,6 +182,7 @@ is_relaying() {
   assert_equal "$(full 2)" "$(raw 1 "GET $other\n")"
   assert_equal "$(full 2)" "$(raw 1 "PUT $other\nvalue")"
   assert_matches "of other hosts refused at the limit of $places \\(MaxConnections=\\)" "$(curl --silent http://127.0.0.2:7777/status)"
+  assert_metric 2 'kvnode_problem{code="connections_refused",severity="warning"}' 1
   configure 2 limits '[Limits]' MaxConnections=2
   reload_and_wait 2
   relayed
