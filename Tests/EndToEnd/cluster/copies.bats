@@ -347,6 +347,15 @@ has_space() { (($(df --block-size=1 --output=avail "$CLUSTER/node$1" | tail -n 1
   done
 }
 
+@test "an owner that cannot read its own copy of a large value sends the value from another owner" {
+  random_file large 3000000
+  store 1 large >/dev/null
+  await_copies large
+  inject 1 sendfile,pread64,preadv2:error=EIO "$(value_on 1)"
+  fetch 1 large
+  has_injected 1
+}
+
 has_received() { [[ -e $1 ]] && (($(stat --format %s "$1") >= $2)); }
 
 @test "a coordinator that is killed amid a PUT leaves the old value, or the new one, whole" {
