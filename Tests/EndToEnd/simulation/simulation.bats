@@ -54,7 +54,8 @@ simulate() { "$REPOSITORY/scripts/simulate" --jobs 2 "$@"; }
     'removals of locked versions refused' 'locks and tags of versions changed' 'listings of versions' \
     'changes of versions interrupted' 'old versions expired' 'locks ended' 'versions made by multipart uploads' \
     'bad sectors' 'bad inodes' 'disks dead' 'disks read-only' 'long partitions' 'recoveries by the status' 'lifecycles ended' \
-    'only copies lost' 'imports ended' 'second sites ended' 'passes complete' 'uses compared'; do
+    'only copies lost' 'imports ended' 'second sites ended' 'passes complete' 'uses compared' \
+    'slow uploads' 'slow downloads'; do
     assert_matches "$event: [1-9]" "$output"
   done
 }
