@@ -14,6 +14,8 @@ struct Failover: Sendable {
   private var owners: [Peer]
   /// Owners that were abandoned for being too slow. They are used as a last resort.
   private var slowOwners: [Peer] = []
+  /// Owners that failed during the transfer, each with the offset that it had reached. They may have restarted since.
+  private var failedOwners: [(owner: Peer, offset: Int)] = []
   /// The ID of the blob being read. If it is nil, no owner can identify the value, and failover is impossible.
   var blob: BlobID?
 
@@ -24,6 +26,10 @@ struct Failover: Sendable {
   /// Whether another owner can be asked for the same value.
   var hasAlternative: Bool { blob != nil && !(owners.isEmpty && slowOwners.isEmpty) }
 
+  /// Records that the current source failed at `offset`. It is asked again only after another owner has sent more
+  /// bytes, which bounds the number of attempts.
+  mutating func noteFailure(of owner: Peer, at offset: Int) { failedOwners.append((owner, offset)) }
+
   /// Opens a connection that delivers `offsets` from another owner, or returns nil if no owner has them. `crawler` is
   /// the current source if it is slow but still sending; in that case only healthy owners are tried, with a short
   /// timeout.
@@ -32,12 +38,14 @@ struct Failover: Sendable {
   )? {
     guard blob != nil, !offsets.isEmpty else { return nil }
     let isNeeded = crawler == nil
+    let candidates = owners + slowOwners + failedOwners.filter { $0.offset < offsets.lowerBound }.map(\.owner)
     // The long timeout, for an owner that is merely slow, applies only after all owners have been tried.
     for timeout in isNeeded ? [cluster.limits.connectTimeout, cluster.limits.idleTimeout] : [RelayAttempts.stallMax] {
-      for owner in isNeeded ? owners + slowOwners : owners.filter({ peers.health.state(of: $0) == .healthy }) {
+      for owner in isNeeded ? candidates : owners.filter({ peers.health.state(of: $0) == .healthy }) {
         do throws(ExchangeError) {
           let connection = try await connection(to: owner, offsets, within: timeout)
           owners.removeAll { $0 == owner }
+          failedOwners.removeAll { $0.owner == owner }
           slowOwners = slowOwners.filter { $0 != owner } + (crawler.map { [$0] } ?? [])
           return (Handoff(connection), link(to: owner))
         } catch { continue }
