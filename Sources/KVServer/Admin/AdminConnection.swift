@@ -93,7 +93,7 @@ struct AdminConnection: Sendable {
     }
     switch String(decoding: head.target.path, as: UTF8.self) {
     case "/healthz":
-      let reason = health.verdict.reason
+      let reason = health.stopReason ?? health.verdict.reason
       let lines = [reason ?? "ok"] + (Self.isVerbose(head.target) ? problems.map(\.line) : [])
       return AdminPage(status: reason == nil ? 200 : 503, text: lines.map { "\($0)\n" }.joined())
     case "/metrics":

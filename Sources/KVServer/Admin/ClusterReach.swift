@@ -22,7 +22,7 @@ final class ClusterReach: Sendable {
 
   /// Returns the reason why the host does not have the requested reach, or nil if it does.
   func shortfall(of reach: NodeRequest.Reach) async -> String? {
-    if let reason = layouts.status.reasonNotServing { return reason }
+    if let reason = health.stopReason ?? layouts.status.reasonNotServing { return reason }
     guard let layout = layouts.knownLayout else {
       return reach == .writeAll ? health.verdict.reason : health.verdict.error
     }

@@ -39,7 +39,7 @@ struct NodeInfo: Sendable {
       guard let reason = await reach.shortfall(of: wanted) else { return .text("ok\n") }
       return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
     case .health, .methodsOfNode:
-      if let reason = ownStatus.health.verdict.reason {
+      if let reason = ownStatus.health.stopReason ?? ownStatus.health.verdict.reason {
         return .failure(Failure(.unavailable, "\(cluster.configuration.nodeName): \(reason)"))
       }
       return request == .health ? .text("ok\n") : .methods

@@ -156,6 +156,8 @@ final class Health: Sendable {
 
   /// Whether the host is configured with `Disks=` and none of its disks is in service.
   let lacksDisks = Atomic(false)
+  /// Whether the node has received a stop signal.
+  let isStopping = Atomic(false)
   private let ageMax: Duration
   private let state = Mutex(State())
 
@@ -171,6 +173,10 @@ final class Health: Sendable {
   func record(_ verdict: Verdict, _ space: Directory.Space) {
     state.withLock { $0 = State(verdict: verdict, checkedAt: .now, space: space) }
   }
+
+  /// The reason why health probes fail during a stop. The node still serves, but proxies must send new transfers to
+  /// other hosts.
+  var stopReason: String? { isStopping.load(ordering: .relaxed) ? "the node is stopping" : nil }
 
   var isOverdue: Bool { Instant.now.since(state.withLock { $0.checkedAt }) > ageMax }
 

@@ -13,6 +13,7 @@ final class ConnectionServer: Sendable {
   private static let pauseMax = Duration.milliseconds(20)
 
   let requests: RequestHandler
+  let connections = OpenConnections()
   private let disks: DiskSet
   /// Whether this server serves the `LocalPort`, which receives requests only from this process.
   private let isLocal: Bool
@@ -42,12 +43,14 @@ final class ConnectionServer: Sendable {
   /// A task keeps the memory of its deepest calls until it ends. This task therefore only waits, and child tasks serve
   /// the requests, so the cost of an idle connection does not depend on its earlier requests.
   nonisolated(nonsending) func connection(_ stream: consuming Stream, _ place: consuming ConnectionPermit) async {
+    let entry = connections.add()
+    defer { connections.remove(entry) }
     var client = Client(stream, place, requests.current)
     guard await isEncryptedAsOffered(&client) else { return }
     while true {
       let arrival = await client.nextRequest()
       let handoff = Handoff(client)
-      async let paused = serveUntilPause(from: arrival, handoff.take())
+      async let paused = serveUntilPause(from: arrival, handoff.take(), entry)
       guard let paused = await paused else { return }
       client = paused.take()
     }
@@ -73,14 +76,18 @@ final class ConnectionServer: Sendable {
 
   /// Serves requests that arrive in quick succession. Returns the client when it pauses, or nil once the connection is
   /// closed.
-  private func serveUntilPause(from first: Client.Arrival, _ client: consuming Client) async -> Handoff<Client>? {
+  private func serveUntilPause(
+    from first: Client.Arrival, _ client: consuming Client, _ entry: OpenConnections.Entry
+  ) async -> Handoff<Client>? {
     var arrival = first
     while true {
       if case .paused = arrival { return Handoff(client) }
       if case .gone = arrival { break }
       if !isLocal, certificate.isOutdated(client.body.stream) { client.closeAfterAnswer() }
+      entry.beginRequest(arrival)
       await serve(arrival, of: &client)
       guard client.isOpen else { break }
+      entry.endRequest()
       // Let other connections run first. The next request usually arrives in the meantime, which saves the two system
       // calls of waiting for it.
       await IOExecutor.yield()

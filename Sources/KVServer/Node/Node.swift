@@ -97,12 +97,12 @@ package final class Node: Sendable {
     case served
     case signal(Signals.Signal?)
     case reloaded(Reload)
-    case drainEnded(IOExecutor.Wakeup)
+    case drainEnded(Drain.Outcome)
     case upkeepEnded
   }
 
-  /// Serves the sockets until a stop signal arrives, then lets running transfers finish within `DrainTimeout=`. A
-  /// second stop signal ends them immediately. An interrupted transfer ends in a reset, so it never appears complete.
+  /// Serves the sockets until a stop signal arrives, and then lets running transfers finish (`Drain`). A second
+  /// stop signal ends them immediately. An interrupted transfer ends in a reset, so it never appears complete.
   ///
   /// `reload` reads the configuration again, or returns the reason why it is unusable. `forceExit` must end the
   /// process; it is called if a hung disk keeps this function from returning.
@@ -142,13 +142,12 @@ package final class Node: Sendable {
           ServiceManager.notify("READY=1", "STATUS=\(statusLine.text(parts.health.verdict))")
         case .signal(.stop) where !isStopping:
           isStopping = true
-          beginDrain()
-          let deadline = Instant.after(current.value.limits.drainTimeout)
-          events.addTask(executorPreference: executors.network) { .drainEnded(await self.drain(until: deadline)) }
+          let drain = Drain(parts: parts, connections: server.connections, adminAdmission: adminAdmission)
+          events.addTask(executorPreference: executors.network) { .drainEnded(await drain.run()) }
         case .signal(.stop), .drainEnded(.timedOut):
           logger.warning("transfers are cut off", metadata: ["connections": "\(parts.admission.servedCount)"])
           fallthrough
-        case .served:
+        case .served, .drainEnded(.finished):
           events.cancelAll()
           disks.exitIfShutdownHangs(on: executors.network, logger, forceExit)
         case .signal(nil), .drainEnded, .upkeepEnded: break
@@ -236,28 +235,6 @@ package final class Node: Sendable {
   package func apply(_ configuration: Configuration) async {
     adopt(configuration)
     await parts.replica.applyReloadedConfiguration()
-  }
-
-  private func beginDrain() {
-    logger.info("stopping", metadata: ["connections": "\(parts.admission.servedCount)"])
-    executors.interruptWaits()
-  }
-
-  /// Asks the service manager for more time every second, until the deadline or until all connections have been served.
-  private func drain(until deadline: Instant) async -> IOExecutor.Wakeup {
-    let step = Duration.seconds(1)
-    while Instant.now < deadline {
-      ServiceManager.notify(
-        "STOPPING=1", "EXTEND_TIMEOUT_USEC=5000000",
-        "STATUS=Stopping: \(Self.drainingMessage(parts.admission.servedCount))")
-      let wakeup = await IOExecutor.current.wait(until: min(deadline, .after(step)))
-      guard wakeup == .timedOut else { return wakeup }
-    }
-    return .timedOut
-  }
-
-  private static func drainingMessage(_ connectionCount: Int) -> String {
-    "\(Counted(connectionCount, "connection is", "connections are")) finishing"
   }
 
   private func apply(_ result: Reload) {

@@ -427,7 +427,7 @@ is_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/* | grep -cxF "$2") == "$3
   eventually 30 node_is_gone 2
 }
 
-@test "at SIGTERM a running PUT finishes, newcomers are refused, and the status is 0" {
+@test "at SIGTERM a running PUT finishes, other requests are served meanwhile, and the status is 0" {
   found_cluster
   for through in 1 2; do
     start_cluster
@@ -435,7 +435,8 @@ is_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/* | grep -cxF "$2") == "$3
     start_client putter 127.0.0.$through text="PUT $key\\n" bytes=2000000 await="$PWD/go-on" bytes=2000000 shut read
     eventually 10 has_staged 2 1000000
     kill -TERM "$(node_pid $through)"
-    eventually 10 accepts_nothing $through
+    eventually 10 is_stopping $through
+    assert_equal "$key" "$(raw $through "PUT $key\nshort")"
     touch go-on
     finish_client putter
     assert_equal 0 "$client_status"
@@ -457,7 +458,7 @@ is_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/* | grep -cxF "$2") == "$3
   start_client getter 127.0.0.1 text="GET $key\\n" read=1000 touch="$PWD/begun" await="$PWD/go-on" read
   eventually 10 test -e begun
   kill -TERM "$(node_pid 2)"
-  eventually 10 accepts_nothing 2
+  eventually 10 is_stopping 2
   touch go-on
   finish_client getter
   assert_equal 0 "$client_status"
@@ -502,7 +503,7 @@ is_open() { [[ $(readlink /proc/"$(node_pid "$1")"/fd/* | grep -cxF "$2") == "$3
   start_client putter 127.0.0.2 text="PUT $key\\n" bytes=2000000 await="$PWD/go-on" shut read
   eventually 10 has_staged 2 1000000
   kill -TERM "$(node_pid 2)"
-  eventually 10 accepts_nothing 2
+  eventually 10 is_stopping 2
   kill -TERM "$(node_pid 2)"
   eventually 5 node_is_gone 2
   status_of_node 2

@@ -410,11 +410,15 @@ other = connect()
 other.sendall(b"GET /?health HTTP/1.1\r\nHost: a\r\n\r\n")
 assert other.recv(1000).startswith(b"HTTP/1.1 200 ")
 os.kill(int(sys.argv[2]), signal.SIGTERM)
-# The node has heard of it when it closes what waits for a next request.
-try:
-    assert other.recv(1000) == b""
-except (ssl.SSLError, ConnectionError):
-    pass
+# The node has received the signal once its health check fails.
+deadline = time.monotonic() + 30
+while True:
+    other = connect()
+    other.sendall(b"GET /?health HTTP/1.1\r\nHost: a\r\n\r\n")
+    if other.recv(1000).startswith(b"HTTP/1.1 503 "):
+        break
+    other.close()
+    assert time.monotonic() < deadline
 client.sendall(b"GET /?health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
 answer = client.recv(1000)
 assert answer.startswith(b"HTTP/1.1 "), answer

@@ -237,6 +237,9 @@ await_earlier_uploads() {
   for node; do eventually 80 staging_is_empty "$node"; done
 }
 
+# is_stopping N: node N has received a stop signal, and still serves.
+is_stopping() { [[ $(curl --silent "$(url "$1" '?health')") == *'the node is stopping'* ]]; }
+
 log_has() { grep -qF -- "$2" "$CLUSTER/node$1.log"; }
 
 # reload_and_wait N: returns once node N goes by its files as they are now.
