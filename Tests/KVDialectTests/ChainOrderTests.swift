@@ -3,7 +3,7 @@ import Testing
 import TestSupport
 
 @Suite struct ChainOrderTests {
-  @Test(arguments: [ChainCommand.follow(["node2/3", "node1"]), .receive(from: 0), .end(at: 1 << 40)])
+  @Test(arguments: [ChainCommand.report, .follow(["node2/3", "node1"]), .receive(from: 0), .end(at: 1 << 40)])
   func isReadAsItWasWritten(order: ChainCommand) {
     #expect(ChainCommand(line: order.line) == order)
     for round in 0..<1000 {
