@@ -25,10 +25,9 @@ extension PeerClient {
     return await ask(request, of: peer, cluster)
   }
 
-  /// Returns those of a member's uploads for which it may still run a round. A host that does not respond is assumed to
+  /// Returns those of a node's uploads for which it may still run a round. A host that does not respond is assumed to
   /// have none in progress, and a host whose release cannot report them is assumed to have all.
-  func inProgress(_ uploads: [BlobID], of member: Member, _ cluster: Cluster) async -> [BlobID] {
-    guard let peer = cluster.topology.peer(of: member) else { return [] }
+  func inProgress(_ uploads: [BlobID], at peer: Peer, _ cluster: Cluster) async -> [BlobID] {
     var found: [BlobID] = []
     for start in stride(from: 0, to: uploads.count, by: BlobID.listedMax) {
       switch await reply(to: .uploads(Array(uploads[start...].prefix(BlobID.listedMax))), of: peer, cluster) {

@@ -1,3 +1,4 @@
+import KVCluster
 import KVCore
 import KVLinux
 import KVStore
@@ -31,9 +32,13 @@ struct UploadSweeper: Worker {
     if uploads.isEmpty { return [] }
     let cluster = current.value
     let others = Dictionary(grouping: uploads.filter { $0.member != cluster.topology.ownMember }, by: \.member)
-    let named = await others.sorted { $0.key < $1.key }.concurrentMap(on: network) { member, uploads in
-      await peers.inProgress(uploads, of: member, cluster)
+    let requests = others.sorted { $0.key < $1.key }.flatMap { member, uploads in
+      // The ID does not show which of the hosts outside the layout coordinates an upload.
+      let topology = cluster.topology
+      let coordinators = member == Member(0) ? topology.otherPeers : [topology.peer(of: member)].compactMap(\.self)
+      return coordinators.map { (peer: $0, uploads: uploads) }
     }
+    let named = await requests.concurrentMap(on: network) { await peers.inProgress($0.uploads, at: $0.peer, cluster) }
     return Set(named.joined()).union(store.staging.inProgress(of: Array(uploads)))
   }
 }
