@@ -12,18 +12,20 @@ package struct Writes: Sendable {
   package struct Command: Sendable {
     package let key: Key
     package let registerValue: RegisterValue
-    /// The bytes of a small value. If nil, any bytes are staged on this node.
+    /// The bytes of a small value. If nil, any bytes are staged on the `holder`.
     package let content: SmallContent?
     package let preconditions: Preconditions
     /// The change of the key's versions, as in `WriteCommand`.
     package let change: VersionChange?
+    /// The owner from which the others can fetch the staged bytes; nil for this node.
+    package let holder: Member?
 
     package init(
       key: Key, registerValue: RegisterValue, content: SmallContent?, preconditions: Preconditions,
-      change: VersionChange?
+      change: VersionChange?, holder: Member? = nil
     ) {
       (self.key, self.registerValue, self.content, self.preconditions) = (key, registerValue, content, preconditions)
-      self.change = change
+      (self.change, self.holder) = (change, holder)
     }
 
     var isDeletion: Bool { registerValue.kind == .deletion }
@@ -90,7 +92,7 @@ package struct Writes: Sendable {
   ) async -> CommandReply {
     if owner == own {
       guard layouts.mayVote else { return .notAsked }
-      let bytes = Coordinator.Bytes(source: owner, content: order.content)
+      let bytes = Coordinator.Bytes(source: order.holder ?? owner, content: order.content)
       return .report(await run(order, layout, bytes, mayBeWritten: mayBeWritten))
     }
     let cluster = current.value
@@ -98,7 +100,7 @@ package struct Writes: Sendable {
     // A disk that has left the layout cannot be named as a source. It has pushed the bytes to the owners.
     var asked = WriteCommand(
       epoch: layout.groups[order.key.slot.group].epoch, key: order.key, registerValue: order.registerValue,
-      source: own ?? owner, content: order.content, conditions: order.preconditions.lines,
+      source: order.holder ?? own ?? owner, content: order.content, conditions: order.preconditions.lines,
       mayAlreadyBeApplied: mayBeWritten,
       change: order.change)
     asked.understandsOwnersFull = coordinator.acceptors.reportsFullDisks(owner, cluster)
